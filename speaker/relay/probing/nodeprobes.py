@@ -51,6 +51,8 @@ BACKOFF: Final = 0.25
 """The interval between failing probes, as a share of the time for which they have failed."""
 BOOT_S: Final = 60.0
 """A silent node that answers again may have rebooted. Its endpoints stay avoided until it relays or joins, or this long."""
+REBOOT_S: Final = 10.0
+"""A node without a speaker cannot end that time early. So it gets none after a silence that is shorter than this."""
 DELETED_S: Final = 300.0
 """How long a deleted Node is still probed if it is not in the ring. Kubernetes removes its endpoints later than the Node."""
 LATE_S: Final = 0.05
@@ -96,7 +98,7 @@ class NodeProbes:
         self._left: set[str] = set()
         """Those of them whose speaker has shut down in order."""
         self._majority, self._recount = True, False
-        self._minority_at = -math.inf
+        self._minority_at = self._majority_at = -math.inf
         self._pinged_all = -math.inf
         self._clients_since = math.inf
         """Since when clients reach this node, although it has no majority."""
@@ -227,13 +229,13 @@ class NodeProbes:
             return
         if target.misses:
             self._unpinged, self._recount = None, True
-        was_watched = target.state is State.SILENT and self.watches(target.place.node)
+        rebooted = target.state is State.SILENT and self._may_have_rebooted(target, now)
         target.misses, target.echo_pending, target.answered_at = 0, False, now
         target.echo_lost &= reply.kind is not Kind.ECHO
         target.outlives_speaker = target.place.node in self._lost
         if target.state is State.SILENT:
             target.failing_since = target.proof_due = now
-            if was_watched:
+            if rebooted:
                 target.booting_until = now + BOOT_S
             if target.grace is not None:
                 target.grace.answered(now)
@@ -412,6 +414,13 @@ class NodeProbes:
         """Whether the ring is on, but will never say anything about a node."""
         return self._ring and name not in self._present and not self.given_up(name)
 
+    def _may_have_rebooted(self, target: Target, now: float) -> bool:
+        if not self._without_speaker(target.place.node):
+            return self.given_up(target.place.node)
+        # Without a majority, the silence may have been this node's own.
+        since = max(target.failing_since, self._majority_at)
+        return self.watches(target.place.node) and self._majority and now >= since + REBOOT_S
+
     def _voters(self) -> list[str]:
         return [name for name in self._by_node if name in self._nodes and self._has_speaker(name)]
 
@@ -421,7 +430,9 @@ class NodeProbes:
         if not recount or self.has_majority() == self._majority:
             return
         self._majority, self._verdicts, self._clients_since = not self._majority, None, math.inf
-        if not self._majority:
+        if self._majority:
+            self._majority_at = now
+        else:
             self._minority_at = now
         for target in self._targets.values() if now > self._minority_at + SLOW_REPLY_S else ():
             if target.state is State.SILENT:

@@ -5,9 +5,9 @@ import pytest
 from announcer.relay.messages import InGrace, Rejected
 from announcer.relay.probes import Kind
 from speaker.relay.diagnostics.status import of_neighbours
-from speaker.relay.probing.nodeprobes import BOOT_S, BURST, HOST_S, STEADY_S
+from speaker.relay.probing.nodeprobes import BOOT_S, BURST, HOST_S, REBOOT_S, STEADY_S
 from tests.unit.speaker.relay.common import GRACE_S, VIP, to
-from tests.unit.speaker.relay.simulated import Cluster, pod_ip
+from tests.unit.speaker.relay.simulated import ALIVE, DEAD, Cluster, pod_ip
 
 POD = pod_ip("n2")
 
@@ -35,13 +35,41 @@ def test_its_pods_are_avoided_from_its_death_until_it_has_booted(protocol, dropp
     cluster["n2"].powered = False
     cluster.run(HOST_S + 1)
     assert (kernel.avoided, kernel.dropped, kernel.of(InGrace)) == ({POD}, dropped, [])
-    cluster.run(2 * GRACE_S)
+    cluster.run(GRACE_S + REBOOT_S)
     assert (kernel.deleted_flows, kernel.of(Rejected), kernel.client_probes) == ([(POD, False)], [], [])
     assert not cluster["n1"].core._node_probes.verdicts().dead
     cluster["n2"].powered = True
     cluster.run(STEADY_S)
     assert (kernel.avoided, kernel.dropped) == ({POD}, set())
     cluster.run(BOOT_S)
+    assert not kernel.avoided
+
+
+def test_after_a_short_outage_its_pods_are_used_again_at_once():
+    cluster, kernel = with_one_speaker()
+    cluster["n2"].powered = False
+    cluster.run(REBOOT_S / 2)
+    assert kernel.avoided == {POD}
+    cluster["n2"].powered = True
+    cluster.run(2)
+    assert not kernel.avoided
+
+
+def test_an_outage_of_the_speakers_own_network_is_no_reboot_of_the_others():
+    cluster, kernel = with_one_speaker(4)
+    cluster["n1"].core.set_speakers(["n1", "n3", "n4"], cluster.now)
+    for name in ("n3", "n4"):
+        cluster.report(name, ALIVE)
+    cluster.lost = to("n2", "n3", "n4")
+    for name in ("n3", "n4"):
+        cluster.report(name, DEAD)
+    cluster.run(2 * REBOOT_S)
+    cluster.lost = to("n2")
+    for name in ("n3", "n4"):
+        cluster.report(name, ALIVE)
+    cluster.run(1)
+    cluster.lost = to()
+    cluster.run(STEADY_S)
     assert not kernel.avoided
 
 
