@@ -1,6 +1,7 @@
 """The grace period of a Service whose pool is deleted, in case a new pool replaces it (docs/decisions/039-grace-period.md).
 
 Every period starts again when the pools gain a range, because a Service's own pool may return last.
+It lasts at most twice its length, which is less than INFERRED_S of speaker/decide/grace.py.
 A Service that has lost its address already then gets a new period.
 Pure; times are monotonic seconds.
 """
@@ -22,6 +23,8 @@ class Grace:
         self.waiting: dict[str, str] = {}
         self._period_s = period_s
         self._until: dict[str, float] = {}
+        self._latest: dict[str, float] = {}
+        """When each period ends, however often it starts again."""
         self._over: set[str] = set()
         self._spent: set[str] = set()
         """The Services whose period has ended since the pools last gained a range."""
@@ -57,13 +60,18 @@ class Grace:
         """The Services whose period has ended. A period starts at the first call that sees it, and again after `paused`."""
         if paused:
             self._until.clear()
+            self._latest.clear()
             return []
-        ended = [key for key in self.waiting if self._until.setdefault(key, now + self._period_s) <= now]
+        for key in self.waiting.keys() - self._until.keys():
+            self._until[key] = min(
+                now + self._period_s, self._latest.setdefault(key, now + 2 * self._period_s)
+            )
+        ended = [key for key in self.waiting if self._until[key] <= now]
         self._over.update(ended)
         return ended
 
     def restart(self) -> None:
-        """The pools have gained a range, so every Service gets a whole period from now on."""
+        """The pools have gained a range, so every period starts again."""
         self._spent.clear()
         self._until.clear()
         self._over.clear()
@@ -76,4 +84,5 @@ class Grace:
     def _end(self, key: str) -> None:
         self.waiting.pop(key, None)
         self._until.pop(key, None)
+        self._latest.pop(key, None)
         self._over.discard(key)

@@ -213,6 +213,16 @@ def test_the_period_starts_again_when_another_pool_returns_shortly_before_its_en
     assert (cluster.after(1), cluster.core.grace.waiting) == (then, {})
 
 
+def test_pools_that_come_and_go_prolong_the_period_only_to_twice_its_length():
+    cluster = Cluster(resources(A, B), service(ingress=[B0]))
+    held = []
+    for _ in range(4):
+        cluster.apply(resources())
+        cluster.apply(resources(A))
+        held += cluster.after(GRACE_S / 2)
+    assert held == [B0, B0, B0, A0]
+
+
 def test_the_deletion_of_another_pool_does_not_prolong_the_period():
     cluster = Cluster(resources(A, B), service())
     cluster.apply(resources(B))
