@@ -113,13 +113,13 @@ class DecisionState:
         """The nodes that may announce addresses."""
         return self.election.eligible
 
-    def usable_nodes(self) -> frozenset[str]:
-        """The nodes that are not cordoned, and whose Node object allows them to announce. The ring has no say."""
+    def absent_nodes(self) -> frozenset[str]:
+        """The nodes that are not eligible, although they are not cordoned and their Node object allows it."""
         election = self.election
         return frozenset(
             name
-            for name, node in self._nodes.items()
-            if not node.spec.unschedulable
+            for name in self._nodes.keys() - election.eligible
+            if not self._nodes[name].spec.unschedulable
             and node_refusal(election.node(name), election.order, anycast=False) is None
         )
 

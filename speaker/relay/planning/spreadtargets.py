@@ -32,4 +32,4 @@ class SpreadTargets:
         A cordoned node needs its speaker, because the speaker's exit may be the start of a reboot.
         """
         view = self._view
-        return (view.usable_nodes() - self._ineligible - {view.node}).union(view.eligible_nodes())
+        return (view.absent_nodes() - self._ineligible - {view.node}).union(view.eligible_nodes())
