@@ -300,14 +300,14 @@ class ResponderStatus(msgspec.Struct, frozen=True):
 class RelayNeighbourStatus(msgspec.Struct, frozen=True):
     """A probed address of another Node. `state` is probing, proven, alive or silent. `interface` is empty behind a router.
 
-    `watched`: the node is outside the ring, and its endpoints are avoided if it stops answering.
+    `watched`: the node is outside the ring, and its endpoints are avoided if it stops answering. Earlier releases do not say.
     """
 
     node: str
     address: str
     state: str
     interface: str = ""
-    watched: bool = False
+    watched: bool | None = None
 
 
 class RelayAddressStatus(msgspec.Struct, frozen=True):

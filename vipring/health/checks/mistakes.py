@@ -178,13 +178,14 @@ def check_unused(snapshot: Snapshot) -> Iterator[Finding]:
 
 def _watched_nodes(snapshot: Snapshot) -> dict[str, bool]:
     """Each node that the speakers probe, and whether all of them would avoid its Pods after its death outside the ring."""
-    relays = [status.relay for status in snapshot.heard().values()]
+    relays = [status.relay if status.ring.enabled else None for status in snapshot.heard().values()]
     avoiding = [
         each for each in relays if each and (part := each.parts.get(RelayPart.SECOND_CHOICE)) and part.on
     ]
     watched: dict[str, bool] = {}
     for each in (each for relay in avoiding for each in relay.neighbours if each.state != "probing"):
-        watched[each.node] = watched.get(each.node, len(avoiding) == len(relays)) and each.watched
+        if each.watched is not None:
+            watched[each.node] = watched.get(each.node, len(avoiding) == len(relays)) and each.watched
     return watched
 
 

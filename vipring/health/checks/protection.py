@@ -135,7 +135,10 @@ def _remote_nodes(relays: Mapping[str, RelayStatus], version: int) -> dict[str, 
             each.node for each in relay.neighbours if each.interface and _version(each.address) == version
         }
         if near:
-            found[node] = {each.node for each in relay.neighbours} - near
+            # A Node on the same segment may list only an address of the other version.
+            probed = {each.node for each in relay.neighbours if _version(each.address) == version}
+            unknown = {each.node for each in relay.neighbours if each.interface} - probed
+            found[node] = {each.node for each in relay.neighbours} - near - unknown
     return found
 
 

@@ -239,13 +239,13 @@ def test_a_node_without_a_speaker_is_told_whether_its_dead_pods_would_be_avoided
     assert expected in found.cause
 
 
-@pytest.mark.parametrize("watched", [True, False])
+@pytest.mark.parametrize("watched", [True, False, None])
 def test_a_node_that_the_speakers_do_not_select_is_named_only_if_they_cannot_watch_it(watched):
     node = msgspec.convert({"metadata": {"name": "n4"}}, PlacedNode)
     daemons = msgspec.convert({"spec": {"template": {"spec": {"nodeSelector": {"border": "yes"}}}}}, Workload)
     known = replace(snapshot(), nodes=(node_facts(node, [daemons]),))
     found = told(says(known, *ALL, relay=watching_n4(watched=watched)))
-    assert found == ([] if watched else [("note", "NodeWithoutSpeaker", "n4")])
+    assert found == ([("note", "NodeWithoutSpeaker", "n4")] if watched is False else [])
 
 
 def test_speakers_that_have_started_without_the_api_server_are_an_outage():

@@ -74,3 +74,12 @@ def test_a_speaker_shows_which_nodes_are_behind_a_router():
     relays.run(1)
     known = seeing(in_racks(tuple(CLUSTER.nodes)), "n1", of_neighbours(relays["n1"].core))
     assert [each.id for each in findings(known)] == ["AddressUnprotected"]
+
+
+def test_a_node_on_the_segment_that_lists_no_address_of_that_version_is_not_remote():
+    known = in_racks(tuple(CLUSTER.nodes))
+    for node, status in known.heard().items():
+        dual_stack = tuple(each for each in status.relay.neighbours if each.node != "n4")
+        known = seeing(known, node, status.relay.neighbours + each_of(address="2001:2::1")(dual_stack))
+    in_ipv6 = replace(known.table, addresses=(replace(ROUTED, address="2001:2:0:1::1"),))
+    assert told(replace(known, table=in_ipv6)) == []
