@@ -59,19 +59,23 @@ class _Run:
         with (self._out / name).open("ab") as file:
             file.write(msgspec.json.encode(value) + b"\n")
 
-    async def play(self) -> None:
-        """Start the lab and play all rounds. Raises ChaosError, LabError, ClusterError or OSError."""
+    async def play(self) -> bool:
+        """Play all rounds, and return whether the run has passed. Raises ChaosError, LabError, ClusterError or OSError."""
         self._out.mkdir(parents=True, exist_ok=True)
-        for name in ("schedule.jsonl", "rounds.jsonl", "samples.jsonl"):
+        for name in ("schedule.jsonl", "rounds.jsonl", "samples.jsonl", "result.json"):
             (self._out / name).write_bytes(b"")
         what = self._args.replay or f"seed {self._args.seed} for {self._args.minutes:g} minutes"
         print(f"{what} on {revision.commit(source_root())}; starting the lab", flush=True)
         async with running_site() as site:
+            complete = False
             try:
                 await self._play(site)
+                complete = True
             finally:
                 shutil.rmtree(self._out / "logs", ignore_errors=True)
                 shutil.copytree(site.lab.run_dir / "logs", self._out / "logs")
+                passed = self._report(complete=complete)
+        return passed
 
     async def _play(self, site: Site) -> None:
         player, began = Player(site), time.monotonic()
@@ -79,6 +83,8 @@ class _Run:
             self._append("schedule.jsonl", planned)
             if violations := await player.prepare(routed=planned.routed):
                 raise ChaosError(f"the cluster is not well before round {planned.number}: {violations[0]}")
+            if not self._samples:
+                self._samples.append(await growth.sample(site, 0))
             outcome = await player.play(planned)
             try:
                 self._samples.append(await growth.sample(site, round(time.monotonic() - began, 1)))
@@ -86,7 +92,7 @@ class _Run:
                 outcome.violations.append(f"growth: {SPARED} cannot be measured: {error}")
             else:
                 self._append("samples.jsonl", self._samples[-1])
-                outcome.violations.extend(growth.restarted(self._samples[-2:][0], self._samples[-1]))
+                outcome.violations.extend(growth.restarted(*self._samples[-2:]))
             self._outcomes.append(outcome)
             self._append("rounds.jsonl", outcome)
             self._show(planned, outcome, time.monotonic() - began)
@@ -96,6 +102,8 @@ class _Run:
             f"{elapsed / 60:5.1f} min  round {planned.number} {'FAILED' if outcome.violations else 'passed'}:"
             f" {len(planned.steps)} steps in {outcome.steps_s:.0f} s, checked after {outcome.settled_s:.0f} s,"
             f" {outcome.kept} connections in the {planned.move}, load {outcome.load}",
+            f"; {len(outcome.skipped)} skipped" * bool(outcome.skipped),
+            f"; {outcome.lasting} reported violations last" * bool(outcome.lasting),
             *(f"\n    {each}" for each in outcome.violations[:_SHOWN]),
             sep="",
             flush=True,
@@ -103,11 +111,11 @@ class _Run:
         if outcome.violations:
             print(f"    its schedule: {msgspec.json.encode(planned).decode()}", flush=True)
 
-    def report(self) -> bool:
+    def _report(self, *, complete: bool) -> bool:
         """Print the result, and write it as JSON. Returns whether the run has passed."""
         failed = [each.number for each in self._outcomes if each.violations]
         sizes = list(growth.in_second_half(self._samples))
-        passed = not failed and not any(each.excessive for each in sizes)
+        passed = complete and not failed and not any(each.excessive for each in sizes)
         if sizes:
             rows = [
                 (f"{e.program}: {e.quantity}", str(e.before), str(e.after), "GREW" * e.excessive)
@@ -166,9 +174,7 @@ def main() -> int:
     """Exit as the help says."""
     status = 0
     try:
-        run = _Run(parse())
-        anyio.run(run.play)
-        status = int(not run.report())
+        status = int(not anyio.run(_Run(parse()).play))
     except* (ChaosError, LabError, ClusterError, OSError) as errors:
         print(f"failed: {errors.exceptions[0]}", file=sys.stderr)
         status = 2

@@ -1,4 +1,4 @@
-"""Faults of nodes, networks and processes. Each ends by itself, and raises LabError if its target is absent."""
+"""Faults of nodes, networks and processes. Each ends by itself, and raises AbsentError if its target is absent."""
 
 from __future__ import annotations
 
@@ -15,11 +15,13 @@ from chaos.lab.network.switch import SWITCH
 from chaos.lab.plan import API_PORT
 from chaos.soak import processes
 from chaos.soak.objects import NODES, SPARED
+from chaos.soak.processes import AbsentError
 from chaos.soak.site import Site
 from chaos.soak.steps import Action, Step
 
 _UNTIL_NOT_READY_S: Final = 55.0
 """After so long, Kubernetes has noticed that a node is off."""
+_SPARED_FROZEN_S: Final = 4.0
 
 
 async def _filter(site: Site, seconds: float, family: str, **rules: str) -> None:
@@ -109,9 +111,12 @@ async def _replica(site: Site, step: Step) -> None:
     role, _, how = step.kind.partition(" ")
     nodes = [node for node in (step.target, *NODES[::-1]) if role in processes.on_node(site.lab, node)]
     if not nodes:
-        raise LabError(f"no {role} runs")
-    fault = _kill if how == "killed" and nodes[0] != SPARED else _freeze
-    await fault(site, Step(step.at, step.action, role, nodes[0], step.seconds))
+        raise AbsentError(f"no {role} runs")
+    if nodes[0] != SPARED:
+        await (_kill if how == "killed" else _freeze)(site, Step(0, "", role, nodes[0], step.seconds))
+    else:
+        # Longer freezes could add up to three failed liveness probes.
+        await _freeze(site, Step(0, "", role, SPARED, min(step.seconds, _SPARED_FROZEN_S)))
 
 
 async def _api_outage(site: Site, step: Step) -> None:
@@ -144,6 +149,8 @@ async def _kube_proxy(site: Site, step: Step) -> None:
 
 async def _flush(site: Site, step: Step) -> None:
     commands = {"conntrack": "conntrack --flush", "relay": "nft delete table ip vipring_relay"}
+    if step.kind == "relay" and "ip vipring_relay" not in await site.shell(step.target, "nft list tables"):
+        raise AbsentError(f"{step.target} has no table of the relay")
     await site.shell(step.target, commands[step.kind])
 
 
@@ -151,7 +158,9 @@ async def _router(site: Site, step: Step) -> None:
     router = site.lab.routers["frr"]
     async with site.locks["router"]:
         if step.kind == "cleared":
-            await router.clear(site.lab.node_address(step.target))
+            if (peer := site.lab.node_address(step.target)) not in await router.sessions():
+                raise AbsentError(f"{step.target} has no session")
+            await router.clear(peer)
         elif step.kind == "restart":
             await router.stop()
             await anyio.sleep(step.seconds)

@@ -234,6 +234,11 @@ class Checker:
         self.waited_for: dict[str, str] = {}
         """The last violation of each check during the latest `settle`, with its time."""
 
+    @property
+    def lasting(self) -> int:
+        """The number of reported violations whose check has not passed since."""
+        return len(self._reported)
+
     async def look(self) -> View:
         """Ask the API server and all speakers. Raises ClusterError or ChaosError."""
         services, _ = await self._site.lab.api.list("/api/v1/services", Service)

@@ -16,6 +16,10 @@ CHILDREN: Final = ("arp", "ndp", "relay", "bfd")
 """The roles of a speaker's child processes."""
 
 
+class AbsentError(LabError):
+    """A step's target does not exist at this moment, because of another step."""
+
+
 class _Process(NamedTuple):
     parent: int
     network: int
@@ -57,9 +61,9 @@ def on_node(lab: Lab, node: str) -> dict[str, int]:
 
 
 def find(lab: Lab, node: str, role: str) -> int:
-    """The pid of a role. Raises LabError if it does not run at this moment."""
+    """The pid of a role. Raises AbsentError if it does not run at this moment."""
     if (pid := on_node(lab, node).get(role)) is None:
-        raise LabError(f"no {role} runs on {node}")
+        raise AbsentError(f"no {role} runs on {node}")
     return pid
 
 

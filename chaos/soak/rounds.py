@@ -10,6 +10,7 @@ from typing import Final
 import anyio
 import msgspec
 
+from chaos.errors import ChaosError
 from chaos.lab.errors import LabError
 from chaos.lab.plan import CLIENT, FAR_CLIENT
 from chaos.soak import invariants, rules
@@ -17,9 +18,11 @@ from chaos.soak.changes import set_maintenance
 from chaos.soak.client import Close, Connection, Hold, Target
 from chaos.soak.invariants import Checker, View
 from chaos.soak.logs import Logs
+from chaos.soak.processes import AbsentError
 from chaos.soak.schedule import ACTIONS
 from chaos.soak.site import Site
 from chaos.soak.steps import Round, Step
+from cluster.errors import ClusterError
 
 _HOSTS: Final = (CLIENT.name, FAR_CLIENT.name)
 _ANSWER_S: Final = 1.0
@@ -41,6 +44,8 @@ class Outcome(msgspec.Struct, frozen=True):
     settled_s: float
     waited_for: dict[str, str]
     """The last violation of each check before they all passed."""
+    lasting: int
+    """The violations of earlier rounds that have not ended. They are reported only once."""
     kept: int
     load: float
 
@@ -68,21 +73,34 @@ class Player:
         """Play a round after `prepare`. Raises ChaosError, LabError or ClusterError if the lab fails."""
         site, before, began, kept = self._site, self._view, time.monotonic(), 0
         assert before is not None
-        site.renumbered.clear()
-        skipped = await self._play_steps(planned.steps, self._targets(before))
+        skipped, violations = await self._play_steps(planned.steps, self._targets(before))
         ended = time.monotonic()
-        violations = await self._checker.settle()
+        violations += await self._checker.settle()
         settled, waited_for = time.monotonic(), self._checker.waited_for
-        if not violations:
-            self._view = await self._checker.look()
-            violations += self._renumbered(before, self._view)
-            kept, broken = await self._planned_move(planned, self._view)
-            violations += broken
+        try:
+            if not violations:
+                self._view = await self._checker.look()
+                violations += self._renumbered(before, self._view)
+                site.renumbered.clear()
+                kept, broken = await self._planned_move(planned, self._view)
+                violations += broken
+        except (ClusterError, ChaosError, LabError) as error:
+            violations.append(f"unreadable: {error}")
         for host in _HOSTS:
             await site.clients[host].ask(Close(), type(None))
         violations += self._logs.new_faults()
         steps_s, settled_s, load = (round(x, 1) for x in (ended - began, settled - ended, os.getloadavg()[0]))
-        return Outcome(planned.number, violations, skipped, steps_s, settled_s, waited_for, kept, load)
+        return Outcome(
+            planned.number,
+            violations,
+            skipped,
+            steps_s,
+            settled_s,
+            waited_for,
+            self._checker.lasting,
+            kept,
+            load,
+        )
 
     def _targets(self, view: View) -> list[Target]:
         return [target for _, target in view.targets(self._site) if target.protocol == "TCP"]
@@ -96,16 +114,21 @@ class Player:
                 found[host, number] = each
         return found
 
-    async def _play_steps(self, steps: Collection[Step], targets: list[Target]) -> list[str]:
-        site, skipped, open_steps = self._site, [], len(steps)
+    async def _play_steps(
+        self, steps: Collection[Step], targets: list[Target]
+    ) -> tuple[list[str], list[str]]:
+        """Returns the steps that found no target, and those that the lab could not carry out."""
+        site, skipped, failed, open_steps = self._site, [], [], len(steps)
 
         async def play(step: Step) -> None:
             nonlocal open_steps
             await anyio.sleep(step.at)
             try:
                 await ACTIONS[step.action].play(site, step)
-            except (LabError, ProcessLookupError) as error:
+            except (AbsentError, ProcessLookupError) as error:
                 skipped.append(f"{step.action} at {step.at} s: {error}")
+            except LabError as error:
+                failed.append(f"lab: {step.action} at {step.at} s: {error}")
             open_steps -= 1
 
         await self._hold(targets)
@@ -120,7 +143,7 @@ class Player:
         running = {pod["metadata"]["name"] for pod in (await site.request("GET", "/api/v1/pods"))["items"]}
         for name in site.backends.keys() - running:
             await site.add_backend(site.backends.pop(name))
-        return skipped
+        return skipped, failed
 
     def _renumbered(self, before: View, after: View) -> list[str]:
         return [
@@ -149,7 +172,9 @@ class Player:
         async def addresses_leave(_: Site, now: View) -> AsyncIterator[str]:
             status = now.speakers[node]
             for vip in status.vips:
-                if not status.maintenance or vip.announcing != (vip.owner == node):
+                # Under policy Local, a node keeps the addresses that no other can serve.
+                stays = vip.owner == node and any(site.services[key].local for key in vip.services)
+                if not status.maintenance or (vip.announcing and not stays):
                     yield f"{node} in maintenance: {vip.address} of {vip.owner} has the claim {vip.claim}"
 
         async def fresh_rules(_: Site, __: View) -> AsyncIterator[str]:
@@ -165,6 +190,8 @@ class Player:
             await self._answered(working, _ANSWER_S)
             await set_maintenance(site, node, on=False)
             violations += await self._checker.settle(invariants.AGREEMENT)
+        if not working:
+            violations.append("connections: none worked before the planned move")
         broken = working - await self._answered(working, _RESUME_S)
         connections = await self._hold()
         for each in (connections[key] for key in sorted(broken)):
