@@ -61,17 +61,18 @@ async def _rotate_secret(site: Site, _: Step) -> None:
 
 async def _tenant(site: Site, step: Step) -> None:
     """Replace the last tenant by a new one: a namespace, a Pod on the target, and Services with new addresses."""
-    for name, pod in list(site.backends.items()):
-        if pod.namespace != DEFAULT:
-            for key in [key for key in site.services if key.startswith(f"{pod.namespace}/")]:
-                await site.delete_service(key)
-            await site.delete_backend(name)
-            await site.request("DELETE", f"/api/v1/namespaces/{pod.namespace}")
-    namespace = f"tenant-{step.kind}"
-    await site.request("POST", "/api/v1/namespaces", {"metadata": {"name": namespace}})
-    await site.add_backend(Backend(namespace, step.target))
-    for key, spec in objects.tenant_services(int(step.kind)).items():
-        await site.put_service(key, spec)
+    async with site.locks[TENANT]:
+        for name, pod in list(site.backends.items()):
+            if pod.namespace != DEFAULT:
+                for key in [key for key in site.services if key.startswith(f"{pod.namespace}/")]:
+                    await site.delete_service(key)
+                await site.delete_backend(name)
+                await site.request("DELETE", f"/api/v1/namespaces/{pod.namespace}")
+        namespace = f"tenant-{step.kind}"
+        await site.request("POST", "/api/v1/namespaces", {"metadata": {"name": namespace}})
+        await site.add_backend(Backend(namespace, step.target))
+        for key, spec in objects.tenant_services(int(step.kind)).items():
+            await site.put_service(key, spec)
 
 
 async def _recreate_service(site: Site, step: Step) -> None:
