@@ -11,8 +11,8 @@ from itertools import groupby
 from time import monotonic
 from typing import Final, cast
 
-from announcer.child import privileges
 from announcer.child.channel import Channel, Link
+from announcer.child.heap import Heap
 from announcer.child.setup import inherited_link, setup
 from announcer.relay.kernel import conntrack
 from announcer.relay.kernel.hostchanges import HostChanges
@@ -76,6 +76,7 @@ class _Shell:
         """None before the first Commit, and after Remove."""
         self._changes = HostChanges()
         self._has_worked = False
+        self._heap = Heap(monotonic())
         """Whether there was a command or a job since memory was last released."""
         self._counters_at = math.inf
         """Infinite unless the speaker follows the counters."""
@@ -193,7 +194,7 @@ class _Shell:
         self._lists.check(now, measure=self._counters_at < math.inf)
         if self._has_worked:
             self._has_worked = bool(self._jobs) or self._resetter.next_deadline() < math.inf
-            privileges.release_memory()
+            self._heap.trim(now)
 
     def _sync(self, tables: Iterable[Table]) -> None:
         """Bring these tables up to date. Then bring the next check forward if needed, and follow the counters."""

@@ -369,10 +369,10 @@ async def _trim_heap() -> None:
     """Return the heap's free pages to the kernel now and then. The C library by itself returns only those at its end."""
     import anyio
 
-    from announcer.child.privileges import release_memory
+    from announcer.child.heap import Heap
 
-    pause_s, longest_s = TRIM_S
+    heap, (pause_s, longest_s) = Heap(anyio.current_time()), TRIM_S
     while True:
         await anyio.sleep(pause_s)
-        release_memory()
+        heap.trim(anyio.current_time())
         pause_s = min(2 * pause_s, longest_s)

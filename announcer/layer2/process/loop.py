@@ -13,8 +13,8 @@ from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
 from time import monotonic
 
-from announcer.child import privileges
 from announcer.child.channel import Channel
+from announcer.child.heap import Heap
 from announcer.layer2.messages import Exited
 from announcer.layer2.process.netlink import RouteSocket
 from announcer.layer2.process.pingsockets import PingSockets
@@ -78,6 +78,7 @@ class _Loop:
         self._receivers: dict[int, tuple[int, socket.socket]] = {}
         self._failed: dict[str, str] = {}
         self._making_known = False
+        self._heap = Heap(monotonic())
         self._turn_at = monotonic()
         """The latest time for the next turn. A longer gap means that this process stalled."""
         self._due_at = self._turn_at
@@ -148,7 +149,7 @@ class _Loop:
         self._pings.follow(self._sockets, now)
         making_known, self._making_known = self._making_known, self._core.making_known()
         if making_known and not self._making_known:
-            privileges.release_memory()
+            self._heap.trim(now)
         deadlines = (self._core.next_deadline(), self._retry_at, self._pings.rest_ends)
         self._due_at = min((deadline for deadline in deadlines if deadline is not None), default=math.inf)
         self._turn_at = min(self._due_at, now + _MAX_SLEEP_S)
