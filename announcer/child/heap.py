@@ -18,13 +18,16 @@ SLACK_SHARE: Final = 0.005
 class Heap:
     """The heap of this process. Times are monotonic seconds."""
 
-    def __init__(self, now: float) -> None:
-        self._next_at = now + PAUSE_S
+    def __init__(self) -> None:
+        self._next_at: float | None = None
         self._most_blocks = 0
 
     def trim(self, now: float) -> None:
         """Return free memory to the kernel. If the heap has grown, empty Python's free lists and attribute cache first."""
-        if now >= self._next_at and sys.getallocatedblocks() > self._most_blocks:
+        if self._next_at is None:
+            # A process that starts has no time to spare.
+            self._next_at = now + PAUSE_S
+        elif now >= self._next_at and sys.getallocatedblocks() > self._most_blocks:
             # Python 3.13 renamed it.
             getattr(sys, "_clear_internal_caches" if sys.version_info >= (3, 13) else "_clear_type_cache")()
             gc.collect()

@@ -371,7 +371,8 @@ async def _trim_heap() -> None:
 
     from announcer.child.heap import Heap
 
-    heap, (pause_s, longest_s) = Heap(anyio.current_time()), TRIM_S
+    heap = Heap()
+    pause_s, longest_s = TRIM_S
     while True:
         await anyio.sleep(pause_s)
         heap.trim(anyio.current_time())

@@ -78,7 +78,7 @@ class _Loop:
         self._receivers: dict[int, tuple[int, socket.socket]] = {}
         self._failed: dict[str, str] = {}
         self._making_known = False
-        self._heap = Heap(monotonic())
+        self._heap = Heap()
         self._turn_at = monotonic()
         """The latest time for the next turn. A longer gap means that this process stalled."""
         self._due_at = self._turn_at

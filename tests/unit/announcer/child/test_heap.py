@@ -23,7 +23,8 @@ def fill_free_lists():
 
 
 def test_the_free_lists_are_emptied():
-    heap = Heap(0)
+    heap = Heap()
+    heap.trim(0)
     heap.trim(PAUSE_S)
     before = sys.getallocatedblocks()
     fill_free_lists()
@@ -33,7 +34,8 @@ def test_the_free_lists_are_emptied():
 
 
 def test_it_collects_only_after_growth_and_a_pause(collections):
-    heap = Heap(0)
+    heap = Heap()
+    heap.trim(0)
     heap.trim(PAUSE_S / 2)
     assert not collections
     heap.trim(PAUSE_S)
