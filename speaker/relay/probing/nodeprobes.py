@@ -418,7 +418,7 @@ class NodeProbes:
         if not self._without_speaker(target.place.node):
             return self.given_up(target.place.node)
         # Without a majority, the silence may have been this node's own.
-        since = max(target.failing_since, self._majority_at)
+        since = max(target.down_since, self._majority_at)
         return self.watches(target.place.node) and self._majority and now >= since + REBOOT_S
 
     def _voters(self) -> list[str]:
@@ -501,6 +501,8 @@ class NodeProbes:
     def _judge_silence(self, target: Target, now: float) -> None:
         quick = target.answered and target.place.node in self._lost and not target.outlives_speaker
         if target.state is not State.SILENT and target.misses >= (QUICK_MISSES if quick else PATIENT_MISSES):
+            if target.booting_until is None:
+                target.down_since = now
             target.failing_since, target.booting_until = now, None
             node = target.place.node
             self._begin_grace(
@@ -512,7 +514,7 @@ class NodeProbes:
         address = target.place.address.packed
         target.sequence = (target.sequence + 1) & 0xFFFF
         silent, link = target.state is State.SILENT, target.place.link
-        # A proof passes no input firewall of the neighbour, so its answer shows a living node whose pings get lost.
+        # A proof bypasses the neighbour's input firewall, so its answer shows a living node whose pings get lost.
         confirms = target.echo_lost and target.state is not State.ALIVE
         target.proof_pending = link is not None and (confirms or self._proof_due(target) <= now)
         target.sent, target.excused = now, False

@@ -39,6 +39,8 @@ class Target:
     proof_misses: int = 0
     proof_pending: bool = False
     booting_until: float | None = None
+    down_since: float = -math.inf
+    """When it last became `down`. A silence during its boot does not change that, nor does another address."""
     grace: Grace | None = None
     paths: PathProofs = field(default_factory=PathProofs)
 

@@ -7,7 +7,7 @@ from announcer.relay.probes import Kind
 from speaker.relay.diagnostics.status import of_neighbours
 from speaker.relay.probing.nodeprobes import BOOT_S, BURST, HOST_S, REBOOT_S, STEADY_S
 from tests.unit.speaker.relay.common import GRACE_S, VIP, to
-from tests.unit.speaker.relay.simulated import ALIVE, DEAD, Cluster, pod_ip
+from tests.unit.speaker.relay.simulated import ALIVE, DEAD, Cluster, Machine, addresses_of, pod_ip
 
 POD = pod_ip("n2")
 
@@ -53,6 +53,26 @@ def test_after_a_short_outage_its_pods_are_used_again_at_once():
     cluster["n2"].powered = True
     cluster.run(2)
     assert not kernel.avoided
+
+
+def test_a_link_that_flaps_during_its_boot_leaves_it_avoided():
+    cluster, kernel = with_one_speaker()
+    for powered, seconds in ((False, 30), (True, 10), (False, 2.5), (True, 5)):
+        cluster["n2"].powered = powered
+        cluster.run(seconds)
+    assert kernel.avoided == {POD}
+
+
+def test_its_replacement_with_another_address_leaves_the_old_pods_avoided():
+    cluster, kernel = with_one_speaker()
+    cluster["n2"].powered = False
+    cluster.run(30)
+    cluster.remove_node("n2")
+    cluster.run(16)
+    cluster.machines["n2"] = Machine("n9")
+    cluster.set_node("n2", addresses=[each.ip for each in addresses_of("n9")])
+    cluster.run(BOOT_S / 2)
+    assert kernel.avoided == {POD}
 
 
 def test_an_outage_of_the_speakers_own_network_is_no_reboot_of_the_others():
