@@ -167,6 +167,8 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
     args = parser.parse_args(argv)
     if not 0 < args.minutes < math.inf:
         parser.error("--minutes must be above 0")
+    if args.replay and args.out.resolve() in args.replay.resolve().parents:
+        parser.error(f"the results would replace those beside {args.replay}; give --out another directory")
     return args
 
 

@@ -72,6 +72,12 @@ def test_the_duration_is_checked(minutes):
         parse([f"--minutes={minutes}"])
 
 
+def test_a_replay_does_not_replace_its_own_schedule():
+    assert parse(["--replay=build/soak/schedule.jsonl", "--out=build/soak-again"])
+    with pytest.raises(SystemExit):
+        parse(["--replay=build/soak/schedule.jsonl"])
+
+
 def grown(usage_at):
     samples = [Sample(minute * 60, {"speaker": usage_at(minute)}) for minute in range(1, 91)]
     return [each.quantity for each in growth.in_second_half(samples) if each.excessive]
