@@ -76,8 +76,8 @@ class _Shell:
         """None before the first Commit, and after Remove."""
         self._changes = HostChanges()
         self._has_worked = False
-        self._heap = Heap()
         """Whether there was a command or a job since memory was last released."""
+        self._heap = Heap()
         self._counters_at = math.inf
         """Infinite unless the speaker follows the counters."""
         self._sent_counters = Counters()

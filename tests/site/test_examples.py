@@ -213,6 +213,14 @@ def test_a_module_takes_the_flags_and_cases(called: list[list[str]], tmp_path, m
         parsers[module]([word for word in arguments if word != "--help"])
 
 
+def test_a_command_that_changes_a_value_keeps_the_charts_version() -> None:
+    changing = [
+        words for page in calls("helm", BLOCKS) for words in page.values[0] if "--reuse-values" in words
+    ]
+    assert changing
+    assert [words for words in changing if "--version" not in words] == []
+
+
 @pytest.mark.parametrize("called", calls("flux"))
 def test_flux_names_the_release_of_the_example(called: list[list[str]]) -> None:
     """Flux is not installed, so its other flags are not checked."""
