@@ -71,6 +71,7 @@ def test_its_replacement_with_another_address_leaves_the_old_pods_avoided():
     cluster.run(16)
     cluster.machines["n2"] = Machine("n9")
     cluster.set_node("n2", addresses=[each.ip for each in addresses_of("n9")])
+    cluster["n1"].core.set_speakers(["n1"], cluster.now)
     cluster.run(BOOT_S / 2)
     assert kernel.avoided == {POD}
 
