@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator, Iterable
 from typing import Final
 
 import anyio
+from msgspec.structs import replace
 
 from chaos.lab.errors import LabError
 from chaos.lab.network.switch import SWITCH
@@ -109,14 +110,15 @@ async def _freeze(site: Site, step: Step) -> None:
 async def _replica(site: Site, step: Step) -> None:
     """Kill or freeze a controller or a reporter. On the spared node it is only frozen."""
     role, _, how = step.kind.partition(" ")
-    nodes = [node for node in (step.target, *NODES[::-1]) if role in processes.on_node(site.lab, node)]
-    if not nodes:
+    running = (node for node in (step.target, *NODES[::-1]) if role in processes.on_node(site.lab, node))
+    if (node := next(running, None)) is None:
         raise AbsentError(f"no {role} runs")
-    if nodes[0] != SPARED:
-        await (_kill if how == "killed" else _freeze)(site, Step(0, "", role, nodes[0], step.seconds))
-    else:
+    found = replace(step, kind=role, target=node)
+    if node == SPARED:
         # Longer freezes could add up to three failed liveness probes.
-        await _freeze(site, Step(0, "", role, SPARED, min(step.seconds, _SPARED_FROZEN_S)))
+        await _freeze(site, replace(found, seconds=min(step.seconds, _SPARED_FROZEN_S)))
+    else:
+        await (_kill if how == "killed" else _freeze)(site, found)
 
 
 async def _api_outage(site: Site, step: Step) -> None:

@@ -27,7 +27,7 @@ from chaos.lab.settings import LabSettings, Program
 from chaos.soak import client, objects
 from chaos.soak.objects import DEFAULT, NODES, SYSTEM, Backend, Spec
 from chaos.stage import Stage
-from cluster.errors import ApiError, ClusterError
+from cluster.errors import ClusterError
 
 T = TypeVar("T")
 
@@ -90,9 +90,8 @@ class Site:
             except ClusterError as error:
                 if error.status in (404, 409):
                     return None
-                # A server that has just started refuses everybody.
-                refused = isinstance(error, ApiError) and error.status in (400, 422)
-                if refused or time.monotonic() > deadline:
+                # Only an invalid request is final. A server that has just started answers 401 or 403.
+                if error.status in (400, 422) or time.monotonic() > deadline:
                     raise
             await anyio.sleep(0.5)
 
@@ -197,7 +196,7 @@ async def _install(site: Site) -> None:
     await lab.apply([install.secret(install.random_key()), *objects.layer2_resources()])
     # So the two controllers run on the first two nodes, of which one is spared.
     for node in NODES[2:]:
-        await site.patch_node(node, {"spec": {"unschedulable": True}})
+        await site.stage.cordon(node, True)
     await lab.apply(install.vipring(["--reset-connections"]))
     for node in NODES:
         await site.add_backend(Backend(DEFAULT, node, few=node in NODES[1:3]))
@@ -205,7 +204,7 @@ async def _install(site: Site) -> None:
         await site.put_service(key, spec)
     await site.stage.ring_is(NODES, _START_S)
     for node in NODES[2:]:
-        await site.patch_node(node, {"spec": {"unschedulable": False}})
+        await site.stage.cordon(node, False)
     (lab.run_dir / FRESH_BOOTS).touch()
 
 
