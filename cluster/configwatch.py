@@ -41,6 +41,7 @@ class ConfigWatch:
     Only BGP needs these two, so nothing waits for a missing right to them. `on_trouble` is given the plural of the kind.
     The stored last valid pools are watched only by a process that starts while the live ones are invalid.
     `on_sources` is called after every change of `sources` or `complete`, also if the reading stays the same.
+    `on_every_node` is for speakers, which spread their lists of Nodes in a large cluster.
     """
 
     def __init__(
@@ -54,6 +55,7 @@ class ConfigWatch:
         on_reading: Callable[[Reading], None],
         on_trouble: Callable[[str, Trouble | Recovered | ObjectSkipped], None],
         on_sources: Callable[[], None] = lambda: None,
+        on_every_node: bool = False,
     ) -> None:
         self.namespace = namespace
         self.sources = Sources(lb_class)
@@ -64,6 +66,7 @@ class ConfigWatch:
         self._on_reading = on_reading
         self._on_trouble = on_trouble
         self._on_sources = on_sources
+        self._on_every_node = on_every_node
         self._watched: set[str] = set()
         self._listed: set[str] = set()
         self._absent: set[str] = set()
@@ -219,6 +222,7 @@ class ConfigWatch:
             rng=self._rng,
             on_trouble=partial(self._trouble, plural),
             on_watching=watching,
+            per_node=self._on_every_node and plural == "nodes",
         )
         tasks.start_soon(reflector.run, changed)
 

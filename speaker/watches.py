@@ -10,6 +10,7 @@ from typing import Never, TypeVar
 
 import anyio
 import structlog
+from msgspec.structs import replace
 
 from cluster import markedpods
 from cluster.address import by_number
@@ -82,6 +83,7 @@ class KubernetesWatches:
             rng=self._rng,
             on_reading=lambda reading: self._put(partial(self.take_reading, reading)),
             on_trouble=self._trouble,
+            on_every_node=True,
         )
         self.lookup.client = client
         services = Reflector(
@@ -99,6 +101,7 @@ class KubernetesWatches:
             "/api/v1/nodes",
             Node,
             read=read_node,
+            per_node=True,
             rng=self._rng,
             on_trouble=partial(self._trouble, "nodes"),
         )
@@ -120,6 +123,7 @@ class KubernetesWatches:
                 f"/api/v1/namespaces/{options.ring.namespace}/pods",
                 Pod,
                 label_selector=options.ring.labels,
+                per_node=True,
                 rng=self._rng,
                 on_trouble=partial(self._trouble, "pods"),
             )
@@ -236,7 +240,7 @@ class KubernetesWatches:
             self._state.decider.remove_node(change.obj.metadata.name)
             self._state.peers.remove_node(change.obj.metadata.name)
             self._state.node_gone(change.obj.metadata.name)
-        else:
+        elif _differs(change):
             self._state.decider.set_node(change.obj)
             self._state.peers.set_node(change.obj)
             for prober in self._state.probers():
@@ -245,11 +249,12 @@ class KubernetesWatches:
     def _pod(self, change: Upserted[Pod] | Deleted[Pod]) -> None:
         if isinstance(change, Deleted):
             self._state.peers.remove_pod(change.obj.metadata.name)
-        else:
+            self._on_pods()
+        elif _differs(change):
             self._state.peers.set_pod(change.obj)
             if (value := self._drill.wanted(change.obj)) is not None:
                 end(value, [each.pid for each in self._state.announcers if isinstance(each, ProcessOwner)])
-        self._on_pods()
+            self._on_pods()
 
     def take_reading(self, reading: Reading) -> None:
         """Apply and log what the active source of configuration says."""
@@ -308,3 +313,11 @@ class KubernetesWatches:
     def _source(self) -> dict[str, str]:
         """The field that names the ConfigMap in a log line, where there is or should be one."""
         return {"configmap": self._options.config_name} if self._state.config_source == "configmap" else {}
+
+
+def _differs(change: Upserted[Node] | Upserted[Pod]) -> bool:
+    """Whether a field that speakers read has changed. A kubelet's periodic status update changes only the resourceVersion."""
+    new, old = change.obj, change.old
+    if old is None:
+        return True
+    return old != replace(new, metadata=replace(new.metadata, resource_version=old.metadata.resource_version))

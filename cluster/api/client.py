@@ -22,6 +22,7 @@ import anyio.to_thread
 import httpx2
 import msgspec
 
+from cluster.api.compression import GzipDecoder
 from cluster.api.credentials import Access, in_cluster_access
 from cluster.api.kubeconfig import kubeconfig_access, kubeconfig_paths
 from cluster.api.pace import Pace
@@ -52,6 +53,8 @@ _MAX_BODY_BYTES = 64 * 2**20
 _MAX_ERROR_BYTES = 64 * 2**10
 # OpenSSL's X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED.
 _OUT_OF_VALIDITY = (9, 10)
+# For lists only. kube-apiserver compresses responses above 128 KiB, which 250 objects of over 525 bytes reach.
+_ACCEPT_GZIP = {"Accept-Encoding": "gzip"}
 
 
 def _keepalive_options(dead_peer_s: int) -> list[tuple[int, int, int]]:
@@ -187,7 +190,9 @@ class ApiClient:
         data = None
         while data is None:
             try:
-                data = await self._body("GET", path, {"limit": str(limit), **params}, MAX_OBJECT_BYTES)
+                data = await self._body(
+                    "GET", path, {"limit": str(limit), **params}, MAX_OBJECT_BYTES, None, _ACCEPT_GZIP
+                )
             except TooLargeError:
                 if limit <= 1:
                     raise
@@ -270,7 +275,8 @@ class ApiClient:
         **params: str,
     ) -> bytes:
         """The body of a successful answer, undecoded (pod logs, Tables, objects to send back whole)."""
-        return await self._body(method, path, params, _MAX_BODY_BYTES, body, content_type)
+        headers = {} if body is None else {"Content-Type": content_type}
+        return await self._body(method, path, params, _MAX_BODY_BYTES, body, headers)
 
     async def _body(
         self,
@@ -278,13 +284,13 @@ class ApiClient:
         path: str,
         params: Mapping[str, str],
         most_bytes: int,
-        body: bytes | None = None,
-        content_type: str = "",
+        body: bytes | None,
+        headers: Mapping[str, str],
     ) -> bytes:
         await anyio.sleep(self._pace.turn(time.monotonic()))
         try:
             with anyio.fail_after(2 * self._request_timeout_s):
-                async with self._exchange(method, path, params, body, content_type) as response:
+                async with self._exchange(method, path, params, body, headers) as response:
                     return await _bounded_body(response, most_bytes, f"{method} {self.shown}{path}")
         except TimeoutError:
             raise UnreachableError(
@@ -304,7 +310,7 @@ class ApiClient:
             try:
                 with anyio.fail_after(self._request_timeout_s):
                     response = await stack.enter_async_context(
-                        self._exchange("GET", path, {**params, "watch": "true"}, None, "", streaming=True)
+                        self._exchange("GET", path, {**params, "watch": "true"}, None, {}, streaming=True)
                     )
             except TimeoutError:
                 raise UnreachableError(
@@ -320,14 +326,14 @@ class ApiClient:
         path: str,
         params: Mapping[str, str],
         body: bytes | None,
-        content_type: str,
+        headers: Mapping[str, str],
         *,
         streaming: bool = False,
     ) -> AsyncIterator[httpx2.Response]:
         """One request with a good answer; on 401 once more if the credentials have another token by then."""
         for last_try in (False, True):
             sent_at = time.monotonic()
-            async with self._send(method, path, params, body, content_type, streaming) as response:
+            async with self._send(method, path, params, body, headers, streaming) as response:
                 if response.is_success:
                     self._pace.answered()
                     yield response
@@ -346,12 +352,10 @@ class ApiClient:
         path: str,
         params: Mapping[str, str],
         body: bytes | None,
-        content_type: str,
+        extra_headers: Mapping[str, str],
         streaming: bool,
     ) -> AsyncIterator[httpx2.Response]:
-        headers = list(self._access.headers)
-        if body is not None:
-            headers.append(("Content-Type", content_type))
+        headers = [*self._access.headers, *extra_headers.items()]
         if self._access.token is not None:
             headers.append(("Authorization", f"Bearer {self._access.token.current()}"))
         extensions = {"sni_hostname": self._access.server_name} if self._access.server_name else {}
@@ -395,9 +399,21 @@ async def _chunks(response: httpx2.Response, what: str) -> AsyncGenerator[bytes,
         raise _unreachable(what, error) from error
 
 
+async def _decompressed(chunks: AsyncIterator[bytes], what: str) -> AsyncGenerator[bytes, None]:
+    decoder = GzipDecoder(what)
+    async for chunk in chunks:
+        for piece in decoder.feed(chunk):
+            yield piece
+            await anyio.lowlevel.checkpoint()
+    decoder.finish()
+
+
 async def _bounded_body(response: httpx2.Response, limit: int, what: str) -> bytes:
-    body = bytearray()
-    async for chunk in _chunks(response, what):
+    """`limit` applies to the decompressed bytes."""
+    body, chunks = bytearray(), _chunks(response, what)
+    if response.headers.get("Content-Encoding", "").lower() == "gzip":
+        chunks = _decompressed(chunks, what)
+    async for chunk in chunks:
         body += chunk
         if len(body) > limit:
             # The traceback may outlive the next request.

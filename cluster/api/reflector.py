@@ -48,6 +48,7 @@ class Reflector(Generic[T]):
 
     `read` decides what is held of each object. With `selectors_optional`, it also discards all that the selectors would,
     so they are left out where the server refuses them. `before_relist` is awaited before any list but the first is handed over.
+    `per_node` is that of `ListWatch`.
     """
 
     def __init__(
@@ -66,6 +67,7 @@ class Reflector(Generic[T]):
         read: Read[T] | None = None,
         selectors_optional: bool = False,
         before_relist: Callable[[], Awaitable[None]] | None = None,
+        per_node: bool = False,
     ) -> None:
         self.path = path
         self._client = client
@@ -76,7 +78,7 @@ class Reflector(Generic[T]):
         self._read = read
         self._before_relist = before_relist
         self._selectors_optional = selectors_optional
-        self._core = ListWatch(item, rng=rng, backoff=backoff, limit=page_limit, read=read)
+        self._core = ListWatch(item, rng=rng, backoff=backoff, limit=page_limit, read=read, per_node=per_node)
         self._handler: Callable[[Change[T]], None] = _ignore
         self._outputs: deque[Output[T]] = deque()
         """Those not yet handled. `run` and `list_part` both take from the front, so the order stays."""

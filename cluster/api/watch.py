@@ -26,6 +26,7 @@ import msgspec
 
 from cluster.api.backoff import MAX_RETRY_AFTER_S, Backoff
 from cluster.api.outages import OUTAGE_S, Event, Outages
+from cluster.api.relisting import RelistSlot
 from cluster.api.wire import (
     MAX_OBJECT_BYTES,
     MAX_PAGES,
@@ -160,7 +161,7 @@ class ListWatch(Generic[T]):
 
     Call `start` once, then drain `take_outputs` after every input. `store` maps `namespace/name` to the
     objects known. Nothing that the server sends raises. `read` replaces the decoding as `item`; an object of which it
-    holds nothing counts as deleted.
+    holds nothing counts as deleted. `per_node`: the kind has one object for each node, and every node lists it (`relisting.py`).
     """
 
     def __init__(
@@ -171,6 +172,7 @@ class ListWatch(Generic[T]):
         backoff: Backoff | None = None,
         limit: int = 250,
         read: Read[T] | None = None,
+        per_node: bool = False,
     ) -> None:
         self._read = read or msgspec.json.Decoder(item).decode
         self._rng = rng
@@ -178,6 +180,7 @@ class ListWatch(Generic[T]):
         self._limit = limit
         self._state = _State.IDLE
         self._store: dict[str, T] = {}
+        self._slot = RelistSlot(self._store if per_node else (), rng)
         self._pages: dict[str, T] = {}
         self._next_limit = limit
         self._asked_for = 0
@@ -365,6 +368,8 @@ class ListWatch(Generic[T]):
         if not isinstance(error, ApiError) or error.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             self._outages.handle(Event.NO_ANSWER, now)
             self._awaits_server |= not self._watching()
+            if not self._continue_token:
+                self._slot.release()
         elif self._state is _State.COMPARING:
             self._outages.handle(Event.COMPARISON_REFUSED, now)
         else:
@@ -401,23 +406,28 @@ class ListWatch(Generic[T]):
         was_listing = self._outages.must_list
         self._outages.handle(Event.WATCH_BROKEN, now)
         self._outages.before_retry(now)
-        if self._outages.must_list and not was_listing:
+        if self._outages.must_list and not was_listing and not self._slot.needed:
             self._list_soon(now)
         else:
             self._request()
 
     def _list_soon(self, now: float) -> None:
         """All clients have the same reason to list, and must not do it at once."""
-        self._pause(self._backoff.spread(), now)
+        if self._slot.needed:
+            self._awaits_server = False
+            self._pause(self._slot.draw(), now)
+        else:
+            self._pause(self._backoff.spread(), now)
 
     def _request(self) -> None:
         """Ask for what is needed now."""
         self._buffer.clear()
         self._deadline = None
-        if self._outages.must_list:
+        if self._outages.must_list and not self._slot.needed:
             self._state = _State.LISTING
             self._outputs.append(RequestPage(self._next_limit, self._continue_token))
-        elif self._outages.must_compare:
+        elif self._outages.must_list or self._outages.must_compare:
+            # Before a list, this cheap request finds out when the server answers again.
             self._state = _State.COMPARING
             self._outputs.append(RequestPage(1, "", version_only=True))
         else:
@@ -438,6 +448,7 @@ class ListWatch(Generic[T]):
         """The list is complete."""
         fresh = self._pages
         self._forget_pages(now)
+        self._slot.release()
         self._parts.clear()
         self._merge(fresh, list(self._store))
         if not self._synced:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterable
+from unittest.mock import Mock
 
 import pytest
 from structlog.testing import capture_logs
@@ -13,7 +14,7 @@ from cluster.api.watch import Deleted, ObjectSkipped, Trouble, Upserted
 from cluster.config.model import Config
 from cluster.config.reading import Refusal, read_config
 from cluster.config.sources import Reading
-from cluster.objects import ConfigMap, Node, NodeCondition, NodeStatus, ObjectMeta
+from cluster.objects import ConfigMap, Node, NodeCondition, NodeStatus, ObjectMeta, Pod
 from speaker.options import SpeakerOptions
 from speaker.watches import KubernetesWatches
 from tests import resources
@@ -196,3 +197,28 @@ def test_a_silent_node_is_forgotten_once_it_and_its_pod_are_deleted(pod_first: b
         delete()
         assert speaker.peers.running() == []
     assert not speaker.peers._silent
+
+
+@pytest.mark.parametrize("kind", [Node, Pod])
+def test_a_new_resource_version_alone_causes_no_work(kind) -> None:
+    speaker = Mock()
+    feed = KubernetesWatches(
+        options=SpeakerOptions(node_name="n1"),
+        state=speaker,
+        rng=random.Random(1),
+        put=Mock(),
+        on_pods=speaker.on_pods,
+    )
+    speaker.probers.return_value = []
+    handle, old = feed._node if kind is Node else feed._pod, kind(ObjectMeta("n2", resource_version="1"))
+    handle(Upserted(kind(ObjectMeta("n2", resource_version="2")), old))
+    assert not speaker.mock_calls
+    handle(Upserted(kind(ObjectMeta("n2", resource_version="2", labels={"rack": "a"})), old))
+    assert speaker.mock_calls
+
+
+def test_only_the_lists_of_nodes_and_pods_wait_longer_in_a_large_cluster(monkeypatch) -> None:
+    monkeypatch.setattr("speaker.watches.Reflector", reflector := Mock())
+    options = Mock(lb_class="", resets=False)
+    KubernetesWatches(options=options, state=state(), rng=random.Random(1), put=Mock()).watches(Mock())
+    assert [each.args[2] for each in reflector.call_args_list if each.kwargs.get("per_node")] == [Node, Pod]

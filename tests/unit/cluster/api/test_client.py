@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import gzip
 import re
 import sys
 from collections.abc import AsyncIterator
@@ -16,6 +17,7 @@ import pytest
 
 from cluster.api.client import ApiClient, _reason
 from cluster.api.credentials import Access, StaticToken, TokenFile, TokenSource
+from cluster.api.wire import MAX_OBJECT_BYTES
 from cluster.errors import ApiError, BadResponseError, ClusterError, CredentialsError, UnreachableError
 from cluster.objects import ConfigMap, Service
 from tests.simulation.controller.clock import run_virtually
@@ -391,3 +393,17 @@ async def test_raw_json_stays_whole() -> None:
     value = {"metadata": {"name": "x"}, "spec": {"unknown": [1, {"deep": None}]}}
     async with served(answering((200, value))) as (client, _):
         assert msgspec.json.decode(await client.raw("GET", "/x")) == value
+
+
+@pytest.mark.system
+async def test_a_list_accepts_gzip_and_its_size_limit_counts_decompressed_bytes() -> None:
+    async def handler(request: Request, answer: Answer) -> None:
+        padding = b" " * MAX_OBJECT_BYTES if request.query["limit"] == "250" else b""
+        body = msgspec.json.encode({"items": [service("web", 3)]}) + padding
+        await answer.body(gzip.compress(body, 1), Content_Encoding="gzip")
+
+    async with served(handler) as (client, server):
+        found, _ = await client.list(SERVICES, Service)
+    assert [each.metadata.key for each in found] == ["d/web"]
+    asked = [(each.query["limit"], each.headers["accept-encoding"]) for each in server.requests]
+    assert asked == [("250", "gzip"), ("31", "gzip")]
