@@ -84,6 +84,7 @@ class Speakers:
         self.any_answered = False
         self._own_node = own_node
         self._speakers: dict[str, _Speaker] = {}
+        self._last_alive: frozenset[str] = frozenset()
 
     def __len__(self) -> int:
         return len(self._speakers)
@@ -98,8 +99,7 @@ class Speakers:
             rank = zlib.crc32(f"{self._own_node}/{name}".encode())
             speaker = self._speakers[name] = before.get(name) or _Speaker(address, rank)
             speaker.address = address
-        for speaker in self._speakers.values():
-            self._judge(speaker)
+        self._judge(self._speakers.values())
         self.followed = [name for name in self.followed if name in addresses]
 
     @property
@@ -157,10 +157,14 @@ class Speakers:
         if ask.sent_at < speaker.as_of:
             # It may be older than the last answer. If it is newer, the next request that waits returns at once.
             return opinion
+        if opinion.alive == self._last_alive:
+            # Speakers mostly agree. With a set for each, memory would grow with the square of the number of nodes.
+            opinion = msgspec.structs.replace(opinion, alive=self._last_alive)
+        self._last_alive = opinion.alive
         before, speaker.opinion, speaker.boot = speaker.opinion, opinion, opinion.boot
         speaker.as_of, speaker.failed_at, speaker.error = ask.sent_at, -math.inf, ""
         speaker.resets = opinion.resets
-        self._judge(speaker)
+        self._judge([speaker])
         self.any_answered = True
         return before
 
@@ -232,8 +236,11 @@ class Speakers:
             if each.opinion is not None and each.credible and each.as_of >= since
         }
 
-    def _judge(self, speaker: _Speaker) -> None:
-        opinion = speaker.opinion
-        speaker.credible = opinion is not None and (
-            2 * len(opinion.alive & self._speakers.keys()) > len(self) or (len(self) == 2 and opinion.gateway)
-        )
+    def _judge(self, speakers: Collection[_Speaker]) -> None:
+        distinct = {each.opinion.alive for each in speakers if each.opinion is not None}
+        majorities = {alive for alive in distinct if 2 * len(alive & self._speakers.keys()) > len(self)}
+        for speaker in speakers:
+            opinion = speaker.opinion
+            speaker.credible = opinion is not None and (
+                opinion.alive in majorities or (len(self) == 2 and opinion.gateway)
+            )

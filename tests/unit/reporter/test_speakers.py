@@ -28,3 +28,9 @@ def test_news_that_ends_an_earlier_waiting_request_is_asked_for_again_at_once(sp
     speakers.receive_opinion(Ask("n1", "a1", 2.0), opinion("n1"), 2.1)
     speakers.receive_opinion(Ask("n1", "a1", 0.0, ""), opinion("n1", "n3"), 3.0)
     assert speakers.follow(3.0) == [Ask("n1", "a1", 3.0, opinion("n1").revision)]
+
+
+def test_speakers_that_agree_share_one_set_of_live_nodes(speakers):
+    for node in ("n1", "n2", "n3"):
+        speakers.receive_opinion(Ask(node, "a", 1.0), opinion(node), 1.1)
+    assert len({id(each.opinion.alive) for each in speakers.voters(())}) == 1
