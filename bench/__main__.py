@@ -21,7 +21,17 @@ from statistics import mean
 
 from bench.facts import RESULTS, ROOT
 
-SUITES = ("compare", "services", "dns_and_edits", "interruptions", "nodes", "website", "visitors", "spread")
+SUITES = (
+    "compare",
+    "services",
+    "dns_and_edits",
+    "interruptions",
+    "nodes",
+    "website",
+    "visitors",
+    "spread",
+    "scale",
+)
 """These keep a directory of results, with the load average of each run."""
 OPTIONS = {
     "outages": "",

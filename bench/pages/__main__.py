@@ -2,12 +2,24 @@
 
 import sys
 
-from bench.pages import compare, cost, failover, nodes, ring, services, spread, switch, visitors, website
+from bench.pages import (
+    compare,
+    cost,
+    failover,
+    nodes,
+    ring,
+    scale,
+    services,
+    spread,
+    switch,
+    visitors,
+    website,
+)
 
 
 def main() -> int:
     """Write all pages."""
-    for page in (compare, cost, failover, nodes, ring, services, spread, switch, visitors, website):
+    for page in (compare, cost, failover, nodes, ring, scale, services, spread, switch, visitors, website):
         page.write()
     return 0
 

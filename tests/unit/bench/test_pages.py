@@ -9,7 +9,7 @@ import pytest
 from bench import arp
 from bench.compare.results import recorded
 from bench.limits import Limit
-from bench.pages import compare, cost, failover, marks, nodes, ring, services, spread, switch, website
+from bench.pages import compare, cost, failover, marks, nodes, ring, scale, services, spread, switch, website
 from chaos.results import Phases, Result, Run, conclude, summarise
 from chaos.scenarios import SCENARIOS
 
@@ -41,7 +41,7 @@ def result(scenario: str = "power-off", runs: tuple[Run, ...] = RUNS, **promise:
 
 @pytest.mark.parametrize(
     "page",
-    [compare, cost, failover, nodes, ring, services, spread, switch, website],
+    [compare, cost, failover, nodes, ring, scale, services, spread, switch, website],
     ids=lambda page: page.__name__,
 )
 def test_a_page_says_what_was_measured(page) -> None:
