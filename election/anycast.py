@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
+from collections.abc import Set as AbstractSet
 from functools import partial
 from typing import NamedTuple
 
@@ -30,6 +31,16 @@ def announces(election: Election, service: ServiceView, address: Address) -> Cal
     peer cannot. A cordon withdraws no route, because the other nodes' sessions may be down: it makes the route a backup.
     """
     return partial(_answer, election, service, election.homes.get(address), rule_of([service], Order.CURRENT))
+
+
+def announcing_nodes(
+    election: Election, service: ServiceView, address: Address, among: AbstractSet[str]
+) -> Iterator[str]:
+    """Those of these nodes that announce an address for this Service. Only the nodes that it admits are examined."""
+    rule, homes = rule_of([service], Order.CURRENT), election.homes.get(address)
+    for node in among if rule.nodes is None else among & rule.nodes:
+        if _answer(election, service, homes, rule, node).refusal is None:
+            yield node
 
 
 def _answer(

@@ -65,6 +65,15 @@ def rule_of(services: Sequence[ServiceView], order: Order, *, serving_alike: boo
     return Rule(text, frozenset(nodes), weights, frozenset() if serving_alike else frozenset(nodes - ready))
 
 
+def differing_nodes(one: Rule, other: Rule) -> frozenset[str] | None:
+    """The nodes that two rules admit or rank differently. None if that may be any node."""
+    if one.text != other.text or (one.nodes is None) != (other.nodes is None):
+        return None
+    admitted = (one.nodes or frozenset()) ^ (other.nodes or frozenset())
+    weighted = (node for node, _ in one.weights.items() ^ other.weights.items())
+    return admitted.union(one.ending ^ other.ending, weighted)
+
+
 def address_refusal(
     node: str, homes: Collection[str] | None, rule: Rule, services: Iterable[ServiceView], order: Order
 ) -> Reason | None:

@@ -8,7 +8,7 @@ from collections.abc import Set as AbstractSet
 from types import MappingProxyType
 from typing import Final, TypeAlias
 
-from election.candidates import Rule, address_refusal, rule_of
+from election.candidates import Rule, address_refusal, differing_nodes, rule_of
 from election.lost import LostSegments
 from election.model import Address, Network, NodeView, Ranking, Reason, ServiceView, node_refusal
 from election.order import Order, digest, digests
@@ -64,7 +64,7 @@ class Election:
         self._touched: dict[Address, str | None] = {}
         self._services: dict[str, ServiceView] = {}
         self._nodes: dict[str, NodeView] = {}
-        self._members: frozenset[str] | None = None
+        self._members: set[str] | None = None
         self._entries: dict[Address, _Entry] = {}
         self._owners: dict[Address, str | None] = {}
         self._owned: dict[str, set[Address]] = {}
@@ -138,11 +138,19 @@ class Election:
     def set_members(self, live: Iterable[str] | None) -> set[Address]:
         """Replace the set of nodes with a live speaker; None if membership is unknown or off."""
         before = self._members
-        self._members = None if live is None else frozenset(live)
+        self._members = None if live is None else set(live)
         if before is None or self._members is None:
             self._refresh(self._known() | self._eligible | set(self._owned))
         else:
-            self._refresh(set(before ^ self._members))
+            self._refresh(before ^ self._members)
+        return self._changed()
+
+    def set_member(self, node: str, *, alive: bool) -> set[Address]:
+        """Add one node to those with a live speaker, or remove it. Unknown membership counts as empty."""
+        if self._members is None:
+            return self.set_members([node] if alive else [])
+        (self._members.add if alive else self._members.discard)(node)
+        self._refresh({node})
         return self._changed()
 
     def set_lost(self, node: str, prefixes: AbstractSet[Network]) -> set[Address]:
@@ -195,6 +203,11 @@ class Election:
     def eligible(self) -> AbstractSet[str]:
         """A live view of the nodes that may announce addresses at all; a Service may admit fewer."""
         return self._eligible
+
+    @property
+    def maintenance_nodes(self) -> AbstractSet[str]:
+        """A live view of the nodes for which `in_maintenance` is true."""
+        return self._spared
 
     def owners(self) -> Mapping[Address, str | None]:
         """A live read-only view of all addresses and their owners."""
@@ -314,11 +327,12 @@ class Election:
             return None
         return Reason.SEGMENT_LOST
 
-    def _candidates(self, address: Address, rule: Rule) -> set[str]:
+    def _candidates(self, address: Address, rule: Rule, among: set[str] | None = None) -> set[str]:
         lost = self._lost.nodes(address)
         if rule.nodes is None:
-            return self._eligible - lost
-        return {node for node in rule.nodes - lost if node in self._eligible or not self._ineligible(node)}
+            return (self._eligible if among is None else self._eligible & among) - lost
+        admitted = (set(rule.nodes) if among is None else among & rule.nodes) - lost
+        return admitted.difference(filter(self._ineligible, admitted - self._eligible))
 
     def _by_preference(self, rule: Rule, nodes: Sequence[str]) -> Sequence[str]:
         """Candidates that are in the order of their digests, best first."""
@@ -362,12 +376,18 @@ class Election:
         if entry is None:
             entry = self._entries[address] = _Entry(keys, rule)
             self._owners[address] = None
-        elif entry.rule == rule:
-            entry.keys = keys
+            self._elect(address, entry)
             return
+        entry.keys = keys
+        if entry.rule == rule:
+            return
+        before, entry.rule = entry.rule, rule
+        owner, changed = self._owners[address], differing_nodes(before, rule)
+        if owner is None or changed is None or owner in changed or self._ineligible(owner):
+            self._elect(address, entry)
         else:
-            entry.keys, entry.rule = keys, rule
-        self._elect(address, entry)
+            # The owner still ranks before every node that both rules treat alike.
+            self._elect(address, entry, among={owner, *changed})
 
     def _settle_homes(self, node: str, before: AbstractSet[Address], after: AbstractSet[Address]) -> None:
         """A Node has other addresses of its own."""
@@ -404,12 +424,16 @@ class Election:
         for address in tuple(self._owned.get(node, ())):
             self._elect(address, self._entries[address])
 
-    def _elect(self, address: Address, entry: _Entry) -> None:
-        """Rank all candidates of one address."""
-        hashed = digests(self._candidates(address, entry.rule), entry.rule.text)
-        nodes = _by_value(hashed)
-        entry.by_digest = nodes if self.keeps_rankings else ()
-        best = next(iter(self._by_preference(entry.rule, nodes)), None)
+    def _elect(self, address: Address, entry: _Entry, among: set[str] | None = None) -> None:
+        """Find the best candidate of one address, optionally `among` some nodes only."""
+        rule = entry.rule
+        hashed = digests(self._candidates(address, rule, among), rule.text)
+        entry.by_digest = _by_value(hashed) if self.keeps_rankings else ()
+        # Most nodes differ only in their digest, so only the first of those needs a whole rank.
+        finalists = hashed.keys() & self._spared.union(rule.ending, rule.weights)
+        if ordinary := hashed.keys() - finalists if finalists else hashed:
+            finalists.add(min(ordinary, key=hashed.__getitem__))
+        best = min(finalists, key=lambda node: (self._preference(rule, node), hashed[node]), default=None)
         entry.best = None if best is None else (*self._preference(entry.rule, best), hashed[best])
         self._move(address, best)
 

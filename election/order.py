@@ -32,3 +32,9 @@ def digests(nodes: Iterable[str], text: str) -> dict[str, bytes]:
     """The `digest` of each node, at a lower cost than one by one."""
     tail, sha256 = f"#{text}".encode(), hashlib.sha256
     return {node: sha256(node.encode() + tail).digest() for node in nodes}
+
+
+def ranks_first(node: str, nodes: Iterable[str], text: str) -> bool:
+    """Whether none of `nodes` has a lower `digest`. For most nodes, a few hashes settle that."""
+    own = digest(node, text)
+    return all(own <= digest(other, text) for other in nodes)

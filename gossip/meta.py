@@ -109,6 +109,7 @@ class Meta:
         return _MAGIC + body
 
     @classmethod
+    @lru_cache(maxsize=16)  # Several parts of a speaker read the metadata of the same event.
     def decode(cls, data: bytes) -> "Meta | None":
         """Decode a member's metadata. None if it is not vipring's, or is malformed. Never raises."""
         if not data.startswith(_MAGIC) or len(data) > META_MAX_SIZE:

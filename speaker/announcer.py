@@ -226,6 +226,9 @@ class Listener(ABC):
     def member_changed(self, view: MemberView) -> None:
         """A member joined, left or changed."""
 
+    def eligibility_changed(self) -> None:  # noqa: B027 - optional
+        """This speaker has told the ring that it may own more or fewer addresses."""
+
 
 class NodeWatcher(ABC):
     """Judges other nodes' health by itself, and needs to know which of them to look at."""

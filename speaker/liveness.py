@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import math
 import zlib
-from collections.abc import Mapping
 from typing import Final
 
 import msgspec
 
-from gossip.member import MemberState, MemberView
+from gossip.member import MemberView
 from gossip.outputs import MemberDead, MemberJoined, MemberLeft, MembershipEvent
+from speaker.ring.table import MemberTable
 
 WAIT_S: Final = 5.0
 """How long a request waits for a change. Reporters give up on an answer 2 s later, so a longer wait breaks them."""
@@ -64,25 +64,25 @@ class Liveness:
         """A probe of a member by ARP or NDP has ended. Without other members, only the gateway can prove the link."""
         self._unproven = 0 if link_proven else self._unproven + 1
 
-    def to_probe(self, members: Mapping[str, MemberView], now: float) -> MemberView | None:
+    def to_probe(self, members: MemberTable, now: float) -> MemberView | None:
         """A dead member to probe now, because that probes the gateway too. None unless this speaker is alone."""
         if not self._is_alone(members) or now - self._probed_at < PROBE_GAP_S:
             return None
         self._probed_at = now
         return next(reversed(self._dead.values()), None)
 
-    def document(self, members: Mapping[str, MemberView]) -> Members:
-        """The document. `members` is the ring's table, which may be ahead of its events."""
-        dead = (name for name, view in (self._dead | dict(members)).items() if view.state is MemberState.DEAD)
+    def document(self, members: MemberTable) -> Members:
+        """The document. `members` may be ahead of the events that `heard` has had."""
+        dead = {*self._dead, *members.dead}.difference(members.present.values, members.left)
         found = Members(
             node=self._node,
             boot=self._boot,
-            alive=tuple(sorted(name for name, view in members.items() if view.state.present)),
+            alive=tuple(sorted(members.present.values)),
             dead=tuple(sorted(dead)),
             gateway=self._is_alone(members) and self._unproven < _UNPROVEN,
             resets=self._resets,
         )
         return msgspec.structs.replace(found, revision=f"{zlib.crc32(msgspec.json.encode(found)):08x}")
 
-    def _is_alone(self, members: Mapping[str, MemberView]) -> bool:
-        return not any(view.state.present for name, view in members.items() if name != self._node)
+    def _is_alone(self, members: MemberTable) -> bool:
+        return members.present.values.keys() <= {self._node}

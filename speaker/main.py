@@ -82,6 +82,7 @@ from speaker.relay.announcer import Relay
 from speaker.relay.proxyversion import read_version
 from speaker.ring.members import PeerComplaints, SpeakerPods
 from speaker.ring.shell import LEAVE_S, RingKeeper
+from speaker.ring.table import MemberTable
 from speaker.ring.unreachable import Reachability
 from speaker.ringevents import RingEventHandler
 from speaker.serviceevents import ServiceEvents
@@ -219,7 +220,8 @@ class Speaker:
             reach=reach,
         )
         liveness = Liveness(node, boot_id(), resets=options.resets)
-        self.members: Final = MembersPage(liveness, self.state.members or dict, self._probe)
+        table = keeper.table if keeper is not None else MemberTable(node)
+        self.members: Final = MembersPage(liveness, table, self._probe)
         self._boot = BootKeeper(self.state, keeper, self._write_line, booted=booted)
         self._health_checks = HealthChecks(decider, self._put)
         self._startup = StartupCheck(self.state, lambda: self._bgp.routers, skip=options.ready_without_bgp)

@@ -12,15 +12,16 @@ import msgspec
 from gossip.member import MemberView
 from gossip.outputs import MembershipEvent
 from speaker.liveness import PROBE_AGAIN_S, PROBE_GAP_S, WAIT_S, Liveness, Members
+from speaker.ring.table import MemberTable
 
 
 class MembersPage:
-    """`table` returns the ring's members. `probe` probes one by ARP or NDP, and the result comes to `probed`."""
+    """`table` has the ring's members. `probe` probes one by ARP or NDP, and the result comes to `probed`."""
 
     def __init__(
         self,
         liveness: Liveness,
-        table: Callable[[], Mapping[str, MemberView]],
+        table: MemberTable,
         probe: Callable[[MemberView], None],
     ) -> None:
         self._liveness = liveness
@@ -55,10 +56,9 @@ class MembersPage:
         """All requests share it until the next event. It also expires, so that requests keep the gateway probed."""
         now = time.monotonic()
         if self._kept is None or now >= self._kept_until:
-            table = self._table()
-            if (view := self._liveness.to_probe(table, now)) is not None:
+            if (view := self._liveness.to_probe(self._table, now)) is not None:
                 self._probe(view)
-            found = self._liveness.document(table)
+            found = self._liveness.document(self._table)
             self._kept, self._kept_until = (found, msgspec.json.encode(found)), now + PROBE_GAP_S
         return self._kept
 

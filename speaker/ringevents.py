@@ -6,7 +6,7 @@ Only the main loop calls it.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from typing import Final
 
 import structlog
@@ -14,7 +14,6 @@ import structlog
 from cluster.address import Address, Network
 from election.order import Order
 from gossip.errors import RejectReason
-from gossip.member import MemberView
 from gossip.meta import Meta
 from gossip.outputs import (
     EventsLost,
@@ -25,11 +24,12 @@ from gossip.outputs import (
     PeerRejected,
     Refuted,
 )
+from gossip.shell import Ring
 from speaker.announcer import LinkMonitor
 from speaker.decide.relayreports import NO_RELAY, RelayReport, RelayReporter
 from speaker.logevents import Line, MemberEvent, event_name, member_line, rejected_line, unreachable_line
 from speaker.options import SpeakerOptions
-from speaker.ring.compatibility import INHERITED, SpeakerGroup, compatibility_mode
+from speaker.ring.compatibility import INHERITED, SpeakerGroup, SpeakerIndex
 from speaker.ring.members import PeerComplaints, candidates, lost_by, seen
 from speaker.ring.reminders import Reminders
 from speaker.ring.shell import RingKeeper
@@ -61,6 +61,10 @@ class RingEventHandler:
         self._write = write
         self._flag = Order(options.order) if options.order else None
         self._stale = True
+        self._synced_with: Ring | None = None
+        """The ring whose members were last read in full. A speaker that leaves and joins again has a new one."""
+        self._speakers = SpeakerIndex(ring=ring is not None)
+        self._speaker_nodes: frozenset[str] | None = None
         self._warned: set[str] = set()
         self._secrets = PeerComplaints(interval_s=SECRET_AGAIN_S)
         self._reminders = Reminders()
@@ -79,6 +83,10 @@ class RingEventHandler:
             state.joined = True
             return
         if ring.ring is not None:
+            if ring.ring is self._synced_with:
+                self._own_eligibility_changed(ring)
+                return
+            self._synced_with = ring.ring
             state.ring_counters = ring.ring.counters
         self._resync()
         self.update_mode()
@@ -86,6 +94,13 @@ class RingEventHandler:
             log.info("ringJoined", members=sorted(ring.members()), eligible=ring.eligible)
         state.joined = True
         state.decider.set_members(self.eligible, "joined")
+
+    def _own_eligibility_changed(self, ring: RingKeeper) -> None:
+        state, lost = self._state, lost_by(ring.said)
+        self._set_lost(state.node, lost)
+        for listener in state.listeners():
+            listener.eligibility_changed()
+        state.decider.set_member(state.node, lost, "joined")
 
     def _resync(self) -> None:
         assert self.ring is not None
@@ -124,7 +139,8 @@ class RingEventHandler:
             case EventsLost():
                 log.warning("eventsLost", count=event.count)
                 self._resync()
-                self._members_moved("eventsLost")
+                if self._decides:
+                    self._state.decider.set_members(self.eligible, "eventsLost")
             case _:
                 self._member_event(event)
 
@@ -139,7 +155,8 @@ class RingEventHandler:
         self._set_lost(event.view.name, seen(event.view))
         if not isinstance(event, MemberSuspect):
             self._stale = True
-        self._members_moved(name)
+        if self._decides:
+            self._state.decider.set_member(event.view.name, self.eligible.get(event.view.name), name)
 
     def _set_lost(self, name: str, lost: frozenset[Network] | None) -> None:
         """Store the prefixes that a member has lost. None: it may own no address."""
@@ -149,9 +166,9 @@ class RingEventHandler:
         else:
             self.eligible[name] = lost
 
-    def _members_moved(self, cause: str) -> None:
-        if self._state.joined and not self.leaving:
-            self._state.decider.set_members(self.eligible, cause)
+    @property
+    def _decides(self) -> bool:
+        return self._state.joined and not self.leaving
 
     def _rejected(self, event: PeerRejected) -> None:
         assert self._options.ring is not None
@@ -159,8 +176,7 @@ class RingEventHandler:
         peer, times = event.source.host, event.suppressed + 1
         if event.reason is RejectReason.UNDECRYPTABLE:
             complaints.count(peer, times)
-            members = self.ring.members().values() if self.ring is not None else ()
-            if not any(view.address == peer and view.state.present for view in members):
+            if self.ring is None or not self.ring.table.present.names(peer):
                 self._state.reach.another_secret(peer, time.monotonic())
             # During a key rotation one line for each speaker is enough; /status keeps listing it.
             complaints = self._secrets
@@ -177,7 +193,7 @@ class RingEventHandler:
         self._remind(now)
         peers, reach = self._state.peers, self._state.reach
         due = self.ring is not None and not self.leaving and reach.is_due(now)
-        if due and (found := reach.report(peers.running(), now)) is not None:
+        if due and (found := reach.report(peers.running(reach.failed()), now)) is not None:
             self._write(unreachable_line(found, lambda at: peers.node_at(at) or at))
 
     def _yield_blocked(self, now: float) -> None:
@@ -207,16 +223,15 @@ class RingEventHandler:
 
     def _note_missing(self, now: float) -> None:
         if self.ring is not None:
-            self._reminders.set_members(self.ring.members().values(), self._state.peers.running_nodes(), now)
+            self._reminders.set_members(self.ring.table, self._state.peers, now)
 
     def _end_doubts(self) -> None:
         journal = self._state.journal
         if self.ring is None or not (ended := journal.doubted().difference(self.ring.doubts())):
             return
-        # The ring's table counts, since a verdict may still wait among its events.
-        members = self.ring.members()
-        for name in ended:
-            if name in members and members[name].state.present:
+        # A verdict ends a doubt too, and its event may still be on the way.
+        for name in ended if self.ring.caught_up else ():
+            if name in self.ring.table.present.values:
                 journal.recovered(name)
 
     # Reports on the relay
@@ -239,7 +254,7 @@ class RingEventHandler:
         if report != self._reports[node]:
             self._reports[node] = report
             self.ring.set_relay(report.versions, report.unproven)
-            decider.set_relay_reports(self._reports)
+            decider.set_relay_reports(self._reports, [node])
 
     # The compatibility mode
 
@@ -253,21 +268,12 @@ class RingEventHandler:
             return
         self._stale = False
         self._note_missing(time.monotonic())
-        for watcher in self._state.node_watchers():
-            watcher.set_speakers({pod.spec.node_name for pod in self._state.peers.pods()})
-        node = self._state.node
-        metas = _metas(self.ring.members(), node) if self.ring is not None else None
-        self._reports = {name: _report(meta) for name, meta in (metas or {}).items()} | {
-            node: self._reports[node]
-        }
-        self._state.decider.set_relay_reports(self._reports)
-        self._yielding.set_members(metas or {})
+        self._read_pods()
+        self._read_members()
         before = self._state.dialect
-        found = self._state.dialect = compatibility_mode(
-            self._state.peers.pods(),
+        found = self._state.dialect = self._speakers.mode(
             flag=self._flag,
             ignores_label=self._options.ignore_exclude_lb,
-            members=metas,
             before=before.order,
             always_ignores=self._options.always_ignore_exclude_lb,
             inherited=before.label_inherited,
@@ -295,6 +301,30 @@ class RingEventHandler:
         )
         self._warn_once("orderDiffers", found.against, "some addresses may have no owner, others two")
 
+    def _read_pods(self) -> None:
+        peers = self._state.peers
+        changed = peers.take_changed()
+        for name, pod in changed.items():
+            self._speakers.set_pod(name, pod)
+        if self._speaker_nodes is None or (changed and peers.nodes() != self._speaker_nodes):
+            self._speaker_nodes = frozenset(peers.nodes())
+            for watcher in self._state.node_watchers():
+                watcher.set_speakers(self._speaker_nodes)
+
+    def _read_members(self) -> None:
+        changed: set[str] = set()
+        if self.ring is not None:
+            table = self.ring.table
+            changed = table.take_changed()
+            self._speakers.set_members(table.metas, changed)
+            self._yielding.set_members(table)
+            for name in changed:
+                if name in table.metas:
+                    self._reports[name] = _report(table.metas[name])
+                else:
+                    self._reports.pop(name, None)
+        self._state.decider.set_relay_reports(self._reports, [self._state.node, *changed])
+
     def _warn_once(self, event: str, found: tuple[SpeakerGroup, ...], meaning: str) -> None:
         """Log one warning for each group of speakers, the first time that it is seen."""
         for speakers in found:
@@ -308,9 +338,3 @@ def _report(meta: Meta | None) -> RelayReport | None:
     if meta is None or meta.relays is None:
         return None
     return RelayReport(frozenset(meta.relays), frozenset(meta.unproven))
-
-
-def _metas(members: Mapping[str, MemberView], own: str) -> dict[str, Meta | None]:
-    return {
-        name: Meta.decode(view.meta) for name, view in members.items() if view.state.present and name != own
-    }

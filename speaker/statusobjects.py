@@ -131,9 +131,6 @@ class StatusWriter:
 
     def _pod(self) -> ObjectMeta | None:
         """This speaker's pod, where it is the only one on the node."""
-        here = [
-            pod.metadata
-            for pod in self._state.peers.pods()
-            if pod.spec.node_name == self._state.node and pod.status.phase != "Failed"
-        ]
+        pods = self._state.peers.pods_on(self._state.node)
+        here = [pod.metadata for pod in pods if pod.status.phase != "Failed"]
         return here[0] if len(here) == 1 else None

@@ -37,7 +37,7 @@ def targets(decider: DecisionState, is_up: Callable[[str], bool]) -> Targets:
     An endpoint with a Node's own address is left out, because it answers without a Pod network.
     Namespaces take turns in each list, so that the silent endpoints of one do not crowd out the others.
     """
-    own = {str(address) for address in decider.election.homes}
+    own = decider.node_addresses()
     slices: dict[str, dict[str, list[EndpointSlice]]] = {}
     for namespace, keys in _services(decider).items():
         for piece in trusted_slices(decider, keys):

@@ -18,7 +18,6 @@ from msgspec.structs import replace
 
 from announcer.relay.probesocket import ProbeSocket
 from cluster.address import Network
-from gossip.meta import Meta
 from speaker.announcer import Prerequisite, is_blocked
 from speaker.boot.podnetwork import Targets, targets
 from speaker.boot.proxyloss import ProxyLoss
@@ -26,7 +25,6 @@ from speaker.boot.serviceproxy import ProxyProbe
 from speaker.boot.wait import BootWait
 from speaker.boot.withheld import fits, withheld
 from speaker.logevents import Line
-from speaker.ring.members import seen
 from speaker.ring.shell import RingKeeper
 from speaker.state import SpeakerState
 from speaker.status import KUBE_PROXY, KUBE_PROXY_LOST, WaitStatus
@@ -158,27 +156,21 @@ class BootKeeper:
         return said is not None and bool(said.kube_proxy)
 
     def _read_members(self) -> None:
-        members = self._ring.members() if self._ring is not None else {}
-        metas = {name: Meta.decode(view.meta) for name, view in members.items() if view.state.present}
-        self._up = frozenset(metas)
-        ours = {name: meta for name, meta in metas.items() if meta is not None}
-        waiting = {name for name, meta in ours.items() if meta.waiting}
-        self._seen_waiting = self._seen_waiting | waiting if self._wait.probing else set()
+        if self._ring is None:
+            return
+        members = self._ring.table
+        self._up = frozenset(members.present.values)
+        self._seen_waiting = self._seen_waiting | members.waiting if self._wait.probing else set()
         # A node that gave up during this wait has only booted earlier. One that gave up before it has been serving.
-        able = (
-            name
-            for name, meta in ours.items()
-            if not meta.waiting and not (meta.gave_up and name in self._seen_waiting)
-        )
-        others = frozenset(name for name in able if seen(members[name]) is not None)
+        others = members.eligible.difference(members.waiting, members.gave_up & self._seen_waiting)
         # MetalLB reads no metadata, and would leave this node's addresses unannounced.
-        self._others = others - {self._state.node} if None not in metas.values() else frozenset()
+        self._others = frozenset(() if members.plain else others)
 
     def _targets(self) -> Targets | None:
         decider = self._state.decider
         if decider.pending:
             return None
-        down = {pod.spec.node_name for pod in self._state.peers.pods()} - self._up
+        down = self._state.peers.nodes() - self._up
         return targets(decider, lambda node: node not in down and not decider.node_object(node).silent)
 
     def _apply(self) -> None:

@@ -11,6 +11,7 @@ from cluster.config.labelindex import LabelIndex
 from cluster.config.model import (
     Advertisement,
     BgpAdvertisement,
+    Config,
     Layer2Advertisement,
     Peer,
     Pool,
@@ -39,6 +40,17 @@ def matching(pool: Pool | None, service: Service | None) -> list[Advertisement]:
     return pool.advertisements_for(labels) if pool else []
 
 
+def node_label_keys(config: Config) -> frozenset[str]:
+    """The keys of the Node labels that the selectors of a configuration read."""
+    selectors = [selector for peer in config.peers for selector in peer.node_selectors]
+    for each in {each for pool in config.pools for each in pool.advertisements}:
+        selectors += each.node_selectors
+        if isinstance(each, Layer2Advertisement):
+            selectors += (preference.selector for preference in each.preferences)
+    keys = {key for selector in selectors for key, _ in selector.match_labels}
+    return frozenset(keys.union(each.key for selector in selectors for each in selector.match_expressions))
+
+
 class AdvertisementIndex:
     """Caches which of `nodes` each set of advertisements selects, so that a Service costs the same in any cluster.
 
@@ -54,12 +66,16 @@ class AdvertisementIndex:
         self._routed: dict[_Key, frozenset[str]] = {}
         self._pools: dict[tuple[str, tuple[Advertisement, ...]], Pool] = {}
 
-    def nodes_changed(self) -> bool:
-        """A Node came, went or has other labels. Tells whether that concerns any Service."""
+    def nodes_changed(self, names: Collection[str]) -> bool:
+        """These Nodes came, went or have other labels. Tells whether that concerns any Service."""
         self._routed.clear()
-        self._matched.clear()
         self._labelled = None
-        before, self._selections = self._selections, {key: self._select(*key) for key in self._selections}
+        labels = {name: self._nodes[name].metadata.labels for name in names if name in self._nodes}
+        for selectors, nodes in self._matched.items():
+            added = (name for name in labels if selectors and selected(selectors, labels[name]))
+            self._matched[selectors] = nodes.difference(names).union(added)
+        before = self._selections
+        self._selections = {key: self._reselect(key, old, names) for key, old in before.items()}
         return before != self._selections
 
     def narrowed(
@@ -69,7 +85,9 @@ class AdvertisementIndex:
         found = tuple(each for each in matching(pool, service) if each.protocol == protocol)
         selection = self._selections.get((found, version))
         if selection is None:
-            selection = self._selections[found, version] = self._select(found, version)
+            selection = self._selections[found, version] = self._select(
+                found, version, self._concerned(found)
+            )
         scope, weights = selection
         return dataclasses.replace(view, scope=scope, weights=weights) if scope or weights else view
 
@@ -134,11 +152,27 @@ class AdvertisementIndex:
             if name in self._nodes
         }
 
-    def _select(self, advertisements: tuple[Advertisement, ...], version: int) -> _Selection:
+    def _reselect(self, key: _Key, old: _Selection, names: Collection[str]) -> _Selection:
+        """Update a selection for these changed Nodes."""
+        advertisements, version = key
+        new = self._select(advertisements, version, filter(self._nodes.__contains__, names))
+        if any(scope is not None and scope.reasons for scope in (old.scope, new.scope)):
+            # A conflict on one node can decide whether there is a scope at all.
+            return self._select(advertisements, version, self._concerned(advertisements))
+        scope, weights = new.scope, dict(old.weights)
+        if scope is not None and old.scope is not None:
+            scope = dataclasses.replace(scope, nodes=old.scope.nodes.difference(names) | scope.nodes)
+        for name in names:
+            weights.pop(name, None)
+        return _Selection(scope, {**weights, **new.weights})
+
+    def _select(
+        self, advertisements: tuple[Advertisement, ...], version: int, names: Iterable[str]
+    ) -> _Selection:
         admitted: set[str] = set()
         reasons: dict[str, Reason] = {}
         weights: dict[str, int] = {}
-        for name in self._concerned(advertisements):
+        for name in names:
             labels = self._nodes[name].metadata.labels
             here = [each for each in advertisements if selected(each.node_selectors, labels)]
             if _contradict(here, version):

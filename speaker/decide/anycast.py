@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Hashable, Iterable
+from collections.abc import Collection, Hashable, Iterable, Iterator
 from typing import Final, TypeAlias
 
 from cluster.address import Address
-from election.anycast import announces
+from election.anycast import announces, announcing_nodes
 from election.candidates import rule_of
 from election.election import Election
 from election.model import Reason, ServiceView
-from election.order import Order
+from election.order import Order, ranks_first
 
 Alike: TypeAlias = dict[Hashable, frozenset[str]]
 """The announcing nodes, by everything in a Service that they depend on. Valid until the next change of a node."""
@@ -60,8 +60,7 @@ class AnycastAddresses:
         return found
 
     def _is_left(self, address: Address, service: ServiceView) -> bool:
-        answer = announces(self._election, service, address)
-        return any(answer(node).refusal is None for node in self.leaves_to & service.routed)
+        return any(announcing_nodes(self._election, service, address, self.leaves_to & service.routed))
 
     def forget(self, address: Address) -> None:
         """The address is unused, or no longer anycast."""
@@ -83,11 +82,19 @@ class AnycastAddresses:
         return self._any_node(address, services) is not None
 
     def _any_node(self, address: Address, services: Iterable[ServiceView]) -> str | None:
-        answers, nodes = (
-            (announces(self._election, each, address) for each in services),
-            self._election.eligible,
-        )
-        return next((node for answer in answers for node in nodes if answer(node).refusal is None), None)
+        return next(self._announcers(address, services), None)
+
+    def _announcers(self, address: Address, services: Iterable[ServiceView]) -> Iterator[str]:
+        """The eligible nodes that announce the address, once for each Service."""
+        for service in services:
+            yield from announcing_nodes(self._election, service, address, self._election.eligible)
+
+    def count_if_first(self, address: Address, services: Collection[ServiceView], text: str) -> int:
+        """The number of nodes that announce the address, if this node has the lowest digest of `text` among them; else 0."""
+        if not ranks_first(self._node, self._announcers(address, services), text):
+            return 0
+        nodes = set(self._announcers(address, services))
+        return len(nodes) if self._node in nodes else 0
 
     def moved(self, node: str | None) -> Collection[Address]:
         """The addresses to recompute after a node was added, changed or removed. None stands for any other node."""
@@ -108,11 +115,8 @@ class AnycastAddresses:
                 address if address in self._election.homes else None,
             )
             if alike not in known:
-                answer, eligible = announces(self._election, service, address), self._election.eligible
-                admitted = eligible if rule.nodes is None else eligible & rule.nodes
-                known[alike] = frozenset(
-                    node for node in admitted & service.routed if answer(node).refusal is None
-                )
+                routed = self._election.eligible & service.routed
+                known[alike] = frozenset(announcing_nodes(self._election, service, address, routed))
             found.append(known[alike])
         return found[0] if len(found) == 1 else frozenset().union(*found)
 
@@ -125,11 +129,13 @@ class AnycastAddresses:
 
         return list(filter(is_backup, among))
 
-    def nodes(self, address: Address, services: Collection[ServiceView]) -> dict[str, Reason | None]:
-        """For each eligible node, why it does not announce the address; None if it does."""
+    def nodes(
+        self, address: Address, services: Collection[ServiceView], among: set[str] | None = None
+    ) -> dict[str, Reason | None]:
+        """For each eligible node, or those `among` some, why it does not announce the address; None if it does."""
         found: dict[str, Reason | None] = {}
         answers = [announces(self._election, each, address) for each in services]
-        for node in sorted(self._election.eligible):
+        for node in sorted(self._election.eligible if among is None else self._election.eligible & among):
             refusals = [answer(node).refusal for answer in answers]
             found[node] = None if None in refusals else refusals[0]
         return found

@@ -13,13 +13,13 @@ from collections.abc import Collection, Iterable, Mapping
 from itertools import islice
 from typing import Final, NamedTuple
 
-from cluster.address import Address, by_number
+from cluster.address import Address, Network, by_number
 from cluster.config.model import Config, Pool
 from cluster.limits import MAX_ENDPOINTS
 from cluster.objects import EndpointSlice, Node, Service
 from election.model import ServiceView
 from election.order import Order
-from speaker.decide.advertisements import AdvertisementIndex
+from speaker.decide.advertisements import AdvertisementIndex, node_label_keys
 from speaker.decide.changes import Decisions, Offer, OwnerChange
 from speaker.decide.diagnosis import Diagnosis, diagnose, unadvertised, why_withdrawn
 from speaker.decide.endpoints import ServiceEndpoints
@@ -36,8 +36,8 @@ SERVICES_A_BATCH: Final = 100
 it has read MAX_ENDPOINTS."""
 
 HASHES_A_BATCH: Final = 20_000
-"""The most hashes that one batch computes for new members: about 30 ms.
-With many more, a join would delay the heartbeats."""
+"""The most hashes that one batch computes for new members, and again for Services: about 30 ms.
+With many more, a join or a start would delay the heartbeats."""
 
 
 class _Rules(NamedTuple):
@@ -84,6 +84,7 @@ class Decider(DecisionState):
         self._ignore_exclude_label = ignore_exclude_label
         self._heed_cordon = False
         self._relabelled: set[str] = set()
+        self._label_keys = frozenset[str]()
         self._dirty: dict[str, str] = {}
         self._causes: dict[Address, str] = {}
         self._before: dict[Address, str | None] = {}
@@ -140,21 +141,26 @@ class Decider(DecisionState):
         self._nodes[node.metadata.name] = node
         view = node_view(node, ignore_exclude_label=self._ignore_exclude_label, heed_cordon=self._heed_cordon)
         known = self.election.node(view.name)
-        if view.addresses != (known.addresses if known is not None else frozenset()):
-            self._over_nodes = None
         self._moved(self.election.set_node(view), "nodeChanged")
+        self._index_node(view.name, known)
         if view != known:
             self._look_again(view.name, "nodeChanged")
-        self._next_hops_due |= view != known or _place(before) != _place(node)
-        if before is None or before.metadata.labels != node.metadata.labels:
+        self._next_hops_due |= (
+            view != known or before is None or before.status.addresses != node.status.addresses
+        )
+        if before is None or any(
+            before.metadata.labels.get(key) != node.metadata.labels.get(key) for key in self._label_keys
+        ):
             self._relabelled.add(view.name)
+            self._next_hops_due = True
 
     def remove_node(self, name: str) -> None:
         """A Node was deleted."""
         self._nodes.pop(name, None)
         self._relabelled.add(name)
-        self._over_nodes = None
+        known = self.election.node(name)
         self._moved(self.election.remove_node(name), "nodeDeleted")
+        self._index_node(name, known)
         self._look_again(name, "nodeDeleted")
         self._next_hops_due = True
 
@@ -175,6 +181,7 @@ class Decider(DecisionState):
     def set_config(self, config: Config) -> None:
         """Apply a configuration. Every Service is evaluated again."""
         self.config = config
+        self._label_keys = node_label_keys(config)
         self._advertising = AdvertisementIndex(self._nodes, self._default_local_pref)
         self._over_nodes = None
         self._next_hops_due = True
@@ -205,6 +212,8 @@ class Decider(DecisionState):
             order, serving_alike=serving_alike, maintenance=maintenance, by_segment=by_segment
         )
         self._moved(moved, cause)
+        for name in self._nodes:
+            self._index_node(name, self.election.node(name))
         for key in self._views:
             self._dirty.setdefault(key, cause)
 
@@ -224,9 +233,14 @@ class Decider(DecisionState):
         the members that are still to be added.
         """
         if live is None:
-            self._members = self._steps.due = None
-            self._moved(self.election.set_members(None), cause)
+            self._members = None
+            self._steps.ring_off(cause)
         elif self._steps.want(live, cause):
+            self._stop_waiting(self.warmup.questions())
+
+    def set_member(self, name: str, lost: frozenset[Network] | None, cause: str) -> None:
+        """As `set_members`, for one member and its lost prefixes. None: it may own no address."""
+        if self._steps.want_one(name, lost, cause):
             self._stop_waiting(self.warmup.questions())
 
     def leave_to(self, nodes: frozenset[str]) -> None:
@@ -235,9 +249,9 @@ class Decider(DecisionState):
             self._anycast.leaves_to = nodes
             self._look_again(self.node, "membersChanged")
 
-    def set_relay_reports(self, reports: RelayReports) -> None:
-        """Set what each member, this one included, says about its relay."""
-        self._relayed.set_reports(reports)
+    def set_relay_reports(self, reports: RelayReports, changed: Iterable[str] | None = None) -> None:
+        """Set what each member, this one included, says about its relay. With `changed`, only these members are read."""
+        self._relayed.set_reports(reports, changed)
 
     # Results
 
@@ -248,7 +262,7 @@ class Decider(DecisionState):
             bool(self._dirty or self._before or self._relabelled)
             or self._next_hops_due
             or self._relayed.due
-            or self._members != self._steps.due
+            or self._steps.pending
         )
 
     def tick(self, now: float) -> None:
@@ -336,9 +350,10 @@ class Decider(DecisionState):
             self._settle_labels()
         if self._next_hops_due:
             self._settle_next_hops()
-        self._settle_members()
-        work = 0
-        for key in list(islice(self._dirty, SERVICES_A_BATCH)):
+        if self._steps.pending:
+            self._settle_members()
+        work, most = 0, max(1, HASHES_A_BATCH // max(1, len(self.election.eligible)))
+        for key in list(islice(self._dirty, min(most, SERVICES_A_BATCH))):
             self._resolve(key, self._dirty.pop(key))
             if (work := work + self._work_of(key)) >= MAX_ENDPOINTS:
                 break
@@ -359,7 +374,7 @@ class Decider(DecisionState):
         if self.config is not None and self.config.peers:
             self._look_again(None, "nodeChanged")
         pools = self.config.pools if self.config is not None and self.node in relabelled else ()
-        if self._advertising.nodes_changed() or any(
+        if self._advertising.nodes_changed(relabelled) or any(
             each.node_selectors for pool in pools for each in pool.advertisements
         ):
             for key in self._views:
@@ -370,16 +385,15 @@ class Decider(DecisionState):
         # A speaker without the extensions could be elected for a next hop, and would not answer for it.
         peers = self.config.peers if self.config is not None else ()
         views = ((node, self.election.node(name)) for name, node in self._nodes.items())
-        nodes = [node for node, view in views if view is not None and not view.excluded]
+        nodes = (node for node, view in views if view is not None and not view.excluded)
         self._moved(self._next_hops.settle(peers, nodes, known=self._rules.extensions), "nextHopsChanged")
 
     def _settle_members(self) -> None:
         """Apply the next steps of the membership change."""
         at_once = max(1, HASHES_A_BATCH // max(1, len(self._users)))
-        counted = self._steps.advance(self._members, at_once)
-        if counted != self._members:
-            self._look_again(None, "membersChanged")
-        self._members = counted
+        self._steps.advance(at_once)
+        self._members = self._steps.counted
+        self._look_again(None, "membersChanged")
 
     def _there(self, addresses: Iterable[Address]) -> set[tuple[Address, str]]:
         return {
@@ -527,8 +541,3 @@ class Decider(DecisionState):
     def _still_offered(self, offer: Offer) -> bool:
         """Whether the Service still offers the address, with another pool name or priority."""
         return offer.service in self._offers[offer.protocol].get(offer.ip, {})
-
-
-def _place(node: Node | None) -> tuple[object, ...]:
-    """The fields of a Node that decide its next-hop slot."""
-    return (node.metadata.labels, node.status.addresses) if node is not None else ()

@@ -83,7 +83,7 @@ def why_withdrawn(decider: DecisionState, offer: Offer) -> str:
         if all(each.protocol != offer.protocol for each in matching(pool, service)):
             return str(Reason.NO_MATCHING_ADVERTISEMENT)
         refusal = (
-            decider.everywhere(offer.ip).get(decider.node)
+            decider.everywhere(offer.ip, {decider.node}).get(decider.node)
             if offer.protocol == "bgp"
             else decider.election.barred(offer.service, decider.node)
         )

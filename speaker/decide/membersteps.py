@@ -11,43 +11,72 @@ from speaker.decide.queries import Lost
 
 
 class MemberSteps:
-    """`due` are the members to reach, or None without a ring. `moved` gets the addresses whose owner changed, and the cause."""
+    """`moved` gets the addresses whose owner changed, and the cause."""
 
     def __init__(self, election: Election, moved: Callable[[Iterable[Address], str], None]) -> None:
-        self.due: Lost | None = None
+        self.counted: dict[str, frozenset[Network]] | None = None
+        """The members that the election has. None without a ring."""
+        self._due: dict[str, frozenset[Network]] | None = None
+        """The members to reach."""
+        self._causes: dict[str, str] = {}
+        """The cause for each member that differs between the two."""
         self._election = election
         self._moved = moved
-        self._causes: dict[str, str] = {}
+
+    @property
+    def pending(self) -> bool:
+        """Whether `advance` has work to do."""
+        return bool(self._causes) or (self.counted is None and self._due is not None)
+
+    def ring_off(self, cause: str) -> None:
+        """Let every node count as a member, at once."""
+        self.counted = self._due = None
+        self._causes.clear()
+        self._moved(self._election.set_members(None), cause)
 
     def want(self, live: Collection[str] | Lost, cause: str) -> bool:
         """Set the members to reach. Returns whether one has gone."""
-        due = dict(live) if isinstance(live, Mapping) else dict.fromkeys(live, frozenset[Network]())
-        before, self.due = self.due or {}, due
-        changed = (name for name in due.keys() | before.keys() if due.get(name) != before.get(name))
-        self._causes.update(dict.fromkeys(changed, cause))
-        return bool(before.keys() - due.keys())
+        due = live if isinstance(live, Mapping) else dict.fromkeys(live, frozenset[Network]())
+        self._due = self._due or {}
+        gone = self._due.keys() - due.keys()
+        for name in (*gone, *due):
+            self.want_one(name, due.get(name), cause)
+        return bool(gone)
 
-    def advance(self, members: Lost | None, at_once: int) -> Lost | None:
-        """Take at most `at_once` steps from the `members` that the election has. Returns those that it has then."""
-        due = self.due
-        if due is None or due == members:
-            return members
-        counted = dict(members or {})
-        if members is None:
+    def want_one(self, name: str, lost: frozenset[Network] | None, cause: str) -> bool:
+        """Set one member's lost prefixes, or remove the member with None. Returns whether it has gone."""
+        due = self._due = self._due or {}
+        if lost == due.get(name):
+            return False
+        if lost is None:
+            del due[name]
+        else:
+            due[name] = lost
+        if lost == (self.counted or {}).get(name):
+            del self._causes[name]
+        else:
+            self._causes[name] = cause
+        return lost is None
+
+    def advance(self, at_once: int) -> None:
+        """Take at most `at_once` steps."""
+        if self._due is None:
+            return
+        if self.counted is None:
+            self.counted = {}
             self._moved(self._election.set_members(()), "joined")
-        for name, lost in _steps(counted, due)[:at_once]:
-            cause = self._causes.get(name, "joined")
+        for name, lost in _steps(sorted(self._causes), self.counted, self._due)[:at_once]:
+            cause = self._causes[name]
             if lost is None:
-                del counted[name]
-                self._moved(self._election.set_members(counted), cause)
+                del self.counted[name]
+                self._moved(self._election.set_member(name, alive=False), cause)
+                self._moved(self._election.set_lost(name, frozenset()), cause)
             else:
-                counted[name] = lost
-            self._moved(self._election.set_lost(name, lost or frozenset()), cause)
-            if lost is not None:
-                self._moved(self._election.set_members(counted), cause)
-            if counted.get(name) == due.get(name):
-                self._causes.pop(name, None)
-        return counted
+                self.counted[name] = lost
+                self._moved(self._election.set_lost(name, lost), cause)
+                self._moved(self._election.set_member(name, alive=True), cause)
+            if lost == self._due.get(name):
+                del self._causes[name]
 
 
 class _Step(NamedTuple):
@@ -57,10 +86,10 @@ class _Step(NamedTuple):
     lost: frozenset[Network] | None
 
 
-def _steps(counted: Lost, due: Lost) -> list[_Step]:
-    """The steps from one membership to the other. Those that take addresses from members come before those that give some."""
-    gone = [_Step(name, None) for name in sorted(counted.keys() - due.keys())]
-    changed = [_Step(name, due[name]) for name in sorted(due) if due[name] != counted.get(name)]
+def _steps(names: Collection[str], counted: Lost, due: Lost) -> list[_Step]:
+    """The steps for these changed members. Those that take addresses from members come before those that give some."""
+    gone = [_Step(name, None) for name in names if name not in due]
+    changed = [_Step(name, due[name]) for name in names if name in due]
     known = [name for name, _ in changed if name in counted]
     losing = [_Step(name, counted[name] | due[name]) for name in known if not due[name] <= counted[name]]
-    return [*gone, *losing, *(step for step in changed if step not in losing)]
+    return list(dict.fromkeys([*gone, *losing, *changed]))

@@ -17,7 +17,7 @@ from cluster.objects import Node
 from election.election import Election
 from election.model import EndpointView, ServiceView
 from election.slots import slots
-from speaker.decide.relayreports import HopSegment, RelayReports, relays
+from speaker.decide.relayreports import HopSegment, RelayReport, RelayReports, relays
 
 FEWEST_NODES: Final = 2
 UNKNOWN: Final = (
@@ -71,24 +71,18 @@ class NextHops:
                 return f"{holder} holds {hop}, and cannot relay there"
         return ""
 
-    def set_reports(self, reports: RelayReports, needed: Collection[int]) -> set[Address]:
-        """These are the members' reports, and the IP versions that need a relay. Returns the next hops with another holder.
+    def set_reports(self, reports: RelayReports, lacking: dict[int, frozenset[str]]) -> set[Address]:
+        """Set the members' reports, and by IP version the members that rank last. Returns the next hops with another holder.
 
         The death of a member that relays changes no rank, so it costs nothing here.
         """
         self._reports = reports
-        # All speakers must rank alike.
-        lacking = {
-            version: names
-            for version in (needed if None not in reports.values() else ())
-            if (names := frozenset(name for name in reports if not relays(reports, name, version)))
-        }
         if lacking == self._lacking:
             return set()
         self._lacking = lacking
         return self._elect()
 
-    def settle(self, peers: Iterable[Peer], nodes: Collection[Node], *, known: bool) -> set[Address]:
+    def settle(self, peers: Iterable[Peer], nodes: Iterable[Node], *, known: bool) -> set[Address]:
         """These are the peers and the Nodes that may announce. `known`: every speaker in the ring elects for next hops as this one
         does. Returns those whose holder is another one, or that came or went."""
         given: dict[Given, list[Peer]] = {}
@@ -99,6 +93,7 @@ class NextHops:
         self._slots, self._segments = {}, {}
         if not known:
             given = {}
+        nodes = list(nodes) if given else ()
         for each, selecting in given.items():
             behind = sorted(_behind(each, selecting, nodes))
             free = [address for address in each.addresses if address not in self._election.homes]
@@ -142,15 +137,28 @@ class RelayedRoutes:
         """Whether `settle` has new reports to apply."""
         self._next_hops = next_hops
         self._node = node
-        self._reports: RelayReports = {}
+        self._reports: dict[str, RelayReport | None] = {}
+        self._unreported: set[str] = set()
+        """The members whose release makes no such reports."""
+        self._without_relay: dict[int, set[str]] = {4: set(), 6: set()}
         self._services: dict[int, set[str]] = {4: set(), 6: set()}
         self._reached: dict[int, bool] = {}
         """By IP version, whether the holders of this node's next hops relay to it."""
 
-    def set_reports(self, reports: RelayReports) -> None:
-        """Set what each member says about its relay."""
-        self.due |= reports != self._reports and bool(self._next_hops.addresses)
-        self._reports = dict(reports)
+    def set_reports(self, reports: RelayReports, changed: Iterable[str] | None = None) -> None:
+        """Set what each member says about its relay. With `changed`, only these members are read."""
+        for name in self._reports.keys() | reports.keys() if changed is None else changed:
+            present, report = name in reports, reports.get(name)
+            if (present, report) == (name in self._reports, self._reports.get(name)):
+                continue
+            self.due |= bool(self._next_hops.addresses)
+            if present:
+                self._reports[name] = report
+            else:
+                del self._reports[name]
+            (self._unreported.add if present and report is None else self._unreported.discard)(name)
+            for version, names in self._without_relay.items():
+                (names.add if present and not relays(reports, name, version) else names.discard)(name)
 
     def set_service(self, key: str, versions: Collection[int]) -> None:
         """Set the IP versions in which a Service has such routes."""
@@ -161,7 +169,10 @@ class RelayedRoutes:
         """Rank the holders. Returns the next hops that have moved, and the Services whose routes gain or lose theirs."""
         self.due = False
         needed = [version for version, keys in self._services.items() if keys]
-        moved = self._next_hops.set_reports(self._reports, needed)
+        # All speakers must rank alike, so the reports count only if every member makes them.
+        ranked = needed if self._next_hops.addresses and not self._unreported else ()
+        lacking = {each: frozenset(names) for each in ranked if (names := self._without_relay[each])}
+        moved = self._next_hops.set_reports(self._reports, lacking)
         before = self._reached
         self._reached = {each: not self._next_hops.why_not_relayed(self._node, each) for each in needed}
         changed = (each for each, reached in self._reached.items() if before.get(each, reached) != reached)

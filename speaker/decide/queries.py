@@ -14,10 +14,10 @@ from cluster.config.orphans import orphans
 from cluster.limits import Limit
 from cluster.objects import Endpoint, EndpointCounts, EndpointSlice, Node, Service
 from cluster.services.slim import is_announceable
-from election.anycast import announces
+from election.anycast import announcing_nodes
 from election.election import Election
 from election.model import NodeView, Ranking, Reason, ServiceView, node_refusal
-from election.order import Order, digest
+from election.order import Order, ranks_first
 from election.relay import GroupRule, group_rule
 from election.spread import Spread, spread_of
 from speaker.decide.advertisements import AdvertisementIndex, interfaces_of, matching
@@ -57,6 +57,9 @@ class DecisionState:
         self._over_nodes: Mapping[str, str] | None = None
         self._ownerless: set[Address] = set()
         self._nodes: dict[str, Node] = {}
+        self._usable_nodes: set[str] = set()
+        """The Nodes that are not cordoned, and whose Node object allows them to own addresses."""
+        self._node_addresses: frozenset[str] | None = None
         self._advertising = AdvertisementIndex(self._nodes)
         self._endpoints: dict[str, ServiceEndpoints] = {}
         self._views: dict[str, ServiceView] = {}
@@ -115,13 +118,7 @@ class DecisionState:
 
     def absent_nodes(self) -> frozenset[str]:
         """The nodes that are not eligible, although they are not cordoned and their Node object allows it."""
-        election = self.election
-        return frozenset(
-            name
-            for name in self._nodes.keys() - election.eligible
-            if not self._nodes[name].spec.unschedulable
-            and node_refusal(election.node(name), election.order, anycast=False) is None
-        )
+        return frozenset(self._usable_nodes - self.election.eligible)
 
     def in_maintenance(self) -> bool:
         """Whether this node is in maintenance, and the ring's compatibility mode allows that."""
@@ -129,9 +126,9 @@ class DecisionState:
 
     def tells_of(self, offer: Offer) -> int:
         """The number of nodes that announce an anycast address, if this node is the one to post the Event; else 0."""
-        nodes = [node for node, refusal in self.everywhere(offer.ip).items() if refusal is None]
-        teller = min(nodes, key=lambda node: digest(node, offer.service), default=None)
-        return len(nodes) if teller == self.node else 0
+        if not self.goes_everywhere(offer.ip):
+            return 0
+        return self._anycast.count_if_first(offer.ip, self._services_of(offer.ip), offer.service)
 
     def gives_way(self) -> bool:
         """Whether this node is in maintenance or excluded. It still forwards, but leaves its addresses to other nodes."""
@@ -193,11 +190,14 @@ class DecisionState:
             return ()
         return service.past_limits + (Limit.ENDPOINTS,) * self._endpoints_of(key).past_limit
 
-    def everywhere(self, address: Address) -> Mapping[str, Reason | None]:
-        """For each live node, why it does not announce an anycast address; None if it does. Empty for other addresses."""
+    def everywhere(self, address: Address, among: set[str] | None = None) -> Mapping[str, Reason | None]:
+        """For each live node, why it does not announce an anycast address; None if it does. Empty for other addresses.
+
+        `among` limits the result to these nodes.
+        """
         if not self.goes_everywhere(address):
             return {}
-        return self._anycast.nodes(address, self._services_of(address))
+        return self._anycast.nodes(address, self._services_of(address), among)
 
     def backups(self, address: Address, among: Iterable[str]) -> list[str]:
         """Those of these nodes whose routes to an anycast address are only backups, because they are cordoned."""
@@ -222,13 +222,11 @@ class DecisionState:
 
     def has_route(self, address: Address) -> bool:
         """Whether a node that announces the address by BGP has a peer that gets the route. The state of sessions does not count."""
-        for service in self._services_of(address):
-            answer = announces(self.election, service, address)
-            if any(
-                node in self.election.eligible and answer(node).refusal is None for node in service.routed
-            ):
-                return True
-        return False
+        return any(
+            node in self.election.eligible
+            for service in self._services_of(address)
+            for node in announcing_nodes(self.election, service, address, service.routed)
+        )
 
     def announced_for(self, key: str) -> tuple[Address, ...]:
         """The addresses of a service that are announced, as of the last batch."""
@@ -314,6 +312,16 @@ class DecisionState:
         """The Node of that name, or an empty one if it is unknown."""
         return self._nodes.get(name) or Node()
 
+    def node_names(self) -> AbstractSet[str]:
+        """A live view of the names of all Nodes."""
+        return self._nodes.keys()
+
+    def node_addresses(self) -> frozenset[str]:
+        """The Nodes' own addresses, as text."""
+        if self._node_addresses is None:
+            self._node_addresses = frozenset(map(str, self.election.homes))
+        return self._node_addresses
+
     def node_views(self) -> list[NodeView]:
         """Every Node, as the election sees it."""
         return [view for name in self._nodes if (view := self.election.node(name)) is not None]
@@ -357,11 +365,11 @@ class DecisionState:
 
     def maintenance_nodes(self) -> frozenset[str]:
         """The nodes in maintenance, if the ring's compatibility mode allows that."""
-        return frozenset(filter(self.election.in_maintenance, self._nodes))
+        return frozenset(self.election.maintenance_nodes)
 
     def cordoned_nodes(self) -> frozenset[str]:
         """Those that only a cordon puts into maintenance."""
-        return frozenset(filter(self.election.cordoned, self._nodes))
+        return frozenset(filter(self.election.cordoned, self.election.maintenance_nodes))
 
     def cluster_views(self, address: Address) -> list[ServiceView]:
         """The address's Services with policy Cluster: kube-proxy may pick their endpoints on other nodes."""
@@ -370,7 +378,7 @@ class DecisionState:
     def speaks_for_all(self, matter: str) -> bool:
         """Whether this node reports a condition that all speakers see. All speakers choose the same node."""
         speakers = self._members if self._members is not None else self.election.eligible
-        return min(speakers, key=lambda name: digest(name, matter), default=None) == self.node
+        return self.node in speakers and ranks_first(self.node, speakers, matter)
 
     def unpooled(self, config: Config, used: Iterable[Address]) -> Address | None:
         """The first of these addresses that has no pool in `config`. Such a configuration is refused.
@@ -387,6 +395,18 @@ class DecisionState:
         return bool(shown) and all(
             address not in each and any(config.pool_of(one) is not None for one in each) for each in shown
         )
+
+    def _index_node(self, name: str, before: NodeView | None) -> None:
+        """Update what the queries cache of one Node. `before` is the election's previous view of it."""
+        view = self.election.node(name)
+        allowed = view is not None and node_refusal(view, self.election.order, anycast=False) is None
+        usable = allowed and not self._nodes[name].spec.unschedulable
+        (self._usable_nodes.add if usable else self._usable_nodes.discard)(name)
+        old, new = (each.addresses if each is not None else frozenset() for each in (before, view))
+        for address in old ^ new:
+            self._node_addresses = None
+            if self.pool_of(address) is not None:
+                self._over_nodes = None
 
     def _endpoints_of(self, key: str) -> ServiceEndpoints:
         return self._endpoints.get(key, _NO_ENDPOINTS)

@@ -89,7 +89,7 @@ REPEAT_S: Final = 30.0
 A router stops resolving a next hop that had no owner for a while, so a higher value leaves it unused for
 longer."""
 SWEEP_S: Final = 60.0
-"""The interval at which deleted Nodes are forgotten. Each sweep looks at every Node."""
+"""The interval at which deleted Nodes are forgotten. Each sweep compares sets with the names of all Nodes."""
 _SKIPPED: Final = (PortState.FILTERED, PortState.NO_RETURN)
 
 
@@ -171,7 +171,7 @@ class Layer2(
         self._forget_unused((), now)
         if now >= self._sweep_at:
             self._sweep_at = now + SWEEP_S
-            self.claims.forget_deleted({view.name for view in self._decider.node_views()}, now)
+            self.claims.forget_deleted(self._decider.node_names(), now)
         if not self._awake and not self._is_needed():
             return
         self._wake()
@@ -268,6 +268,10 @@ class Layer2(
         self.claims.member_changed(view)
 
     @override
+    def eligibility_changed(self) -> None:
+        self.claims.repeat_members()
+
+    @override
     def set_keys(self, keys: Sequence[bytes]) -> None:
         self.claims.introduce(keys)
 
@@ -298,7 +302,7 @@ class Layer2(
             return Links(usable=True, lost={whole} if self._decider.has_address_in((whole,)) else ())
         usable = bool(facts.interfaces) or self.version != 4
         lost = facts.lost(self._decider.has_address_in)
-        if self._node_link.cut_off and len(self._decider.node_views()) > 1:
+        if self._node_link.cut_off and len(self._decider.node_names()) > 1:
             lost = lost.union(self._node_link.cut_off)
         return Links(usable=usable, lost=lost)
 

@@ -151,8 +151,10 @@ class Claims:
         """The members' ring addresses as they were sent to the responder, and which members are plain."""
         self._nodes: dict[str, str] = {}
         """The names of Kubernetes nodes by their hashes in hexadecimal, for members that were never in this ring."""
-        self._met: dict[str, float | None] = {}
-        """Every member that the responder may know, and since when it has been in neither the ring nor the cluster."""
+        self._met: set[str] = set()
+        """Every member that the responder may know."""
+        self._gone_since: dict[str, float] = {}
+        """Since when each of them has been in neither the ring nor the cluster."""
         self._contested: dict[Address, str] = {}
         """The conflicting host's MAC, for each address that this node announces despite a conflict."""
         self._logged_macs: set[bytes] = set()
@@ -178,17 +180,14 @@ class Claims:
         if self._node not in nodes:
             # The Nodes have not been read yet.
             return
-        self._nodes = {hashed: name for hashed, name in self._nodes.items() if name in nodes}
-        gone = []
-        for name, since in self._met.items():
-            if name in nodes or name in self._ours or name in self._plain:
-                self._met[name] = None
-            elif since is None:
-                self._met[name] = now
-            elif now - since >= KEPT_S:
-                gone.append(name)
+        for name in set(self._nodes.values()).difference(nodes):
+            del self._nodes[name_hash(name).hex()]
+        former = sorted(self._met.difference(self._ours, self._plain, nodes))
+        self._gone_since = {name: self._gone_since.get(name, now) for name in former}
+        gone = [name for name in former if now - self._gone_since[name] >= KEPT_S]
         for name in gone:
-            del self._met[name]
+            self._met.remove(name)
+            del self._gone_since[name]
             self._located.pop(name, None)
         if gone:
             self._responder.forget_members(gone)
@@ -221,7 +220,8 @@ class Claims:
     @property
     def ring_is_here(self) -> bool:
         """Whether the ring has members with addresses of this IP version, which may need to be probed."""
-        return any(not plain for _, plain in self._located.values())
+        # Every plain member has an entry, whatever its IP version.
+        return len(self._located) > len(self._plain)
 
     def set_members(self, views: Iterable[MemberView]) -> None:
         """Replace the list of the ring's members."""
@@ -240,6 +240,10 @@ class Claims:
             }
         )
 
+    def repeat_members(self) -> None:
+        """Name the live members again. The responder then checks its links, and greets members that it has never heard."""
+        self._responder.set_members(self._ours, alive=True)
+
     def member_changed(self, view: MemberView) -> None:
         """A member has joined, left or changed."""
         is_other = self._is_other(view)
@@ -254,8 +258,14 @@ class Claims:
             left = view.state is MemberState.LEFT
             self._responder.set_members([view.name], alive=takes_part, left=left)
         ineligible = _ineligible(view, self._version) if takes_part else None
-        others = {name: lost for name, lost in self._ineligible.items() if name != view.name}
-        self._set_ineligible(others if ineligible is None else {**others, view.name: ineligible})
+        if ineligible == self._ineligible.get(view.name):
+            return
+        if ineligible is None:
+            del self._ineligible[view.name]
+            self._responder.set_able([view.name], able=True)
+        else:
+            self._ineligible[view.name] = ineligible
+            self._responder.set_able([view.name], able=False, lost=sorted(ineligible, key=str))
 
     def _locate(self, views: Iterable[MemberView]) -> None:
         """Send the members' ring addresses.
@@ -264,7 +274,8 @@ class Claims:
         """
         moved: dict[bool, dict[str, Address]] = {}
         for view in views:
-            self._met[view.name] = None
+            self._met.add(view.name)
+            self._gone_since.pop(view.name, None)
             place = _Location(ip_address(view.address), plain=not self._takes_part(view))
             if place.address.version != self._version:
                 if not place.plain:

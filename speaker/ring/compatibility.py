@@ -6,7 +6,7 @@ A speaker derives it from the speaker Pods and the members' metadata. MetalLB's 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final, NamedTuple, TypeVar
 
@@ -18,6 +18,7 @@ from cluster.text import shown
 from election.order import Order
 from gossip.meta import Meta
 from speaker.options import ALWAYS, CORDON_FLAG, CORDON_VARIABLE
+from speaker.ring.index import Index
 
 T = TypeVar("T", bound=Pod)
 
@@ -37,7 +38,6 @@ INHERITED: Final = (
 _VERSION: Final = re.compile(r"v?(0)\.(\d{1,4})(?![0-9])")
 """Every MetalLB so far is 0.x. What else looks like a version is a mirror's own count."""
 _OVER: Final = frozenset({"Succeeded", "Failed"})
-_TODAY: Final = Meta(software="", version="", order="current")
 _IGNORE_FLAG: Final = "ignore-exclude-lb"
 _COMPONENT: Final = ("component", "app.kubernetes.io/component")
 
@@ -72,10 +72,35 @@ class Program(NamedTuple):
         return self.names_config if self.version is None else self.version < LABEL_SINCE
 
 
-class _Finding(NamedTuple):
-    """A statement about one speaker, such as `pod a` and `runs MetalLB 0.9`."""
+class _Settings(NamedTuple):
+    """The part of a member's metadata on which the mode depends. Most members have the same."""
 
-    who: str
+    order: str
+    order_given: bool
+    reads_prefixes: bool
+    ignores_label: bool
+    always_ignores_label: bool
+    label_inherited: bool
+    heeds_cordon: bool
+
+    @classmethod
+    def of(cls, meta: Meta) -> _Settings:
+        return cls(
+            meta.order,
+            meta.order_given,
+            meta.lost is not None,
+            meta.ignores_label,
+            meta.always_ignores_label,
+            meta.label_inherited,
+            meta.heeds_cordon,
+        )
+
+
+class _Finding(NamedTuple):
+    """A statement, such as `runs MetalLB 0.9`, about some speakers. `kind` is `member` or `pod`."""
+
+    kind: str
+    names: Collection[str]
     what: str
 
 
@@ -154,44 +179,104 @@ def compatibility_mode(
         inherited: `label_inherited` so far.
         heeds_cordon: this speaker was started with `--cordon-is-maintenance`.
     """
-    running: dict[str, Program] = {}
-    silent: list[Program] = []
-    for pod in sorted(pods, key=lambda pod: pod.metadata.key):
-        if pod.status.phase not in _OVER and (program := program_of(pod)) is not None:
-            running[pod.metadata.name] = program
-            meta = members.get(pod.spec.node_name, _TODAY) if members is not None else None
-            if meta is None or not meta.order:
-                silent.append(program)
-    metas = {name: meta for name, meta in sorted((members or {}).items()) if meta is not None}
-    # Speakers of the first release say no order, and MetalLB's nothing at all.
-    released = any(not meta.order for meta in metas.values())
-    plain = any(not program.ours for program in silent) or None in (members or {}).values()
-    order, because, against = _order(flag, running, metas, before)
-    said = list(metas.values())
-    inherited = not always_ignores and _inherited(silent, said, released=released, so_far=inherited)
-    ignored = (
-        ignores_label or any(meta.ignores_label for meta in said) or any(one.ignores_label for one in silent)
-    )
-    return CompatibilityMode(
-        order=order,
-        serving_alike=released or any(program.serves_alike for program in silent),
-        maintenance=not released and not plain,
-        by_segment=all(meta.lost is not None for meta in metas.values()),
-        ignores_label=ignored and not inherited,
-        label_inherited=inherited,
-        heeds_cordon=heeds_cordon and not plain and all(meta.heeds_cordon for meta in said),
-        because=because,
-        given=flag is not None,
-        unread=_grouped(
-            _Finding(f"pod {name}", f"runs {shown(program.image)}")
-            for name, program in running.items()
-            if not program.ours and program.version is None
-        ),
-        against=against,
+    speakers = SpeakerIndex(ring=members is not None)
+    for pod in pods:
+        speakers.set_pod(pod.metadata.name, pod)
+    speakers.set_members(members or {}, members or ())
+    return speakers.mode(
+        flag=flag,
+        ignores_label=ignores_label,
+        before=before,
+        always_ignores=always_ignores,
+        inherited=inherited,
+        heeds_cordon=heeds_cordon,
     )
 
 
-def _inherited(silent: Sequence[Program], metas: Sequence[Meta], *, released: bool, so_far: bool) -> bool:
+class SpeakerIndex:
+    """The speaker Pods and the members, grouped by what they run. The mode costs one step for each group.
+
+    Without a `ring`, the Pods stand for the members.
+    """
+
+    def __init__(self, *, ring: bool) -> None:
+        self._ring = ring
+        self._running = Index[Program]()
+        """By Pod, like the next two."""
+        self._nodes = Index[str]()
+        self._silent = Index[Program]()
+        """The Pods whose speaker advertises no order: MetalLB's, and those of the first release."""
+        self._settings = Index[_Settings]()
+        """By member."""
+        self._plain: set[str] = set()
+
+    def set_pod(self, name: str, pod: Pod | None) -> None:
+        """A speaker Pod was added or changed, or with None deleted."""
+        self._running.put(
+            name, program_of(pod) if pod is not None and pod.status.phase not in _OVER else None
+        )
+        self._nodes.put(name, pod.spec.node_name if pod is not None else None)
+        self._update_silent(name)
+
+    def set_members(self, members: Mapping[str, Meta | None], changed: Iterable[str]) -> None:
+        """Read the `changed` names from the metadata of the other present members."""
+        for name in changed:
+            meta = members.get(name)
+            self._settings.put(name, _Settings.of(meta) if meta is not None else None)
+            (self._plain.add if meta is None and name in members else self._plain.discard)(name)
+            for pod in self._nodes.names(name):
+                self._update_silent(pod)
+
+    def _update_silent(self, pod: str) -> None:
+        node = self._nodes.values.get(pod, "")
+        settings = self._settings.values.get(node)
+        silent = not self._ring or node in self._plain or (settings is not None and not settings.order)
+        self._silent.put(pod, self._running.values.get(pod) if silent else None)
+
+    def mode(
+        self,
+        *,
+        flag: Order | None,
+        ignores_label: bool,
+        before: Order,
+        always_ignores: bool,
+        inherited: bool,
+        heeds_cordon: bool,
+    ) -> CompatibilityMode:
+        """The mode for these speakers. `compatibility_mode` describes the rules and the arguments."""
+        running, silent, said = self._running.groups, self._silent.groups, self._settings.groups
+        # Speakers of the first release say no order, and MetalLB's nothing at all.
+        released = any(not meta.order for meta in said)
+        plain = any(not program.ours for program in silent) or bool(self._plain)
+        order, because, against = _order(flag, running, said, before)
+        inherited = not always_ignores and _inherited(silent, said, released=released, so_far=inherited)
+        ignored = (
+            ignores_label
+            or any(meta.ignores_label for meta in said)
+            or any(one.ignores_label for one in silent)
+        )
+        return CompatibilityMode(
+            order=order,
+            serving_alike=released or any(program.serves_alike for program in silent),
+            maintenance=not released and not plain,
+            by_segment=all(meta.reads_prefixes for meta in said),
+            ignores_label=ignored and not inherited,
+            label_inherited=inherited,
+            heeds_cordon=heeds_cordon and not plain and all(meta.heeds_cordon for meta in said),
+            because=because,
+            given=flag is not None,
+            unread=_grouped(
+                _Finding("pod", names, f"runs {shown(program.image)}")
+                for program, names in running.items()
+                if not program.ours and program.version is None
+            ),
+            against=against,
+        )
+
+
+def _inherited(
+    silent: Collection[Program], metas: Collection[_Settings], *, released: bool, so_far: bool
+) -> bool:
     """Whether the exclude label counts because it does or did for MetalLB (docs/decisions/034-the-exclude-label.md).
 
     Not beside a speaker that ignores it and does not give way: MetalLB's, one of the first release, or one that was told so.
@@ -205,52 +290,59 @@ def _inherited(silent: Sequence[Program], metas: Sequence[Meta], *, released: bo
 
 
 def _grouped(said: Iterable[_Finding]) -> tuple[SpeakerGroup, ...]:
-    """One group for each distinct finding."""
+    """One group for each distinct statement, in the order of their first speakers. Members sort before Pods."""
     found: dict[str, list[str]] = {}
-    for who, what in said:
-        found.setdefault(what, []).append(who)
-    return tuple(SpeakerGroup(tuple(who), what) for what, who in found.items())
+    for kind, names, what in said:
+        found.setdefault(what, []).extend(map(f"{kind} ".__add__, names))
+    return tuple(sorted(SpeakerGroup(tuple(sorted(who)), what) for what, who in found.items()))
 
 
 def _order(
-    flag: Order | None, running: Mapping[str, Program], metas: Mapping[str, Meta], before: Order
+    flag: Order | None,
+    running: Mapping[Program, set[str]],
+    metas: Mapping[_Settings, set[str]],
+    before: Order,
 ) -> _Choice:
     """The order, who asks for it, and who follows another one than the flag here says."""
     flagged = {order: _flagged(order, running, metas) for order in Order}
     old = [
-        _Finding(f"pod {name}", f"runs MetalLB {program.version[0]}.{program.version[1]}")
-        for name, program in running.items()
+        _Finding("pod", names, f"runs MetalLB {program.version[0]}.{program.version[1]}")
+        for program, names in running.items()
         if program.version is not None and program.version < CURRENT_SINCE
     ]
+    if flag is Order.V09:
+        return _Choice(flag, f"--order={flag}", _grouped(flagged[Order.CURRENT]))
     if flag is not None:
-        others = flagged[Order.CURRENT] if flag is Order.V09 else flagged[Order.V09] + old
-        return _Choice(flag, f"--order={flag}", _grouped(others))
+        return _Choice(flag, f"--order={flag}", _grouped(flagged[Order.V09]) + _grouped(old))
     followers = [
-        _Finding(f"member {name}", "follows it") for name, meta in metas.items() if meta.order == Order.V09
+        _Finding("member", names, "follows it") for meta, names in metas.items() if meta.order == Order.V09
     ]
-    so_far = [_Finding("it", "was followed so far")] if before is Order.V09 else []
     for order, reasons in (
         (Order.V09, flagged[Order.V09]),
         (Order.CURRENT, flagged[Order.CURRENT]),
-        (Order.V09, old + followers + so_far),
+        (Order.V09, old or followers),
     ):
         if reasons:
-            return _Choice(order, " ".join(reasons[0]))
+            return _Choice(order, " ".join(min((kind, min(names), what) for kind, names, what in reasons)))
+    if before is Order.V09:
+        return _Choice(Order.V09, "it was followed so far")
     return _Choice(Order.CURRENT, NOBODY_ASKS)
 
 
-def _flagged(order: Order, running: Mapping[str, Program], metas: Mapping[str, Meta]) -> list[_Finding]:
+def _flagged(
+    order: Order, running: Mapping[Program, set[str]], metas: Mapping[_Settings, set[str]]
+) -> list[_Finding]:
     """Other speakers that were started with this order. The ring tells it of those that have joined; released ones, which say
     nothing there, are known by their pods, and only v0.9 differs from what they do without a flag."""
     what = f"was started with --order={order}"
     by_ring = [
-        _Finding(f"member {name}", what)
-        for name, meta in metas.items()
+        _Finding("member", names, what)
+        for meta, names in metas.items()
         if meta.order_given and meta.order == order
     ]
     by_pod = [
-        _Finding(f"pod {name}", what)
-        for name, program in running.items()
+        _Finding("pod", names, what)
+        for program, names in running.items()
         if order is Order.V09 and program.order is order
     ]
     return by_ring + by_pod

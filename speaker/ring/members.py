@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Set as AbstractSet
 from ipaddress import ip_network
 from typing import Final
 
@@ -12,6 +13,7 @@ from cluster.address import Network
 from cluster.objects import Node, Pod
 from gossip.member import MemberView
 from gossip.meta import Meta
+from speaker.ring.index import Index
 
 _IPV6: Final = frozenset[Network]({ip_network("::/0")})
 
@@ -45,6 +47,11 @@ class SpeakerPods:
     def __init__(self, *, own_address: str) -> None:
         self._own = own_address
         self._pods: dict[str, Pod] = {}
+        self._changed: set[str] = set()
+        self._nodes = Index[str]()
+        self._addresses = Index[str]()
+        self._joinable = Index[str]()
+        """The address of each other speaker's Pod that has not ended."""
         self._silent: set[str] = set()
         """Nodes of which Kubernetes hears nothing."""
         self._deleted: set[str] = set()
@@ -59,22 +66,43 @@ class SpeakerPods:
         """A node is gone. Its last state counts as long as its pod is listed."""
         if name in self._silent:
             self._deleted.add(name)
-            self._forget_deleted()
+            self._forget_if_deleted(name)
 
-    def _forget_deleted(self) -> None:
-        if self._deleted:
-            unused = self._deleted - {pod.spec.node_name for pod in self._pods.values()}
-            self._deleted -= unused
-            self._silent -= unused
+    def _forget_if_deleted(self, node: str) -> None:
+        if node in self._deleted and not self._nodes.names(node):
+            self._deleted.remove(node)
+            self._silent.remove(node)
 
     def set_pod(self, pod: Pod) -> None:
         """A speaker pod appeared or changed."""
-        self._pods[pod.metadata.name] = pod
+        name, address = pod.metadata.name, pod.status.pod_ip
+        self._pods[name] = pod
+        self._changed.add(name)
+        self._nodes.put(name, pod.spec.node_name)
+        self._addresses.put(name, address)
+        joinable = address not in ("", self._own) and pod.status.phase not in {"Succeeded", "Failed"}
+        self._joinable.put(name, address if joinable else None)
 
     def remove_pod(self, name: str) -> None:
         """A speaker pod is gone."""
-        self._pods.pop(name, None)
-        self._forget_deleted()
+        if (pod := self._pods.pop(name, None)) is not None:
+            self._changed.add(name)
+            for index in (self._nodes, self._addresses, self._joinable):
+                index.put(name, None)
+            self._forget_if_deleted(pod.spec.node_name)
+
+    def take_changed(self) -> dict[str, Pod | None]:
+        """The Pods that have changed since the last call, by name; None for a deleted one. There is one reader."""
+        changed, self._changed = self._changed, set()
+        return {name: self._pods.get(name) for name in changed}
+
+    def nodes(self) -> AbstractSet[str]:
+        """A live view of the nodes that have a speaker Pod. An unscheduled Pod adds the empty name."""
+        return self._nodes.groups.keys()
+
+    def pods_on(self, node: str) -> list[Pod]:
+        """The speaker Pods of one node."""
+        return [self._pods[name] for name in self._nodes.names(node)]
 
     def pods(self) -> Collection[Pod]:
         """Every speaker pod."""
@@ -82,50 +110,35 @@ class SpeakerPods:
 
     def stays_on(self, node: str) -> bool:
         """Whether the node has a speaker pod that is not being deleted."""
-        pods = self._pods.values()
-        return any(pod.spec.node_name == node and pod.metadata.deletion_timestamp is None for pod in pods)
+        return any(pod.metadata.deletion_timestamp is None for pod in self.pods_on(node))
 
-    def running(self) -> list[str]:
-        """Addresses of the other speakers that run, sorted. The pod of a machine without power stays Running for good."""
-        return sorted(self.running_nodes())
+    def running(self, among: Iterable[str] | None = None) -> list[str]:
+        """Addresses of the other speakers that run, sorted. `among` limits the result to these addresses."""
+        pods = self.pods() if among is None else (pod for address in among for pod in self._pods_at(address))
+        return sorted({pod.status.pod_ip for pod in pods if self._runs(pod)})
 
-    def running_nodes(self) -> dict[str, str]:
-        """The node at each of those addresses."""
-        return {
-            pod.status.pod_ip: pod.spec.node_name
-            for pod in self._pods.values()
-            if pod.status.pod_ip not in ("", self._own)
-            and pod.status.phase == "Running"
-            and pod.spec.node_name not in self._silent
-        }
+    def running_on(self, nodes: Iterable[str]) -> set[str]:
+        """Addresses of the other speakers that run on these nodes."""
+        return {pod.status.pod_ip for node in nodes for pod in self.pods_on(node) if self._runs(pod)}
 
-    def to_join(self, members: Iterable[MemberView]) -> list[str]:
-        """Addresses of speaker pods that are not members present in the ring, sorted.
+    def _runs(self, pod: Pod) -> bool:
+        """The Pod of a machine without power stays Running for good, so the state of its Node counts too."""
+        other = pod.status.pod_ip not in ("", self._own)
+        return other and pod.status.phase == "Running" and pod.spec.node_name not in self._silent
+
+    def to_join(self, present: Iterable[str]) -> set[str]:
+        """Addresses of speaker pods, without the addresses that are `present` in the ring.
 
         Pods without an address yet, finished pods and this speaker itself are left out.
         """
-        present = {view.address for view in members if view.state.present}
-        return sorted(
-            {
-                pod.status.pod_ip
-                for pod in self._pods.values()
-                if pod.status.pod_ip
-                and pod.status.phase not in {"Succeeded", "Failed"}
-                and pod.status.pod_ip not in present
-                and pod.status.pod_ip != self._own
-            }
-        )
+        return self._joinable.groups.keys() - present
 
     def node_at(self, address: str) -> str | None:
         """Name of the node whose speaker has this address."""
-        return next(
-            (
-                pod.spec.node_name
-                for pod in self._pods.values()
-                if pod.status.pod_ip == address and pod.spec.node_name
-            ),
-            None,
-        )
+        return min(filter(None, (pod.spec.node_name for pod in self._pods_at(address))), default=None)
+
+    def _pods_at(self, address: str) -> list[Pod]:
+        return [self._pods[name] for name in self._addresses.names(address)]
 
 
 class PeerComplaints:

@@ -6,10 +6,10 @@ It cannot know that it is the one cut off (docs/decisions/079-a-node-that-cannot
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
 from typing import Final
 
-from gossip.member import MemberState, MemberView
+from speaker.ring.members import SpeakerPods
+from speaker.ring.table import MemberTable
 
 FIRST_S: Final = 6.0
 """The time from a speaker's disappearance to the first reminder. The intervals then double.
@@ -29,20 +29,20 @@ class Reminders:
         self.due_at: float | None = None
         """When to call `set_members` again, and then `take`. None while no running speaker is missing."""
 
-    def set_members(self, members: Collection[MemberView], running: Mapping[str, str], now: float) -> None:
-        """`running` has the address and the node of each other speaker that runs, as far as Kubernetes knows."""
-        # With --ml-bindaddr, a member's address is not that of its Pod.
-        heard = {
-            key for view in members if view.state is not MemberState.DEAD for key in (view.address, view.name)
-        }
-        apart = frozenset(address for address, node in running.items() if heard.isdisjoint((address, node)))
+    def set_members(self, members: MemberTable, pods: SpeakerPods, now: float) -> None:
+        """Find the speakers that run as far as Kubernetes knows, but are neither in the ring nor have just left it."""
+        # A member matches by name or by address, because with --ml-bindaddr its address is not that of its Pod.
+        running = pods.running_on(pods.nodes() - members.present.values.keys() - members.left.keys())
+        if running:
+            running -= {view.address for view in members.left.values()}
+        apart = frozenset(running.difference(members.present.groups))
         if apart - self._apart:
             self._since, self.due_at = now, now + FIRST_S
         elif not apart:
             self.due_at = None
         self._apart = apart
         # If both sides sent reminders, clients would keep changing between them.
-        self._larger = sum(view.state.present for view in members) > len(apart)
+        self._larger = len(members.present.values) > len(apart)
 
     def take(self, now: float) -> bool:
         """Whether to announce this node's addresses again now."""

@@ -17,15 +17,17 @@ from cluster.address import Network
 from election.order import Order
 from gossip.errors import UsageError
 from gossip.fastlane.watch import WireAnswer
-from gossip.member import MemberView
+from gossip.member import MemberState, MemberView
 from gossip.meta import Meta
-from gossip.outputs import MemberDoubtful, MemberJoined, MembershipEvent
+from gossip.outputs import EventsLost, MemberDoubtful, MemberJoined, MembershipEvent
 from gossip.shell import EchoTransport, Ring
+from speaker.logevents import MemberEvent
 from speaker.options import RingOptions
 from speaker.ring.config import swim_config
 from speaker.ring.eligibility import Eligibility
 from speaker.ring.members import SpeakerPods
 from speaker.ring.secret import SecretKeeper
+from speaker.ring.table import MemberTable
 from speaker.ring.unreachable import SURE_S, Reachability
 
 log = structlog.get_logger()
@@ -174,6 +176,8 @@ class RingKeeper:
         self._waiting = self._gave_up = False
         self._withheld: frozenset[Network] | None = frozenset()
         self.ring: Ring | None = None
+        self.table: Final = MemberTable(node)
+        """The members as of the last call of `on_event`."""
 
     @property
     def eligible(self) -> bool:
@@ -256,8 +260,13 @@ class RingKeeper:
         return self._secret is not None and both
 
     def members(self) -> Mapping[str, MemberView]:
-        """Every known member, this speaker included."""
+        """Every known member, this speaker included. This copies the ring's table, so events and timers read `table`."""
         return self.ring.members() if self.ring is not None else {}
+
+    @property
+    def caught_up(self) -> bool:
+        """Whether `table` has every event of the ring. That is so while the listener waits for the next one."""
+        return self.ring is None or self.ring.events.statistics().tasks_waiting_receive > 0
 
     def watchers(self, name: str) -> tuple[str, ...]:
         """The members that watch this one in the fast lane."""
@@ -315,6 +324,7 @@ class RingKeeper:
             if self._leaving:
                 return  # The goodbye was said while the sockets were opened: nobody has heard of us.
             self.ring, self._tasks = ring, tasks
+            self.table.replace(ring.members().values())
             self._contact = anyio.Event()
             try:
                 tasks.start_soon(self._listen, ring, tasks)
@@ -331,6 +341,7 @@ class RingKeeper:
                 await anyio.sleep_forever()
             finally:
                 self.ring, self._tasks, self._joins, self._met = None, None, None, False
+                self.table.replace(())
 
     async def _keep_joined(self, ring: Ring, joins: TaskGroup, looked: anyio.Event) -> None:
         if not self._looked:
@@ -340,6 +351,7 @@ class RingKeeper:
         self._on_joined()
         while True:
             await anyio.sleep(self._rng.uniform(*self._timing.rejoin_s))
+            self.table.forget(anyio.current_time() - self._config.gossip_to_the_dead_time_s)
             self._rejoin(ring, joins)
 
     def wire_evidence(self, name: str, answer: WireAnswer, *, proven: bool) -> None:
@@ -361,6 +373,7 @@ class RingKeeper:
     async def _say_goodbye(self, ring: Ring) -> None:
         if self._joins is not None:
             self._joins.cancel_scope.cancel()
+        self.table.update(replace(ring.members()[self._node], state=MemberState.LEFT))
         await ring.leave(LEAVE_S)
 
     def _made(self, echoes: EchoTransport | None) -> Ring:
@@ -404,14 +417,16 @@ class RingKeeper:
         self._on_joined()
 
     async def _listen(self, ring: Ring, tasks: TaskGroup) -> None:
-        async for event in ring.events:
-            self._on_event(event)
-            if isinstance(event, MemberDoubtful):
-                self._doubt(event, anyio.current_time())
-            if isinstance(event, MemberJoined):
-                self._contact.set()
-                self._reach.reached(event.view.address)
-                if not self._looked and Meta.decode(event.view.meta) is None:
+        async for first in ring.events:
+            # Each `await` would cost a turn of the main loop, and a death would wait behind all of them.
+            waiting = range(ring.events.statistics().current_buffer_used)
+            for event in (first, *(ring.events.receive_nowait() for _ in waiting)):
+                self._heard(ring, event)
+                if (
+                    isinstance(event, MemberJoined)
+                    and not self._looked
+                    and event.view.name in self.table.plain
+                ):
                     log.warning(
                         "leavingMixedRing",
                         member=event.view.name,
@@ -419,6 +434,19 @@ class RingKeeper:
                     )
                     await self._say_goodbye(ring)
                     tasks.cancel_scope.cancel()
+                    return
+
+    def _heard(self, ring: Ring, event: MembershipEvent) -> None:
+        if isinstance(event, MemberEvent):
+            self.table.update(event.view)
+        elif isinstance(event, EventsLost):
+            self.table.replace(ring.members().values())
+        self._on_event(event)
+        if isinstance(event, MemberDoubtful):
+            self._doubt(event, anyio.current_time())
+        elif isinstance(event, MemberJoined):
+            self._contact.set()
+            self._reach.reached(event.view.address)
 
     def _doubt(self, event: MemberDoubtful, now: float) -> None:
         first, _ = self._doubted.get(event.view.address, (now, now))
@@ -431,14 +459,14 @@ class RingKeeper:
         each would otherwise announce everything for a moment.
         """
         with anyio.move_on_after(self._timing.first_join_s):
-            while missing := self._missing(ring):
+            while missing := self._missing():
                 if self._contact.is_set():
                     known = len(ring.members())
                     await anyio.sleep(self._timing.settle_s)
                     if len(ring.members()) == known:
                         return
                     continue
-                chosen = [address for address in missing if address not in self._joining]
+                chosen = sorted(missing - self._joining)
                 for address in self._rng.sample(chosen, min(FIRST_PEERS, len(chosen))):
                     tasks.start_soon(self._join, ring, address)
                 with anyio.move_on_after(self._timing.first_retry_s):
@@ -455,19 +483,17 @@ class RingKeeper:
         }
         silent = {address for address, (first, _) in self._doubted.items() if now - first >= SURE_S}
         silent |= ring.not_exchanging | self._reach.failed()
-        if silent:
-            silent &= {view.address for view in ring.members().values() if view.state.present}
-        for wanted in (self._missing(ring), sorted(silent)):
-            free = [address for address in wanted if address not in self._joining]
+        for wanted in (self._missing(), self.table.present.groups.keys() & silent):
+            free = sorted(wanted - self._joining)
             for address in self._rng.sample(free, min(REJOIN_PEERS, len(free))):
                 tasks.start_soon(self._join, ring, address)
 
-    def _missing(self, ring: Ring) -> Sequence[str]:
-        return self._peers.to_join(ring.members().values())
+    def _missing(self) -> set[str]:
+        return self._peers.to_join(self.table.present.groups)
 
     async def _join(self, ring: Ring, address: str) -> None:
         self._joining.add(address)
-        begun, missing = anyio.current_time(), address in self._missing(ring)
+        begun, missing = anyio.current_time(), address in self._missing()
         try:
             result = await ring.join([(address, self._options.port)])
         finally:
@@ -478,6 +504,6 @@ class RingKeeper:
             why = next(iter(result.failed.values()), "")
             look = why or address in self._doubted or address in self._reach.failed()
             udp = await ring.ping(address, self._options.port) if look else True
-            if missing and address not in self._missing(ring):
+            if missing and address not in self._missing():
                 return  # It has joined by itself meanwhile.
             self._reach.tried(address, tcp=why, udp=udp, since=begun, now=anyio.current_time())

@@ -16,8 +16,9 @@ from zlib import crc32
 
 from cluster.address import Address, Network
 from election.election import Election
-from gossip.meta import SEGMENT_SIZE, Meta
+from gossip.meta import SEGMENT_SIZE
 from speaker.ring.eligibility import FlapDamper
+from speaker.ring.table import MemberTable
 
 SETTLE_S: Final = 0.5
 """How long other nodes get to say that they are blocked too. A higher value delays the failover.
@@ -38,8 +39,15 @@ def pool_hash(pool: str, version: int) -> bytes:
 class _Pool:
     addresses: Collection[Address] = ()
     damper: FlapDamper = field(default_factory=lambda: FlapDamper(AGAIN_S))
+    takers: set[str] = field(default_factory=set)
+    """The other members that have not been blocked for SETTLE_S."""
     able_since: dict[str, float] = field(default_factory=dict)
-    """The other members that are not blocked."""
+    """The other members that are not blocked, and are no takers yet."""
+
+    def set_able(self, able: set[str], now: float) -> None:
+        """Set the other members that are not blocked now. `takers` is a new set afterwards."""
+        self.able_since = {name: self.able_since.get(name, now) for name in able - self.takers}
+        self.takers = able - {name for name, since in self.able_since.items() if now < since + SETTLE_S}
 
 
 class Yielding:
@@ -49,7 +57,7 @@ class Yielding:
         self.segments: tuple[bytes, ...] = ()
         self.lost: frozenset[Network] = frozenset()
         self._blocked: Mapping[bytes, Collection[Address]] = {}
-        self._members: Mapping[str, Meta] = {}
+        self._members = MemberTable("")
         self._pools: dict[bytes, _Pool] = {}
         self._takers: dict[bytes, set[str]] | None = None
         """The nodes from which `lost` was computed. None if it is outdated."""
@@ -59,11 +67,18 @@ class Yielding:
         self._blocked = dict(sorted(blocked.items())[:MAX_POOLS])
         self._takers = None
 
-    def set_members(self, metas: Mapping[str, Meta | None]) -> None:
-        """Set the other members. MetalLB and the first release read no prefixes, so beside them nothing is yielded."""
-        reading = {name: meta for name, meta in metas.items() if meta is not None and meta.lost is not None}
-        self._members = reading if len(reading) == len(metas) else {}
+    def set_members(self, members: MemberTable) -> None:
+        """Set the members. Call it again when they have changed."""
+        self._members = members
         self._takers = None
+
+    def _able(self, key: bytes, election: Election) -> set[str]:
+        """The other members that can serve a pool. Nothing is yielded beside a member that reads no prefixes."""
+        members = self._members
+        if members.without_prefixes:
+            return set()
+        blocked = (names for segments, names in members.blocked.groups.items() if key in segments)
+        return (members.metas.keys() & election.eligible).difference(members.waiting, *blocked)
 
     def tick(self, election: Election, now: float) -> None:
         """Bring `segments` and `lost` up to date."""
@@ -71,15 +86,11 @@ class Yielding:
             self._pools.setdefault(key, _Pool()).addresses = addresses
         takers: dict[bytes, set[str]] = {}
         for key, pool in sorted(self._pools.items()):
-            able = [
-                name
-                for name, meta in self._members.items()
-                if name in election.eligible and not meta.waiting and key not in meta.segments
-            ]
+            able = self._able(key, election)
             pool.damper.update(key not in self._blocked, now, others=bool(able))
-            pool.able_since = {name: pool.able_since.get(name, now) for name in able if not pool.damper.able}
+            pool.set_able(set() if pool.damper.able else able, now)
             if not pool.damper.able:
-                takers[key] = {name for name, since in pool.able_since.items() if now >= since + SETTLE_S}
+                takers[key] = pool.takers
             elif pool.damper.settled(now):
                 del self._pools[key]
         if takers != self._takers:

@@ -3,7 +3,6 @@
 import random
 from dataclasses import replace
 
-from gossip.member import MemberState, MemberView
 from gossip.meta import Meta
 from speaker.announcer import Prerequisite
 from speaker.boot import shell
@@ -13,6 +12,7 @@ from speaker.ring.members import PeerComplaints, SpeakerPods, lost_by
 from speaker.ring.shell import RingKeeper, meta
 from speaker.state import SpeakerState
 from tests.unit.speaker.boot_builders import EVERYWHERE
+from tests.unit.speaker.builders import view
 
 WEB = ("198.18.1.250", "Cluster", EVERYWHERE)
 LOCAL = ("198.18.1.250", "Local", EVERYWHERE)
@@ -61,10 +61,6 @@ class Booted:
             others=lambda _: True,
         )
         self.ring._looked = True
-        self.ring.members = lambda: {
-            name: MemberView(name, "", 0, MemberState.ALIVE, 1, said.encode(), None, 0.0)
-            for name, said in self.others.items()
-        }
         self.state = SpeakerState(
             node="n1",
             version="0",
@@ -82,5 +78,6 @@ class Booted:
 
     def withholds(self, after=1.0):
         self.now += after
+        self.ring.table.replace(view(name, "", meta=said.encode()) for name, said in self.others.items())
         self.keeper.update(self.now, tick=True)
         return lost_by(self.ring.said)

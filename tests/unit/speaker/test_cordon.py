@@ -23,6 +23,7 @@ from speaker.decide.views import MAINTENANCE_LABEL
 from speaker.options import SpeakerOptions
 from speaker.ring.compatibility import compatibility_mode
 from speaker.ring.shell import meta
+from speaker.ring.table import MemberTable
 from speaker.ringevents import RingEventHandler
 from speaker.status import route_status
 from tests.unit.speaker import builders
@@ -132,14 +133,14 @@ def test_the_cordon_counts_for_all_speakers_of_a_ring_or_for_none(kinds):
 
 
 def test_a_speaker_follows_the_ring_through_a_rolling_update_and_back():
-    own, members = state(), {"n1": view("n1", "198.18.0.11")}
-    ring = SimpleNamespace(members=lambda: members, set_order=lambda *_, **__: None)
+    own, members = state(), MemberTable("n1")
+    ring = SimpleNamespace(table=members, set_order=lambda *_, **__: None)
     handler = RingEventHandler(SpeakerOptions(node_name="n1", cordon_is_maintenance=True), own, print, ring)
     own.decider.set_node(cordoned(builders.node("n1")))
     seen = []
     for kind in ("no flag", "flag", "no flag"):
-        members["n2"] = view("n2", "198.18.0.12", meta=SAYS[kind])
-        handler.heard(MemberUpdated(members["n2"]))
+        members.update(other := view("n2", "198.18.0.12", meta=SAYS[kind]))
+        handler.heard(MemberUpdated(other))
         handler.update_mode()
         seen.append(own.decider.in_maintenance())
     assert seen == [False, True, False]

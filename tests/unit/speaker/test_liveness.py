@@ -14,6 +14,7 @@ from speaker.liveness import PROBE_GAP_S, WAIT_S, Liveness
 from speaker.main import Speaker
 from speaker.memberspage import MembersPage
 from speaker.options import SpeakerOptions
+from speaker.ring.table import MemberTable
 from tests.unit.speaker.builders import view
 from tests.unit.speaker.states import Process
 
@@ -22,7 +23,7 @@ DEAD = view("n2", "198.18.0.2", MemberState.DEAD)
 
 
 def table(*views):
-    return {each.name: each for each in (OWN, *views)}
+    return MemberTable("n1", (OWN, *views))
 
 
 def test_a_reporter_reads_it_and_waits_longer_than_the_speaker():
@@ -79,7 +80,7 @@ def test_the_boot_is_one_word_that_does_not_change():
 
 async def test_a_request_waits_for_a_death_and_then_for_the_gateway():
     members, probed, answers = table(view("n2", "198.18.0.2")), [], []
-    page = MembersPage(Liveness("n1", "b"), lambda: members, probed.append)
+    page = MembersPage(Liveness("n1", "b"), members, probed.append)
 
     async def follow():
         while True:
@@ -93,7 +94,7 @@ async def test_a_request_waits_for_a_death_and_then_for_the_gateway():
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(follow)
         assert await seen() == [(set(), False)]
-        members["n2"] = DEAD
+        members.update(DEAD)
         page.heard(MemberDead(DEAD, "n1"))
         assert ((await seen())[1:], probed[0]) == ([({"n2"}, False)], DEAD)
         page.probed(link_proven=True)
@@ -105,7 +106,9 @@ async def test_all_requests_share_one_document_for_each_change(monkeypatch):
     clock = SimpleNamespace(monotonic=lambda: 0.0)
     monkeypatch.setattr("speaker.memberspage.time", clock)
     members, read, answers = table(view("n2", "198.18.0.2")), [], set()
-    page = MembersPage(Liveness("n1", "b"), lambda: read.append(1) or members, lambda _: None)
+    document = Liveness.document
+    monkeypatch.setattr(Liveness, "document", lambda *given: read.append(1) or document(*given))
+    page = MembersPage(Liveness("n1", "b"), members, lambda _: None)
     first = msgspec.json.decode(await page.body({}), type=Opinion)
 
     async def wait():
@@ -115,7 +118,7 @@ async def test_all_requests_share_one_document_for_each_change(monkeypatch):
         for _ in range(10):
             tasks.start_soon(wait)
         await anyio.wait_all_tasks_blocked()
-        members["n2"] = DEAD
+        members.update(DEAD)
         page.heard(MemberDead(DEAD, "n1"))
     assert (answers, len(read)) == ({frozenset({"n2"})}, 2)
     clock.monotonic = lambda: PROBE_GAP_S

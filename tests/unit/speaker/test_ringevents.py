@@ -26,6 +26,7 @@ from speaker.logevents import Line
 from speaker.options import RingOptions, SpeakerOptions
 from speaker.ring.reminders import FIRST_S
 from speaker.ring.shell import RingKeeper
+from speaker.ring.table import MemberTable
 from speaker.ring.unreachable import SURE_S
 from speaker.ringevents import RingEventHandler
 from tests.unit.speaker.builders import VIP, node, our_meta, view
@@ -41,6 +42,7 @@ class Stage:
 
     def __init__(self, order: str = "") -> None:
         self.members: dict[str, MemberView] = {"n1": view("n1", "198.18.0.11")}
+        self.table = MemberTable("n1", self.members.values())
         self.doubts: dict[str, float] = {}
         self.orders: list[tuple[str, bool]] = []
         self.lines: list[Line] = []
@@ -53,6 +55,8 @@ class Stage:
                 ring=None,
                 eligible=True,
                 said=None,
+                table=self.table,
+                caught_up=True,
                 members=lambda: self.members,
                 doubts=lambda: self.doubts,
                 set_order=lambda order, given: self.orders.append((order, given)),
@@ -60,16 +64,21 @@ class Stage:
         )
         self.news = RingEventHandler(options, self.state, self.lines.append, keeper)
 
+    def put(self, member: MemberView) -> MemberView:
+        self.members[member.name] = member
+        self.table.update(member)
+        return member
+
     def member(self, name: str, order: str = "", *, given: bool = False) -> None:
         meta = Meta(software="vipring", version="1", order=order, order_given=given).encode()
-        self.members[name] = view(name, "198.18.0.12", meta=meta)
+        self.put(view(name, "198.18.0.12", meta=meta))
         self.news.heard(MemberUpdated(self.members[name]))
 
     def says(self, name: str, *lost: str, released: bool = False) -> None:
         """A member has lost these prefixes; `released`: it does not know that others may own the rest."""
         prefixes = None if released else tuple(map(ip_network, lost))
         meta = our_meta(eligible=not lost, lost=prefixes)
-        self.members[name] = view(name, "198.18.0.12", meta=meta)
+        self.put(view(name, "198.18.0.12", meta=meta))
         self.news.heard(MemberUpdated(self.members[name]))
         self.news.update_mode()
         self.state.decider.take(1.0)
@@ -96,7 +105,7 @@ def test_an_old_speaker_sets_the_order_and_its_end_does_not() -> None:
 def test_who_joins_knows_the_order_before_its_first_decision() -> None:
     stage = Stage()
     meta = Meta(software="vipring", version="1", order="v0.9").encode()
-    stage.members["n2"] = view("n2", "198.18.0.12", meta=meta)
+    stage.put(view("n2", "198.18.0.12", meta=meta))
     stage.news.joined()
     assert stage.state.decider.election.order is Order.V09
 
@@ -109,7 +118,7 @@ def test_all_follow_a_speaker_that_was_told_the_order() -> None:
     stage.member("n3", "current", given=True)
     assert stage.order() is Order.CURRENT
     stage.member("n2", "current")
-    stage.news.heard(MemberLeft(stage.members.pop("n3")))
+    stage.news.heard(MemberLeft(stage.put(view("n3", "198.18.0.12", MemberState.LEFT))))
     assert stage.order() is Order.CURRENT
 
 
@@ -195,27 +204,29 @@ def test_the_exclude_label_counts_when_the_last_speaker_that_ignores_it_is_gone(
     stage = Stage()
     stage.state.decider.set_node(Node(metadata=ObjectMeta(name="n1", labels={EXCLUDE_LABEL: ""})))
     meta = Meta(software="vipring", version="1", order="current", ignores_label=True).encode()
-    stage.members["n2"] = view("n2", "198.18.0.12", meta=meta)
+    stage.put(view("n2", "198.18.0.12", meta=meta))
     stage.news.joined()
     stage.state.decider.take(2.0)
     assert "n1" in stage.state.decider.election.eligible
-    stage.news.heard(MemberLeft(stage.members.pop("n2")))
+    stage.news.heard(MemberLeft(stage.put(view("n2", "198.18.0.12", MemberState.LEFT))))
     stage.news.update_mode()
     stage.state.decider.take(3.0)
     assert "n1" not in stage.state.decider.election.eligible
 
 
 @pytest.mark.parametrize(
-    ("in_ring", "doubts", "signs"),
+    ("in_ring", "doubts", "caught_up", "signs"),
     [
-        pytest.param(MemberState.ALIVE, {}, [], id="answers-again"),
-        pytest.param(MemberState.ALIVE, {"n2": 5.1}, [5.0], id="still-silent"),
-        pytest.param(MemberState.DEAD, {}, [5.0], id="verdict-not-yet-read"),
+        pytest.param(MemberState.ALIVE, {}, True, [], id="answers-again"),
+        pytest.param(MemberState.ALIVE, {"n2": 5.1}, True, [5.0], id="still-silent"),
+        pytest.param(MemberState.DEAD, {}, True, [5.0], id="verdict-not-yet-read"),
+        pytest.param(MemberState.ALIVE, {}, False, [5.0], id="verdict-not-yet-in-the-table"),
     ],
 )
-def test_a_lost_heartbeat_does_not_date_a_later_death(in_ring, doubts, signs):
+def test_a_lost_heartbeat_does_not_date_a_later_death(in_ring, doubts, caught_up, signs):
     stage = Stage()
-    stage.members["n2"], stage.doubts = view("n2", "198.18.0.12", in_ring), doubts
+    stage.put(view("n2", "198.18.0.12", in_ring))
+    stage.doubts, stage.news.ring.caught_up = doubts, caught_up
     stage.news.heard(MemberDoubtful(stage.members["n2"], 1, 5.0))
     stage.news.tick(5.3)
     stage.news.heard(MemberDead(view("n2", "198.18.0.12", MemberState.DEAD), "n3"))
@@ -229,7 +240,7 @@ def test_the_owner_announces_again_while_a_dead_members_speaker_runs(runs):
     announcer = layer2(stage.state)
     announcer.heard(Announced(VIP, "eth0", 1.0))
     stage.member("n2")
-    stage.members["n3"] = view("n3", "198.18.0.13", MemberState.DEAD)
+    stage.put(view("n3", "198.18.0.13", MemberState.DEAD))
     stage.state.peers.set_pod(builders_pod("speaker-3", "n3", "198.18.0.13"))
     stage.news.update_mode()
     if not runs:

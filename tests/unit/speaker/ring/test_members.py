@@ -50,14 +50,12 @@ def test_peers_to_join_are_the_speakers_that_the_ring_misses() -> None:
         pod("speaker-5", "n5", "198.18.0.15", phase="Failed"),
     ):
         peers.set_pod(made)
-    assert peers.to_join([]) == ["198.18.0.12", "198.18.0.13"]
-    assert peers.to_join([view("n2", "198.18.0.12"), view("n3", "198.18.0.13", MemberState.DEAD)]) == [
-        "198.18.0.13"
-    ]
+    assert peers.to_join([]) == {"198.18.0.12", "198.18.0.13"}
+    assert peers.to_join(["198.18.0.12"]) == {"198.18.0.13"}
     assert peers.node_at("198.18.0.13") == "n3"
     assert peers.node_at("198.18.0.99") is None
     peers.remove_pod("speaker-3")
-    assert peers.to_join([]) == ["198.18.0.12"]
+    assert peers.to_join([]) == {"198.18.0.12"}
 
 
 def test_a_speaker_does_not_run_on_a_node_that_kubernetes_does_not_hear() -> None:
@@ -68,7 +66,7 @@ def test_a_speaker_does_not_run_on_a_node_that_kubernetes_does_not_hear() -> Non
         peers.set_node(Node(ObjectMeta(name="n2"), status=NodeStatus([NodeCondition("Ready", ready)])))
         found.append(peers.running())
     assert found == [["198.18.0.12"], [], ["198.18.0.12"]]
-    assert peers.to_join([]) == ["198.18.0.12"], "it may come back"
+    assert peers.to_join([]) == {"198.18.0.12"}, "it may come back"
 
 
 def test_one_line_a_peer_and_reason_in_its_interval() -> None:

@@ -3,8 +3,10 @@
 import pytest
 
 from gossip.member import MemberState
+from speaker.ring.members import SpeakerPods
 from speaker.ring.reminders import Reminders
-from tests.unit.speaker.builders import view
+from speaker.ring.table import MemberTable
+from tests.unit.speaker.builders import pod, view
 
 ALIVE, DEAD, LEFT = MemberState.ALIVE, MemberState.DEAD, MemberState.LEFT
 
@@ -17,10 +19,11 @@ def reminded_at(*states, running_until=200, seconds=140, network=""):
         *(view(str(n), str(n), each) for n, each in enumerate(states) if each is not None),
     ]
     for now in range(seconds):
-        running = {
-            f"{network}{n}": str(n) for n, each in enumerate(states) if each is ALIVE or now < running_until
-        }
-        reminders.set_members(members, running, now)
+        pods = SpeakerPods(own_address="own")
+        for n, each in enumerate(states):
+            if each is ALIVE or now < running_until:
+                pods.set_pod(pod(f"speaker-{n}", str(n), f"{network}{n}"))
+        reminders.set_members(MemberTable("own", members), pods, now)
         if reminders.take(now):
             times.append(now)
     return times

@@ -12,11 +12,12 @@ from speaker.decide.decider import Decider
 from speaker.layer2.blocked import BlockedAddresses
 from speaker.ring.members import lost_by
 from speaker.ring.shell import meta
+from speaker.ring.table import MemberTable
 from speaker.ring.yielding import AGAIN_S, Yielding, pool_hash
 from speaker.status import BlockedStatus
 from tests.resources import RACK, config, l2, pool
 from tests.seed import chosen_seed
-from tests.unit.speaker.builders import VIP, node, piece, service
+from tests.unit.speaker.builders import VIP, node, piece, service, view
 
 NODES = ("n1", "n2", "n3")
 
@@ -51,8 +52,12 @@ class Ring:
             self.decider.set_members({name: lost_by(each) for name, each in metas.items()}, "joined")
             while self.decider.pending:
                 self.decider.take(self.now)
+            views = [
+                view(name, "", meta=said.encode() if said else b"")
+                for name, said in (metas | self.plain).items()
+            ]
             for name, each in self.nodes.items():
-                each.set_members({other: said for other, said in metas.items() if other != name} | self.plain)
+                each.set_members(MemberTable(name, views))
                 each.tick(self.decider.election, self.now)
             owners.append(self.decider.owner(VIP))
         return list(dict.fromkeys(owners))

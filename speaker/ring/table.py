@@ -1,0 +1,87 @@
+"""The ring's members, kept current by its events and indexed, so that no reader has to look at every member. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from gossip.member import MemberState, MemberView
+from gossip.meta import Meta
+from speaker.ring.index import Index
+from speaker.ring.members import lost_by
+
+
+class MemberTable:
+    """`node` is this speaker's name. Only the methods change the attributes.
+
+    The ring has no event for this speaker's own metadata. So `metas` and the attributes after it cover only the others.
+    """
+
+    def __init__(self, node: str, views: Iterable[MemberView] = ()) -> None:
+        self._node = node
+        self._changed: set[str] = set()
+        self.present: Final = Index[str]()
+        """The address of each member that is alive or suspected."""
+        self.dead: Final[dict[str, MemberView]] = {}
+        self.left: Final[dict[str, MemberView]] = {}
+        self.metas: Final[dict[str, Meta | None]] = {}
+        """The metadata of each present member. None for a plain one, such as MetalLB's."""
+        self.plain: Final[set[str]] = set()
+        self.without_prefixes: Final[set[str]] = set()
+        """The members that do not read `Meta.lost`: MetalLB's, and those of the first release."""
+        self.eligible: Final[set[str]] = set()
+        """The members that may own at least some addresses."""
+        self.waiting: Final[set[str]] = set()
+        self.gave_up: Final[set[str]] = set()
+        self.blocked: Final = Index[tuple[bytes, ...]]()
+        """The `Meta.segments` of the members that have some."""
+        self.replace(views)
+
+    def update(self, view: MemberView) -> None:
+        """A member has joined, changed, died or left."""
+        self._store(view.name, view)
+
+    def replace(self, views: Iterable[MemberView]) -> None:
+        """Replace all members."""
+        for name in (*self.present.values, *self.dead, *self.left):
+            self._store(name, None)
+        for view in views:
+            self.update(view)
+
+    def forget(self, before: float) -> None:
+        """Drop the members that died or left before this time, in monotonic seconds."""
+        for view in (*self.dead.values(), *self.left.values()):
+            if view.since < before:
+                self._store(view.name, None)
+
+    def take_changed(self) -> set[str]:
+        """The members whose entry in `metas` may have changed since the last call. There is one reader."""
+        changed, self._changed = self._changed, set()
+        return changed
+
+    def _store(self, name: str, view: MemberView | None) -> None:
+        self.dead.pop(name, None)
+        self.left.pop(name, None)
+        if view is not None and not view.state.present:
+            (self.dead if view.state is MemberState.DEAD else self.left)[name] = view
+            view = None
+        self.present.put(name, view.address if view is not None else None)
+        if name != self._node and (view is not None or name in self.metas):
+            self._store_meta(name, view)
+
+    def _store_meta(self, name: str, view: MemberView | None) -> None:
+        self._changed.add(name)
+        meta, present = None, view is not None
+        if view is None:
+            del self.metas[name]
+        else:
+            meta = self.metas[name] = Meta.decode(view.meta)
+        for names, applies in (
+            (self.plain, meta is None),
+            (self.without_prefixes, meta is None or meta.lost is None),
+            (self.eligible, lost_by(meta) is not None),
+            (self.waiting, meta is not None and meta.waiting),
+            (self.gave_up, meta is not None and meta.gave_up),
+        ):
+            (names.add if present and applies else names.discard)(name)
+        self.blocked.put(name, meta.segments if meta is not None and meta.segments else None)
