@@ -43,6 +43,10 @@ class GroupRule(msgspec.Struct, frozen=True, gc=False):
         allowed = self.nodes if self.candidates is None else self.candidates
         return nodes if allowed is None else nodes & allowed
 
+    def is_candidate(self, node: str) -> bool:
+        """Whether a node may announce the address."""
+        return bool(self.candidates_among(frozenset({node})))
+
     def preference(self, node: str) -> tuple[bool, int]:
         """What ranks a node before its digest does. The lowest comes first."""
         return self.candidates is not None and node not in self.candidates, -self.weights.get(node, 0)
@@ -169,6 +173,18 @@ class Shortlist:
             return next_hop(group, node)
         place = bisect(group, digest(node, rule.text), key=lambda each: digest(each, rule.text))
         return group[place % len(group)] if group else None
+
+    @property
+    def listed(self) -> tuple[str, ...]:
+        """The members, the spares and the former owners."""
+        return self._ranked + self._former
+
+    def would_list(self, node: str) -> bool:
+        """Whether `update` would put this further node on the list."""
+        rule = self._rule
+        if rule.nodes is not None and node not in rule.nodes:
+            return False
+        return self._exhaustive or _ranked(rule, (*self._ranked[-1:], node))[0] == node
 
     def leaving(self, nodes: frozenset[str]) -> frozenset[str]:
         """The candidates that `update` would lose with these `nodes`, whether they are members or not."""

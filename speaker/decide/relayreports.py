@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Iterable, Mapping
-from collections.abc import Set as AbstractSet
 from typing import Final, NamedTuple, TypeAlias
 
 UNPROVEN_S: Final = 0.5
@@ -62,19 +61,23 @@ class RelayReporter:
     """Makes this node's report. `proven` are the packed addresses of the neighbours to which it relays."""
 
     def __init__(self, node: str) -> None:
-        self.proven: AbstractSet[bytes] = frozenset()
+        self.proven = frozenset[bytes]()
         self._node = node
         self._unproven_since: dict[str, float] = {}
+        self._inputs: object = None
+        self._unreached: list[tuple[int, set[str] | None]] = []
+        """The result of `_unreached_on` for each segment, with its IP version. It is kept because `report` runs at every tick."""
 
     def report(self, segments: Iterable[HopSegment], reports: RelayReports, now: float) -> RelayReport:
         """The report for this node's segments, given those of the others. `now` is monotonic seconds."""
         works: dict[int, bool] = {}
         unproven: set[str] = set()
-        for version, nodes in segments:
-            reached = {name for address, name in nodes.items() if address in self.proven}
-            works[version] = works.get(version, True) and bool(reached)
-            if reached:
-                others = set(nodes.values()) - reached - {self._node}
+        if self._inputs != (inputs := (list(segments), self.proven)):
+            self._unreached = [(each.version, self._unreached_on(each)) for each in inputs[0]]
+        self._inputs = inputs
+        for version, others in self._unreached:
+            works[version] = works.get(version, True) and others is not None
+            if others:
                 # Only `versions` counts here. It depends on no other report, so reports cannot oscillate.
                 unproven.update(
                     name for name in others if version in (reports.get(name) or NO_RELAY).versions
@@ -83,3 +86,8 @@ class RelayReporter:
         lasting = [name for name, since in self._unproven_since.items() if now - since >= UNPROVEN_S]
         listed = TOO_MANY if len(lasting) > MOST_UNPROVEN else frozenset(map(name_hash, lasting))
         return RelayReport(frozenset(filter(works.get, works)), listed)
+
+    def _unreached_on(self, segment: HopSegment) -> set[str] | None:
+        """The other nodes of a segment that are not proven. None if no node is."""
+        reached = set(map(segment.nodes.__getitem__, self.proven.intersection(segment.nodes)))
+        return set(segment.nodes.values()) - reached - {self._node} if reached else None

@@ -488,11 +488,9 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
 
     def _proven_now(self) -> frozenset[bytes]:
         """The neighbours to which this node can spread."""
-        return frozenset(
-            address
-            for link, nodes in self._core.proven.items()
-            if not self._availability.cannot_spread(link.version)
-            for address in nodes.values()
+        links, cannot_spread = self._core.proven.items(), self._availability.cannot_spread
+        return frozenset[bytes]().union(
+            *(nodes.values() for link, nodes in links if not cannot_spread(link.version))
         )
 
 

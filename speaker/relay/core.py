@@ -13,6 +13,7 @@ from cluster.address import Address
 from cluster.markedpods import MarkedNode
 from election.model import NodeView
 from gossip.member import MemberView
+from gossip.meta import Meta
 from speaker.decide.changes import Decisions
 from speaker.decide.readonly import DecisionView
 from speaker.options import DEFAULT_GRACE_S
@@ -22,6 +23,7 @@ from speaker.relay.planning.planner import Group, Planner
 from speaker.relay.probing.heldpackets import HeldPackets
 from speaker.relay.probing.nodeprobes import NodeProbes
 from speaker.relay.probing.podprobes import PodProbes
+from speaker.relay.probing.selection import Needs
 from speaker.relay.probing.verdicts import NeighbourChanged, ProbedNeighbour
 from speaker.relay.proxywait import KubeProxyWait
 from speaker.relay.resetting.idleclients import IdleClients
@@ -61,9 +63,10 @@ class RelayCore:
         idle_clients: bool = True,
     ) -> None:
         self._view = view
-        self._node_probes = NodeProbes(view.node, self._service_on, self._client_of, grace_s)
         self._planner = Planner(view, client_lists=idle_clients)
         self._namespaces = self._planner.namespaces
+        needs = self._needs(resets=resets is not None)
+        self._node_probes = NodeProbes(view.node, self._service_on, self._client_of, grace_s, needs)
         self._pod_probes = PodProbes(self._node_probes, self._namespaces.on, self._namespaces.endpoints_on)
         self.reset_counts: Final = ResetCounts(grace_s)
         self._resets = Resets(resets, self._node_probes, view.node_object, self.reset_counts)
@@ -72,6 +75,7 @@ class RelayCore:
         self.kube_proxy: Final = KubeProxyWait(view.in_use)
         self._held = False
         self._nodes: dict[str, NodeAddresses] = {}
+        self._speakers = frozenset[str]()
         self._host_bits = 0
         self._segments: list[LocalSegment] | None = None
         self._services: dict[Link, bytes | None] = {}
@@ -162,15 +166,13 @@ class RelayCore:
         states = {}
         for view in views:
             states[view.name] = view.state
-            self.kube_proxy.see(view)
-            self._planner.see(view)
+            self._see(view)
         self._node_probes.set_members(states, now)
         self._schedule(now)
 
     def member_changed(self, view: MemberView, now: float) -> None:
         """A member joined, left or changed."""
-        self.kube_proxy.see(view)
-        self._planner.see(view)
+        self._see(view)
         self._node_probes.member_changed(view.name, view.state, now)
         self._pod_probes.doubt(view.name, now)
         self._schedule(now)
@@ -182,7 +184,9 @@ class RelayCore:
 
     def set_speakers(self, nodes: Iterable[str], now: float) -> None:
         """Set the nodes that have a speaker Pod."""
-        self._node_probes.set_speakers(nodes)
+        self._speakers = frozenset(nodes)
+        self._node_probes.set_speakers(self._speakers, now)
+        self._read_hosts(now)
         self._schedule(now)
 
     def set_api_servers(self, endpoints: Collection[tuple[str, int]], now: float) -> None:
@@ -192,6 +196,7 @@ class RelayCore:
     def set_marked(self, nodes: Mapping[str, MarkedNode], now: float) -> None:
         """Replace what the reporter has published."""
         self._resets.set_marked(nodes, now)
+        self._node_probes.table.select(nodes, now)
 
     def receive_resets(self, event: ConnectionsReset, now: float) -> None:
         """The relay's process has reset connections."""
@@ -226,6 +231,9 @@ class RelayCore:
             self._planner.set_verdicts(self._node_probes.verdicts())
             self._namespaces.set_verdicts(self._pod_probes.verdicts())
             commands = self._planner.step(may_commit=self._may_commit())
+            if added := self._planner.dependencies.added:
+                self._node_probes.table.select(added, now)
+                added.clear()
             self._expect_resets(commands, now)
             self._commands += commands
             self._commands += self._idle_clients.follow(
@@ -340,6 +348,24 @@ class RelayCore:
 
     # Internals
 
+    def _needs(self, *, resets: bool) -> Needs:
+        dependencies = self._planner.dependencies
+        return Needs(
+            always=dependencies.is_peer,
+            at_join=dependencies.may_become_peer,
+            outside_ring=lambda node: dependencies.is_host(node) or self._resets.has_targets_on(node),
+            # The reporter marks a node's Pods only after its death, and the grace period must not start that late.
+            at_death=lambda _: resets or dependencies.any_routed,
+            while_down=self._namespaces.has_endpoint_on,
+        )
+
+    def _see(self, view: MemberView) -> None:
+        self.kube_proxy.see(view)
+        self._planner.see(view)
+        meta = Meta.decode(view.meta)
+        foreign = view.state.present and (meta is None or meta.relays is None)
+        self._node_probes.table.selection.set_foreign(view.name, foreign=foreign)
+
     def _set_reset_versions(self, now: float) -> None:
         working = {version for version, works in self._available.items() if works}
         self._resets.set_versions(working - self._planner.second_chance_only, now)
@@ -388,7 +414,7 @@ class RelayCore:
 
     def _read_hosts(self, now: float) -> None:
         self._host_bits = self._namespaces.host_bits
-        self._node_probes.set_hosts(self._namespaces.hosts_among(self._nodes), now)
+        self._node_probes.set_hosts(self._namespaces.hosts_among(self._nodes.keys() - self._speakers), now)
 
     def _addresses(self, view: NodeView) -> NodeAddresses:
         host_ip = self._view.node_object(view.name).host_ip
@@ -423,6 +449,8 @@ class RelayCore:
         return not self.complete and self._may_commit()
 
     def _schedule(self, now: float) -> None:
+        if self._node_probes.table.selection.partial:
+            self._planner.track_dependencies()
         self._pod_probes.follow(now)
         self._resets.follow(now)
         if self._work_due is None and self._has_work():

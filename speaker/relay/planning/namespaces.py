@@ -129,6 +129,12 @@ class Namespaces:
         bits = self.host_bits
         return frozenset(node for node in nodes if bits & _bits([node]))
 
+    def has_endpoint_on(self, node: str) -> bool:
+        """Whether any Service with policy Cluster lists an endpoint on this node."""
+        bit = _bits([node])
+        users = (user for each in self._addresses.values() if each.hosts & bit for user in each.users)
+        return any(endpoint.node_name == node for user in users for endpoint in user.endpoints)
+
     def on(self, node: str) -> Iterator[str]:
         """The namespaces that may have an endpoint on this node."""
         bit = _bits([node])

@@ -8,7 +8,8 @@ and a stale one may hang.
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
+from itertools import product
 
 from announcer.relay.messages import NODE_NUMBERS, Origin, OwnNumber
 from speaker.relay.topology import Link
@@ -38,13 +39,15 @@ class Origins:
         self._node = node
         self._numbers = node_numbers([node])
         self._proven: Mapping[Link, Mapping[str, bytes]] = {}
-        self._written: set[Origin] = set()
+        self._written: dict[tuple[int, str], Origin] = {}
+        """By IP version and node."""
 
     def set_names(self, nodes: Iterable[str]) -> list[Origin | OwnNumber]:
         """Set the names of all Nodes."""
-        before, self._numbers = self._numbers[self._node], node_numbers([self._node, *nodes])
-        own = [OwnNumber(self._numbers[self._node])] if self._numbers[self._node] != before else []
-        return [*own, *self.set_proven(self._proven)]
+        before, self._numbers = self._numbers, node_numbers([self._node, *nodes])
+        changed = {node for node, _ in before.items() ^ self._numbers.items()}
+        own = [OwnNumber(self._numbers[self._node])] if self._node in changed else []
+        return [*own, *self._write(changed)]
 
     def number_of(self, node: str) -> int:
         """The number of a node, also of one whose Node was deleted."""
@@ -52,13 +55,21 @@ class Origins:
 
     def set_proven(self, proven: Mapping[Link, Mapping[str, bytes]]) -> list[Origin]:
         """Set the packed address of each proven neighbour. Of one on several links, the first link counts."""
-        self._proven = proven
-        vias = {
-            (link.version, self._numbers[node]): via
-            for link in sorted(proven, reverse=True)
-            for node, via in proven[link].items()
-            if node in self._numbers
+        before, self._proven = self._proven, proven
+        pairs = ((before.get(link, {}), proven.get(link, {})) for link in before.keys() | proven.keys())
+        return self._write(
+            {node for old, new in pairs if old != new for node, _ in old.items() ^ new.items()}
+        )
+
+    def _write(self, nodes: Collection[str]) -> list[Origin]:
+        """Bring the entries of these nodes up to date."""
+        before = {self._written.pop(key) for key in product((4, 6), nodes) if key in self._written}
+        entries = {
+            (link.version, node): Origin(self._numbers[node], self._proven[link][node])
+            for link in sorted(self._proven, reverse=True)
+            for node in nodes
+            if node in self._numbers and node in self._proven[link]
         }
-        before, self._written = self._written, {Origin(number, via) for (_, number), via in vias.items()}
-        gone = [each._replace(present=False) for each in sorted(before - self._written)]
-        return gone + sorted(self._written - before)
+        self._written.update(entries)
+        after = set(entries.values())
+        return [each._replace(present=False) for each in sorted(before - after)] + sorted(after - before)

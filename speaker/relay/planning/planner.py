@@ -35,6 +35,7 @@ from gossip.member import MemberView
 from speaker.decide.readonly import DecisionView
 from speaker.relay.planning.avoidance import AvoidedEndpoint
 from speaker.relay.planning.clientlists import ClientLists
+from speaker.relay.planning.dependencies import Dependencies
 from speaker.relay.planning.formerowners import FormerOwners
 from speaker.relay.planning.namespaces import Namespaces
 from speaker.relay.planning.networks import Networks
@@ -130,6 +131,7 @@ class Planner:
         self._avoidance = self.namespaces.avoidance
         self.origins: Final = Origins(view.node)
         self.client_lists: Final = ClientLists()
+        self.dependencies: Final = Dependencies(view)
         self._lists_clients = client_lists
         self._unproven = _NOBODY
         """The awaited nodes that were in no group. The relay cannot reach their connections, but a reset would end them."""
@@ -159,6 +161,12 @@ class Planner:
     def set_names(self, nodes: Iterable[str]) -> None:
         """Set the names of all Nodes."""
         self._commands += self.origins.set_names(nodes)
+
+    def track_dependencies(self) -> None:
+        """Keep `dependencies` up to date from now on. A small cluster does without that work."""
+        if not self.dependencies.enabled:
+            self.dependencies.enabled = True
+            self.touch(self._planned)
 
     def set_uncounted(self, nodes: frozenset[str]) -> None:
         """Set the nodes that do not count towards a group's size."""
@@ -263,8 +271,8 @@ class Planner:
         urgent = self.committed and work > 0 and not self._to_regroup
         while self._to_read and work < WORK_A_SLICE and not urgent:
             work += self._read(self._to_read.popitem()[0])
-        # The first Commit waits for the proofs of second networks too.
-        may_commit &= self.committed or paths == self.networks.paths
+        # The first Commit waits for the proofs of second networks, and of newly needed nodes.
+        may_commit &= self.committed or (paths == self.networks.paths and not self.dependencies.added)
         if self.committed:
             urgent |= not self.maps_wait and self._spreading.step(WORK_A_SLICE) and not self._to_regroup
         elif may_commit and not (self.behind or self._to_read):
@@ -395,7 +403,14 @@ class Planner:
             users = self._view.users(address) if rule is not None else ()
             self._commands += self.client_lists.set_address(planned.packed, users)
         work = self.namespaces.set_address(planned.packed, views, self._commands, self._now)
-        return _READ_WORK + work + self._regroup(planned, spread=address in self._spreading)
+        work += self._regroup(planned, spread=address in self._spreading)
+        self._set_dependencies(planned)
+        return _READ_WORK + work
+
+    def _set_dependencies(self, planned: _Planned) -> None:
+        if self.dependencies.enabled:
+            address, next_hops = planned.address, {hop.shortlist: hop.successor for hop in planned.hops}
+            self.dependencies.set_address(address, planned.rule, next_hops, self._spreading.rule_of(address))
 
     def _set_rule(self, planned: _Planned, rule: GroupRule | None) -> None:
         """Another rule means an edit. Under Local its move comes later, once the new endpoints are ready and warm."""
@@ -465,9 +480,12 @@ class Planner:
             elif members.silent and (found := _among(members.silent, group := shortlist.group())):
                 awaited = awaited | found if awaited else found
                 hop.before_loss = hop.before_loss or group
+            before = (shortlist.listed, hop.successor) if self.dependencies.enabled else None
             work += shortlist.update(nodes, self._uncounted)
             group = hop.group()
             hop.successor = node = shortlist.next_hop(group, self._view.node)
+            if before and before != (shortlist.listed, node):
+                self._set_dependencies(planned)
             via = members.addresses[node] if node is not None else None
             large = via is not None and len(group) > SMALL_GROUP
             if via != hop.via or large != hop.large:

@@ -230,6 +230,10 @@ class SpreadPlanner:
         maps = known.used.values() if known is not None else ()
         return {each.link: spread.shares(each.written.weights) for each in maps if each.written is not None}
 
+    def rule_of(self, address: Address) -> SpreadRule | None:
+        """The rule of an address that is spread, or lingers."""
+        return self._addresses[address].how.rule if address in self._addresses else None
+
     def targets(self, address: Address) -> set[str]:
         """The nodes that get a share of the address's new connections, or got one before it began to linger."""
         maps = self._addresses[address].used.values() if address in self._addresses else ()

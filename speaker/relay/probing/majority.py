@@ -11,6 +11,12 @@ from typing import Final, Protocol
 
 MISSES: Final = 3
 """An address no longer counts as answering after so many pings. It is below the misses that make a node silent."""
+SAMPLE: Final = 20
+SAMPLE_ABSENT: Final = 3
+"""In a large cluster, a node has a majority if at most SAMPLE_ABSENT nodes of its sample do not answer.
+For a node in an isolated quarter of the cluster, the probability of that is 3 in 100 million."""
+WIDE_SAMPLE: Final = 128
+"""If more are absent, half of this larger sample must answer."""
 
 
 class Pinged(Protocol):

@@ -16,9 +16,16 @@ from gossip.member import MemberState
 from speaker.options import DEFAULT_GRACE_S
 from speaker.relay.probing import majority
 from speaker.relay.probing.grace import DETECTION_S, LAST_MISSES, Grace
-from speaker.relay.probing.targets import Target, new_target, proven_neighbours
+from speaker.relay.probing.membership import Membership
+from speaker.relay.probing.selection import Needs
+from speaker.relay.probing.targets import (
+    Target,
+    proven_neighbours,
+)
+from speaker.relay.probing.targettable import TargetTable
 from speaker.relay.probing.verdicts import NeighbourChanged, ProbedNeighbour, State, Verdicts
-from speaker.relay.topology import Link, NodeAddresses, places
+from speaker.relay.probing.voters import Voters
+from speaker.relay.topology import Link, NodeAddresses
 
 RETRY_S: Final = 0.02
 """The interval between the first probes of a silence.
@@ -53,8 +60,6 @@ BOOT_S: Final = 60.0
 """A silent node that answers again may have rebooted. Its endpoints stay avoided until it relays or joins, or this long."""
 REBOOT_S: Final = 10.0
 """A node without a speaker cannot end that time early. So it gets none after a silence that is shorter than this."""
-DELETED_S: Final = 300.0
-"""How long a deleted Node is still probed if it is not in the ring. Kubernetes removes its endpoints later than the Node."""
 LATE_S: Final = 0.05
 """A timer that is later than this shows a stall. Replies may be waiting, so the probe gets more time."""
 BURST: Final = 32
@@ -70,6 +75,7 @@ class NodeProbes:
     `service_on` returns the address of any Service of a link.
     `client_of` gives the source address for a second network's path proof.
     `grace_s` is the grace period, from a node's last answer.
+    `needs` tells which nodes to probe in a large cluster.
     """
 
     def __init__(
@@ -78,37 +84,25 @@ class NodeProbes:
         service_on: Callable[[Link], bytes | None] = lambda _: None,
         client_of: Callable[[Link], bytes] = lambda _: b"",
         grace_s: float = DEFAULT_GRACE_S,
+        needs: Needs | None = None,
     ) -> None:
         self.spared_s: Final = grace_s - DETECTION_S
         """What is left of the grace period when a node is found silent."""
         self._client_of = client_of
-        self._paths: Mapping[Link, Link] = {}
-        self._node = node
         self._service_on = service_on
         self._unpinged: Mapping[str, bytes] | None = None
         self._forwarding: set[str] = set()
-        self._nodes: Mapping[str, NodeAddresses] = {}
-        self._deleted: dict[str, tuple[NodeAddresses, float]] = {}
-        self._segments: Collection[LocalSegment] = ()
-        self._versions: frozenset[int] = frozenset()
-        self._ring = False
-        self._present: set[str] = set()
-        self._lost: set[str] = set()
-        """Former members of the ring."""
-        self._left: set[str] = set()
-        """Those of them whose speaker has shut down in order."""
+        self._members = Membership()
+        self.table: Final = TargetTable(node, self._members, needs or Needs(), self._targets_changed)
+        self._voters = Voters(self.table, self._members)
         self._majority, self._recount = True, False
         self._minority_at = self._majority_at = -math.inf
         self._pinged_all = -math.inf
         self._clients_since = math.inf
         """Since when clients reach this node, although it has no majority."""
-        self._speakers: frozenset[str] = frozenset()
         self._hosts: frozenset[str] = frozenset()
         self._host_addresses: int | None = None
         """How many addresses get the interval HOST_S. None if they must be counted again."""
-        self._targets: dict[bytes, Target] = {}
-        self._by_node: dict[str, list[Target]] = {}
-        self._shared_addresses = False
         self._next_burst = -math.inf
         self._verdicts: Verdicts | None = None
         self._outputs: list[Probe | NeighbourChanged] = []
@@ -117,72 +111,72 @@ class NodeProbes:
 
     def set_nodes(self, nodes: Mapping[str, NodeAddresses], now: float) -> None:
         """Replace the list of Nodes."""
-        if nodes == self._nodes:
-            return
-        # A new Node with a deleted one's name has no address at first.
-        addressed = {name for name, node in nodes.items() if node.addresses}
-        for name in self._nodes.keys() - addressed - {self._node}:
-            if self._nodes[name].addresses:
-                self._deleted[name] = self._nodes[name], now + DELETED_S
-        self._deleted = {name: each for name, each in self._deleted.items() if name not in addressed}
-        self._nodes = nodes
-        self._place(now)
+        if nodes != self.table.nodes.current:
+            self.table.nodes.set_nodes(nodes, now)
+            self.table.rebuild(now)
 
     def set_segments(self, segments: Collection[LocalSegment], now: float) -> None:
         """Replace the list of this node's segments."""
-        self._segments = segments
-        self._place(now)
+        self.table.segments = segments
+        self.table.rebuild(now)
 
     def set_paths(self, paths: Mapping[Link, Link], now: float) -> None:
         """Set the second networks, each with the link that would carry its packets."""
-        if paths != self._paths:
-            self._paths = paths
-            self._place(now)
-            for target in self._targets.values():
+        if paths != self.table.paths:
+            self.table.paths = paths
+            self.table.rebuild(now)
+            for target in self.table.by_address.values():
                 target.due = min(target.due, max(now, self._proof_due(target)))
 
     def set_versions(self, versions: Iterable[int], now: float) -> None:
         """Set the IP versions whose rules are in the kernel. Only their addresses are probed."""
-        self._versions = frozenset(versions)
-        self._place(now)
+        self.table.versions = frozenset(versions)
+        self.table.rebuild(now)
 
-    def set_speakers(self, nodes: Iterable[str]) -> None:
+    def set_speakers(self, nodes: Iterable[str], now: float) -> None:
         """Set the nodes that have a speaker Pod. They should be in the ring, even if this speaker never saw them there."""
         speakers = frozenset(nodes)
-        if speakers != self._speakers:
-            self._speakers, self._verdicts, self._recount = speakers, None, True
+        if changed := speakers ^ self._members.speakers:
+            self._members.speakers, self._verdicts, self._recount = speakers, None, True
             self._host_addresses = None
+            self.table.selection.members_changed(changed)
+            self.table.select((), now)
 
     def set_hosts(self, nodes: frozenset[str], now: float) -> None:
         """Set the nodes that may have endpoints to avoid. Those without a speaker are probed more often."""
         new, self._hosts, self._host_addresses = nodes - self._hosts, nodes, None
-        for name in filter(self._without_speaker, new):
-            for target in self._by_node.get(name, ()):
+        for name in filter(self._members.without_speaker, new):
+            for target in self.table.by_node.get(name, ()):
                 target.due = min(target.due, self._next_host_round(now))
 
     def set_members(self, members: Mapping[str, MemberState], now: float) -> None:
         """Replace the list of ring members."""
-        self._ring, self._verdicts = True, None
-        for name in sorted(self._present | members.keys()):
+        self._members.ring, self._verdicts = True, None
+        for name in sorted(self._members.present | members.keys()):
             state = members.get(name, MemberState.DEAD)
-            if name not in (self._present if state.present else self._lost):
+            if name not in (self._members.present if state.present else self._members.lost):
                 self.member_changed(name, state, now)
 
     def member_changed(self, name: str, state: MemberState, now: float) -> None:
         """A member joined, changed, is suspected or is lost. It is probed at once."""
-        moved = state.present != (name in self._present)
+        moved = state.present != (name in self._members.present)
         self._verdicts, self._recount, self._host_addresses = None, True, None
         if state.present:
-            self._present.add(name)
-            self._lost.discard(name)
+            self._members.present.add(name)
+            self._members.lost.discard(name)
         else:
-            self._present.discard(name)
-            if name in self._nodes or name in self._deleted:
-                self._lost.add(name)
-        (self._left.add if state is MemberState.LEFT and name in self._lost else self._left.discard)(name)
-        if moved and self._shared_addresses:
-            self._place(now)
-        for target in self._by_node.get(name, ()):
+            self._members.present.discard(name)
+            if name in self.table.nodes:
+                self._members.lost.add(name)
+        (
+            self._members.left.add
+            if state is MemberState.LEFT and name in self._members.lost
+            else self._members.left.discard
+        )(name)
+        if moved and self.table.nodes.shared_addresses:
+            self.table.rebuild(now)
+        self.table.follow_member(name, state, now)
+        for target in self.table.by_node.get(name, ()):
             if state is MemberState.ALIVE:
                 target.booting_until, target.failing_since = None, now
             target.outlives_speaker &= not moved
@@ -192,15 +186,15 @@ class NodeProbes:
 
     def doubt(self, name: str, now: float) -> None:
         """A member has missed a heartbeat. It is probed at once."""
-        for target in self._by_node.get(name, ()):
+        for target in self.table.by_node.get(name, ()):
             target.due = min(target.due, max(now, target.sent + RETRY_S))
 
     def ping_all(self, now: float) -> None:
         """Probe at once the nodes that count as answering, so that `has_majority` has fresh answers."""
         if now > self._pinged_all + RETRY_S:
             self._pinged_all = now
-            for name in self._voters():
-                if any(each.misses < majority.MISSES for each in self._by_node[name]):
+            for name in self._voters.names():
+                if any(each.misses < majority.MISSES for each in self.table.by_node[name]):
                     self.doubt(name, now)
 
     def clients_arrive(self, now: float) -> None:
@@ -211,12 +205,12 @@ class NodeProbes:
     def set_forwarding(self, name: str, *, forwards: bool) -> None:
         """Set whether any endpoint on a node answers. That changes what is shown, and no verdict."""
         (self._forwarding.add if forwards else self._forwarding.discard)(name)
-        for target in self._by_node.get(name, ()):
+        for target in self.table.by_node.get(name, ()):
             self._show(target)
 
     def retry_proofs(self, now: float) -> None:
         """Restart the backoff of the neighbours that are not proven. They may have just written their rules."""
-        for target in self._targets.values():
+        for target in self.table.by_address.values():
             if target.state is State.ALIVE and target.place.link is not None:
                 target.failing_since = now
                 target.proof_due = min(target.proof_due, now + PROOF_RETRY_S)
@@ -224,7 +218,7 @@ class NodeProbes:
 
     def receive_reply(self, reply: Probe, now: float) -> None:
         """A probe was answered."""
-        target = self._targets.get(reply.address)
+        target = self.table.by_address.get(reply.address)
         if target is None or (target.sequence - reply.sequence) & 0xFFFF >= _REPLY_WINDOW:
             return
         if target.misses:
@@ -232,7 +226,7 @@ class NodeProbes:
         rebooted = target.state is State.SILENT and self._may_have_rebooted(target, now)
         target.misses, target.echo_pending, target.answered_at = 0, False, now
         target.echo_lost &= reply.kind is not Kind.ECHO
-        target.outlives_speaker = target.place.node in self._lost
+        target.outlives_speaker = target.place.node in self._members.lost
         if target.state is State.SILENT:
             target.failing_since = target.proof_due = now
             if rebooted:
@@ -244,10 +238,12 @@ class NodeProbes:
             self._set_state(target, State.ALIVE)
         elif reply.kind is Kind.PROOF:
             target.proof_misses, target.proof_pending, target.booting_until = 0, False, None
+            if target.assumed:
+                target.assumed, self._verdicts = False, None
             target.failing_since = now
             if target.grace is not None:
                 target.grace.proven(now)
-            watched = self._ring and target.place.node not in self._present
+            watched = self._members.ring and target.place.node not in self._members.present
             target.proof_due = now + self.steady_s() * NO_RING_SHARE if watched else self._next_round(now)
             self._set_state(target, State.PROVEN)
         elif reply.kind is Kind.PATH:
@@ -259,18 +255,23 @@ class NodeProbes:
 
     def handle_timer(self, now: float) -> None:
         """Count the unanswered probes, and send those that are due."""
-        if expired := [name for name, (_, until) in self._deleted.items() if until <= now]:
+        if self.table.selection.expire(now):
+            self._verdicts = None
+        if expired := self.table.nodes.expire(now):
             for name in expired:
-                del self._deleted[name]
-                self._lost.discard(name)
-                self._left.discard(name)
-            self._place(now)
+                self._members.lost.discard(name)
+                self._members.left.discard(name)
+            self.table.rebuild(now)
         if now < self._next_burst:
             return
-        due = sorted((each for each in self._targets.values() if each.due <= now), key=lambda each: each.due)
+        due = sorted(
+            (each for each in self.table.by_address.values() if each.due <= now), key=lambda each: each.due
+        )
         if len(due) > BURST:
             self._next_burst = now + BURST_GAP_S
         for target in due[:BURST]:
+            if self.table.selection.partial and self.table.stop_if_unneeded(target.place.node, now):
+                continue
             if target.echo_pending and now - target.due > LATE_S and not target.excused:
                 target.excused, target.due = True, now + RETRY_S
             else:
@@ -282,9 +283,11 @@ class NodeProbes:
 
     def next_deadline(self) -> float | None:
         """When `handle_timer` is due."""
-        deadlines = [until for _, until in self._deleted.values()]
-        if self._targets:
-            deadlines.append(max(self._next_burst, min([each.due for each in self._targets.values()])))
+        deadlines = [] if (expiry := self.table.nodes.next_deadline()) is None else [expiry]
+        if self.table.by_address:
+            deadlines.append(
+                max(self._next_burst, min([each.due for each in self.table.by_address.values()]))
+            )
         return min(deadlines, default=None)
 
     def take_outputs(self) -> list[Probe | NeighbourChanged]:
@@ -296,15 +299,21 @@ class NodeProbes:
     def settled(self) -> bool:
         """Whether every neighbour on a segment has its verdicts."""
         return not any(
-            each.state is State.PROBING or (each.state is State.PROVEN and None in each.paths.works.values())
-            for each in self._targets.values()
+            each.state is State.PROBING
+            or each.assumed
+            or (each.state is State.PROVEN and None in each.paths.works.values())
+            for each in self.table.by_address.values()
             if each.place.link
         )
 
     @property
     def verdict_is_near(self) -> bool:
         """Whether a node that the ring has lost is still proven, but has not answered since."""
-        targets = (each for name in self._lost for each in self._by_node.get(name, ()))
+        targets = (
+            each
+            for name in self.table.by_node.keys() & self._members.lost
+            for each in self.table.by_node[name]
+        )
         return any(each.state is State.PROVEN and not each.outlives_speaker for each in targets)
 
     def unpinged(self) -> Mapping[str, bytes]:
@@ -312,48 +321,48 @@ class NodeProbes:
         if self._unpinged is None:
             self._unpinged = {
                 name: targets[0].place.address.packed
-                for name, targets in self._by_node.items()
+                for name, targets in self.table.by_node.items()
                 if all(each.misses for each in targets)
             }
         return self._unpinged
 
     def has_majority(self, since: float = -math.inf) -> bool:
         """Whether at least half of the speakers' nodes answer, and have done so from `since` on. `ping_all` asks them."""
-        return majority.is_majority(
-            [
-                majority.answers(self._by_node[name], in_ring=name in self._present, since=since)
-                for name in self._voters()
-            ]
-        )
+        return self._voters.have_majority(since)
 
     def given_up(self, name: str) -> bool:
         """Whether a node should be in the ring, and is not."""
-        return self._ring and name not in self._present and (name in self._lost or name in self._speakers)
+        return self._members.given_up(name)
 
     def watches(self, name: str) -> bool:
         """Whether silence alone makes a node avoided. One without a speaker must have answered, or it may just drop pings."""
-        if self._without_speaker(name):
-            return any(each.answered for each in self._by_node.get(name, ()))
+        if self._members.without_speaker(name):
+            return any(each.answered for each in self.table.by_node.get(name, ()))
         return self.given_up(name)
 
     def steady_s(self) -> float:
         """The interval for a node that is in order."""
-        return STEADY_S * max(1.0, len(self._targets) / STEADY_AT_FULL_RATE)
+        return STEADY_S * max(1.0, len(self.table.by_address) / STEADY_AT_FULL_RATE)
 
     def verdicts(self) -> Verdicts:
         """The current verdicts. It is the same object while nothing has changed."""
         if self._verdicts is None:
-            proven, filtering = proven_neighbours(self._targets.values(), self._nodes, self._paths)
+            proven, filtering = proven_neighbours(
+                self.table.by_address.values(),
+                self.table.nodes.current,
+                self.table.paths,
+                self.table.selection.assumed_addresses,
+            )
             avoided = {
                 name: targets
-                for name, targets in self._by_node.items()
+                for name, targets in self.table.by_node.items()
                 if all(each.down for each in targets) and self.watches(name)
             }
             silent = (
                 name for name, found in avoided.items() if all(each.state is State.SILENT for each in found)
             )
             heard = (name for name, found in avoided.items() if any(each.answered for each in found))
-            graces = [(each.place.node, each.grace) for each in self._targets.values() if each.grace]
+            graces = [(each.place.node, each.grace) for each in self.table.by_address.values() if each.grace]
             self._verdicts = Verdicts(
                 proven,
                 frozenset(avoided),
@@ -363,78 +372,49 @@ class NodeProbes:
                 frozenset(heard),
                 frozenset(node for node, grace in graces if grace.awaited),
                 self._majority,
-                frozenset(filter(self._without_speaker, avoided)),
+                frozenset(filter(self._members.without_speaker, avoided)),
             )
         return self._verdicts
 
     def describe(self) -> list[ProbedNeighbour]:
         """Every probed address, ordered by node."""
-        names = {segment.interface: segment.name for segment in self._segments}
+        names = {segment.interface: segment.name for segment in self.table.segments}
         avoided = self.verdicts().avoided - self._forwarding
         return [
             ProbedNeighbour(node, address, names[link.interface] if link else "", each.shown, node in avoided)
-            for _, targets in sorted(self._by_node.items())
+            for _, targets in sorted(self.table.by_node.items())
             for each in targets
             for node, address, link in [each.place]
         ]
 
     # Internals
 
-    def _place(self, now: float) -> None:
-        """Bring the targets up to date. One that stays keeps its verdict."""
-        listed = {address for node in self._nodes.values() for address in node.addresses}
-        self._shared_addresses = len(listed) < sum(len(node.addresses) for node in self._nodes.values())
-        nodes = {name: node for name, (node, _) in self._deleted.items() if listed.isdisjoint(node.addresses)}
-        found = places(self._node, {**self._nodes, **nodes}, self._segments, self._present)
-        if self._shared_addresses:
-            # A Node keeps a shared address while its speaker restarts, unless the other Node's speaker has joined.
-            taken = {place.address for place in found}
-            kept = (each.place for each in self._targets.values() if each.place.address not in taken)
-            before = places(self._node, self._nodes, self._segments, {place.node for place in kept})
-            found += [place for place in before if place.address not in taken]
-        known, former = self._targets, self._by_node
-        self._targets, self._by_node, self._verdicts = {}, {}, None
-        self._unpinged, self._recount, self._host_addresses = None, True, None
-        for place in found:
-            if place.address.version in self._versions:
-                target = known.get(place.address.packed)
-                if target is None or target.place != place:
-                    target = new_target(place, former.get(place.node, ()), now)
-                target.paths.set_links(
-                    [link for link, carrier in self._paths.items() if carrier == place.link]
-                )
-                self._targets[place.address.packed] = target
-                self._by_node.setdefault(place.node, []).append(target)
-
-    def _has_speaker(self, name: str) -> bool:
-        """Whether a node should run a speaker. Former members stand in for the speakers' Pods if none is known."""
-        return name in self._present or name in (self._speakers or self._lost)
-
-    def _without_speaker(self, name: str) -> bool:
-        """Whether the ring is on, but will never say anything about a node."""
-        return self._ring and name not in self._present and not self.given_up(name)
+    def _targets_changed(self) -> None:
+        self._verdicts, self._unpinged, self._recount, self._host_addresses = None, None, True, None
 
     def _may_have_rebooted(self, target: Target, now: float) -> bool:
-        if not self._without_speaker(target.place.node):
+        if not self._members.without_speaker(target.place.node):
             return self.given_up(target.place.node)
         # Without a majority, the silence may have been this node's own.
         since = max(target.down_since, self._majority_at)
         return self.watches(target.place.node) and self._majority and now >= since + REBOOT_S
 
-    def _voters(self) -> list[str]:
-        return [name for name in self._by_node if name in self._nodes and self._has_speaker(name)]
-
     def _follow_majority(self, now: float) -> None:
         """When this node's network returns, the others answer one after the other. The later ones need a grace period then."""
-        recount, self._recount = self._recount, False
-        if not recount or self.has_majority() == self._majority:
+        if not self._recount:
+            return
+        if self._voters.resize(now):
+            self._pinged_all = -math.inf
+            self.ping_all(now)
+        self._recount = False
+        if self.has_majority() == self._majority:
             return
         self._majority, self._verdicts, self._clients_since = not self._majority, None, math.inf
         if self._majority:
             self._majority_at = now
         else:
             self._minority_at = now
-        for target in self._targets.values() if now > self._minority_at + SLOW_REPLY_S else ():
+        for target in self.table.by_address.values() if now > self._minority_at + SLOW_REPLY_S else ():
             if target.state is State.SILENT:
                 self._begin_grace(target, now, awaited=target.grace is not None and target.grace.awaited)
                 target.due = min(target.due, now + RETRY_S)
@@ -464,7 +444,7 @@ class NodeProbes:
 
     def _set_state(self, target: Target, state: State) -> None:
         if state is not target.state:
-            target.state, self._verdicts = state, None
+            target.state, target.assumed, self._verdicts = state, False, None
             self._show(target)
 
     def _show(self, target: Target) -> None:
@@ -481,7 +461,7 @@ class NodeProbes:
             if target.misses == 1:
                 self._unpinged = None
             # By the time of its verdict, the others have then missed enough pings if this node is the one that is cut off.
-            if target.misses == QUICK_MISSES - majority.MISSES and not self._without_speaker(
+            if target.misses == QUICK_MISSES - majority.MISSES and not self._members.without_speaker(
                 target.place.node
             ):
                 self.ping_all(now)
@@ -499,14 +479,18 @@ class NodeProbes:
             self._follow_grace(target, target.grace, now)
 
     def _judge_silence(self, target: Target, now: float) -> None:
-        quick = target.answered and target.place.node in self._lost and not target.outlives_speaker
+        quick = target.answered and target.place.node in self._members.lost and not target.outlives_speaker
         if target.state is not State.SILENT and target.misses >= (QUICK_MISSES if quick else PATIENT_MISSES):
             if target.booting_until is None:
                 target.down_since = now
             target.failing_since, target.booting_until = now, None
             node = target.place.node
             self._begin_grace(
-                target, now, awaited=target.answered and self._has_speaker(node) and node not in self._left
+                target,
+                now,
+                awaited=target.answered
+                and self._members.has_speaker(node)
+                and node not in self._members.left,
             )
             self._set_state(target, State.SILENT)
 
@@ -550,8 +534,8 @@ class NodeProbes:
 
     def _next_host_round(self, after: float) -> float:
         if self._host_addresses is None:
-            hosts = filter(self._without_speaker, self._hosts)
-            self._host_addresses = sum(len(self._by_node.get(name, ())) for name in hosts)
+            hosts = filter(self._members.without_speaker, self._hosts)
+            self._host_addresses = sum(len(self.table.by_node.get(name, ())) for name in hosts)
         return (
             math.floor(round(after / HOST_S, 6)) + max(1, math.ceil(self._host_addresses / BURST))
         ) * HOST_S
@@ -559,17 +543,17 @@ class NodeProbes:
     def _next_probe(self, target: Target) -> float:
         """When to probe an address that has answered."""
         name = target.place.node
-        if not self._ring:
+        if not self._members.ring:
             interval = self.steady_s() * NO_RING_SHARE
-        elif name in self._present or not (self.given_up(name) or target.state is State.PROVEN):
-            if name in self._hosts and self._without_speaker(name):
+        elif name in self._members.present or not (self.given_up(name) or target.state is State.PROVEN):
+            if name in self._hosts and self._members.without_speaker(name):
                 interval = self._next_host_round(target.sent) - target.sent
             elif target.place.link is None and target.grace is None:
                 return self._next_round(target.sent)
             else:
                 interval = self.steady_s()
         else:
-            outside = len((self._lost | self._speakers) - self._present)
+            outside = sum(map(self.given_up, set(self.table.by_node) - self._members.present))
             interval = WATCH_S * max(1.0, outside / WATCHED_AT_FULL_RATE)
         if target.grace is not None:
             interval = min(interval, SILENT_S)

@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Collection, Container, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from typing import Final
 
 from speaker.relay.probing.grace import Grace
 from speaker.relay.probing.pathproofs import PathProofs
 from speaker.relay.probing.verdicts import State
 from speaker.relay.topology import Link, Place
+
+_LONG_AGO: Final = -1e9
+"""The time of an answer that is only assumed."""
 
 
 @dataclass(slots=True)
@@ -43,6 +47,8 @@ class Target:
     """When it last became `down`. A silence during its boot does not change that, nor does another address."""
     grace: Grace | None = None
     paths: PathProofs = field(default_factory=PathProofs)
+    assumed: bool = False
+    """Its state is PROVEN by assumption, because its probes have only just begun."""
 
     @property
     def answered(self) -> bool:
@@ -53,6 +59,28 @@ class Target:
     def down(self) -> bool:
         """Whether it is silent, or has only just returned."""
         return self.state is State.SILENT or self.booting_until is not None
+
+    @property
+    def healthy(self) -> bool:
+        """Whether it passes every probe that is possible at its place."""
+        best = State.ALIVE if self.place.link is None else State.PROVEN
+        return self.state is best and not (self.down or self.misses) and all(self.paths.works.values())
+
+
+def working_links(targets: Collection[Target]) -> set[Link | None]:
+    """The links on which a neighbour answers proofs."""
+    return {each.place.link for each in targets if each.state is State.PROVEN and not each.assumed}
+
+
+def answering_links(targets: Collection[Target]) -> set[Link | None]:
+    """The links on which pings have ever been answered. None stands for the nodes behind a router."""
+    return {each.place.link for each in targets if each.answered}
+
+
+def assumed_target(place: Place, now: float, *, relays: bool, answers: bool) -> Target:
+    """The target of a node that was assumed to work. It starts as if its last probe had succeeded long ago."""
+    state, answered_at = State.PROVEN if relays else State.PROBING, _LONG_AGO if answers else -math.inf
+    return Target(place, now, now, state, shown=state, answered_at=answered_at, assumed=relays)
 
 
 def new_target(place: Place, former: Sequence[Target], now: float) -> Target:
@@ -75,10 +103,16 @@ def new_target(place: Place, former: Sequence[Target], now: float) -> Target:
 
 
 def proven_neighbours(
-    targets: Iterable[Target], nodes: Container[str], paths: Mapping[Link, Link]
+    targets: Collection[Target],
+    nodes: Container[str],
+    paths: Mapping[Link, Link],
+    assumed: Mapping[Link, Mapping[str, bytes]],
 ) -> tuple[dict[Link, dict[str, bytes]], dict[Link, frozenset[str]]]:
-    """The fields `proven` and `filtering` of `Verdicts`, among these nodes. `paths` has each second network's carrier."""
-    proven: dict[Link, dict[str, bytes]] = {}
+    """The fields `proven` and `filtering` of `Verdicts`, among these nodes. `paths` has each second network's carrier.
+
+    An `assumed` neighbour counts if it is not probed, and another neighbour on its link answers proofs.
+    """
+    proven = {link: dict(found) for link, found in assumed.items() if link in working_links(targets)}
     filtering: dict[Link, frozenset[str]] = {}
     passing: set[Link] = set()
     for target in targets:
@@ -90,5 +124,7 @@ def proven_neighbours(
                     passing.add(second)
                 elif works is not None:
                     filtering[second] = filtering.get(second, frozenset()) | {node}
+        elif link in proven:
+            proven[link].pop(node, None)
     proven.update({second: proven[paths[second]] for second in passing - filtering.keys()})
     return proven, filtering

@@ -47,7 +47,10 @@ class Verdicts:
     """The result of all probes so far."""
 
     proven: Mapping[Link, Mapping[str, bytes]] = field(default_factory=dict)
-    """The packed address of each proven neighbour. A second network has those of its carrier, or none."""
+    """The packed address of each proven neighbour. A second network has those of its carrier, or none.
+
+    In a large cluster, this includes the neighbours that are assumed to relay (selection.py).
+    """
     avoided: frozenset[str] = frozenset()
     """The nodes outside the ring whose kernel does not answer or has only just returned."""
     silent: frozenset[str] = frozenset()

@@ -221,6 +221,15 @@ class Resets:
         """When `handle_timer` is due."""
         return None if self._due == math.inf else self._due
 
+    def has_targets_on(self, node: str) -> bool:
+        """Whether a node has an API server or marked Pods, or had them at a death that is still being handled."""
+        if self._options is None:
+            return False
+        if node in self._marked or (node in self._deaths and self._deaths[node].targets):
+            return True
+        own = self._addresses_of(node)
+        return any(key.endpoint in own for key in self._api_servers)
+
     def take_outputs(self) -> list[Probe | ResetCommand | ApiServerDead]:
         """The SYNs and commands to send, and what to tell the watches, in order."""
         outputs, self._outputs = self._outputs, []
@@ -230,6 +239,9 @@ class Resets:
 
     def _boot(self, node: str) -> str:
         return self._node_object(node).status.node_info.boot_id
+
+    def _addresses_of(self, node: str) -> set[bytes | None]:
+        return {pod_address(each.address) for each in self._node_object(node).status.addresses}
 
     def _update_targets(self, nodes: Iterable[str], now: float) -> None:
         for death in (self._deaths[node] for node in nodes if self._deaths[node].active):
@@ -254,7 +266,7 @@ class Resets:
 
     def _wanted(self, death: _Death) -> Iterator[tuple[_Key, Target, int]]:
         """Each target with its kind, and the port to probe. Of a node's own address, only single ports count."""
-        own = {pod_address(each.address) for each in self._node_object(death.node).status.addresses}
+        own = self._addresses_of(death.node)
         marked = self._marked.get(death.node)
         for pod in marked.addresses if marked is not None and marked.boot == death.boot else ():
             if (address := pod_address(pod.address)) is None or pod.host_network != (address in own):

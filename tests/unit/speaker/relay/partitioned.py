@@ -50,8 +50,8 @@ def node_ip(name):
 class Partitioned(Cluster):
     """Every node has an API server and one Pod. `sides` has the nodes that are cut off, each with the number of its side."""
 
-    def __init__(self, count, *, seed=0, resets=True, **options):
-        super().__init__(count, seed=seed)
+    def __init__(self, count, *, seed=0, resets=True, simulated=None, **options):
+        super().__init__(count, seed=seed, simulated=simulated)
         self.with_resets, self.options = resets, options
         self.sides, self.marked, self.boots = {}, {}, dict.fromkeys(self.machines, 0)
         self.hung, self.without_ping, self.living_addresses = set(), set(), set()
@@ -140,7 +140,7 @@ class Partitioned(Cluster):
                 hears = self.reaches(*pair) and other not in self.hung
                 if hears and pair in self._ring_dead:
                     self._ring_dead.remove(pair)
-                    machine.core.member_changed(view(other, "", ALIVE), self.now)
+                    machine.core.member_changed(view(other, "", ALIVE, meta=self.meta), self.now)
                 silent_s = self.now - self._reached.setdefault(pair, self.now)
                 overdue = silent_s > self.ring_s.get(pair, RING_S) - STEP_S / 2
                 if pair not in self._ring_dead and (other in self.hung or overdue):

@@ -165,6 +165,9 @@ class Machine:
 class Cluster:
     """Kubernetes and the ring show every speaker the same. `after_commit` is called whenever a kernel's rules change."""
 
+    meta = b""
+    """The metadata of every member."""
+
     def __init__(self, count, *, simulated=None, ring=True, seed=0):
         self.now = 0.0
         self.rng = random.Random(seed)
@@ -270,7 +273,7 @@ class Cluster:
                 core.set_available(version, True, self.now)
             decider.set_members(self._present() if self.ring else None, "joined")
             if self.ring:
-                core.set_members([view(each, "") for each in self._present()], self.now)
+                core.set_members([view(each, "", meta=self.meta) for each in self._present()], self.now)
 
     def new_core(self, decider):
         return RelayCore(decider)
@@ -298,7 +301,7 @@ class Cluster:
         self.members[name] = state
         for each in self.running() if self.ring else ():
             if each.name != name or state is ALIVE:
-                each.core.member_changed(view(name, "", state), self.now)
+                each.core.member_changed(view(name, "", state, meta=self.meta), self.now)
                 each.decider.set_members(self._present(), "changed")
 
     def _present(self):

@@ -1,0 +1,32 @@
+"""What the ring and the speaker Pods say about each node, as far as the probes need it. Pure."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+
+@dataclass(slots=True)
+class Membership:
+    """Sets of node names. `NodeProbes` keeps them up to date."""
+
+    ring: bool = False
+    """Whether this speaker has a ring."""
+    present: set[str] = field(default_factory=set)
+    lost: set[str] = field(default_factory=set)
+    """Former members of the ring."""
+    left: set[str] = field(default_factory=set)
+    """The former members whose speaker has shut down gracefully."""
+    speakers: frozenset[str] = frozenset()
+    """The nodes that have a speaker Pod."""
+
+    def has_speaker(self, name: str) -> bool:
+        """Whether a node should run a speaker. Former members stand in for the speakers' Pods if none is known."""
+        return name in self.present or name in (self.speakers or self.lost)
+
+    def given_up(self, name: str) -> bool:
+        """Whether a node should be in the ring, and is not."""
+        return self.ring and name not in self.present and (name in self.lost or name in self.speakers)
+
+    def without_speaker(self, name: str) -> bool:
+        """Whether the ring is on, but will never say anything about a node."""
+        return self.ring and name not in self.present and not self.given_up(name)

@@ -1,0 +1,73 @@
+"""The Nodes that can be probed, including recently deleted ones, and their addresses. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Container, Iterable, Mapping
+from itertools import chain
+from typing import Final
+
+from announcer.relay.segments import LocalSegment
+from speaker.relay.topology import NodeAddresses, Place, places
+
+DELETED_S: Final = 300.0
+"""How long a deleted Node is still probed if it is not in the ring. Kubernetes removes its endpoints later than the Node."""
+
+
+class NodeList:
+    """`node` is this node's name. Times are monotonic seconds."""
+
+    def __init__(self, node: str) -> None:
+        self._node = node
+        self.current: Mapping[str, NodeAddresses] = {}
+        self._deleted: dict[str, tuple[NodeAddresses, float]] = {}
+        """Each with the time at which it is forgotten, the earliest first."""
+        self.places: dict[str, list[Place]] = {}
+        """By node, as of the last `locate`."""
+        self.shared_addresses = False
+        """Whether two Nodes list the same address. `locate` then depends on the ring's members."""
+
+    def __contains__(self, name: str) -> bool:
+        return name in self.current or name in self._deleted
+
+    def set_nodes(self, nodes: Mapping[str, NodeAddresses], now: float) -> None:
+        """Replace the list of Nodes."""
+        # A new Node with a deleted one's name has no address at first.
+        addressed = {name for name, node in nodes.items() if node.addresses}
+        for name in self.current.keys() - addressed - {self._node}:
+            if self.current[name].addresses:
+                self._deleted[name] = self.current[name], now + DELETED_S
+        self._deleted = {name: each for name, each in self._deleted.items() if name not in addressed}
+        self.current = nodes
+
+    def next_deadline(self) -> float | None:
+        """When `expire` is due."""
+        return next((until for _, until in self._deleted.values()), None)
+
+    def expire(self, now: float) -> list[str]:
+        """Forget the Nodes that were deleted DELETED_S ago, and return their names."""
+        expired = [name for name, (_, until) in self._deleted.items() if until <= now]
+        for name in expired:
+            del self._deleted[name]
+        return expired
+
+    def locate(
+        self, segments: Collection[LocalSegment], versions: Container[int], members: Container[str]
+    ) -> None:
+        """Recompute `places` for this node's segments, with only the addresses of these IP versions."""
+        listed = {address for node in self.current.values() for address in node.addresses}
+        self.shared_addresses = len(listed) < sum(len(node.addresses) for node in self.current.values())
+        nodes = {name: node for name, (node, _) in self._deleted.items() if listed.isdisjoint(node.addresses)}
+        found = places(self._node, {**self.current, **nodes}, segments, members)
+        if self.shared_addresses:
+            found += self._kept(found, segments)
+        self.places = {}
+        for place in found:
+            if place.address.version in versions:
+                self.places.setdefault(place.node, []).append(place)
+
+    def _kept(self, found: Iterable[Place], segments: Collection[LocalSegment]) -> list[Place]:
+        """A Node keeps a shared address while its speaker restarts, unless the other Node's speaker has joined."""
+        taken = {place.address for place in found}
+        holders = {place.node for place in chain(*self.places.values()) if place.address not in taken}
+        before = places(self._node, self.current, segments, holders)
+        return [place for place in before if place.address not in taken]

@@ -1,0 +1,211 @@
+"""Which nodes a speaker probes in a large cluster, and what it assumes about the others. Pure.
+
+Probing every node would fill the kernel's neighbour table, and make it broadcast for most probes. So a speaker probes a
+sample and the nodes that its decisions depend on: docs/decisions/099-probes-in-large-clusters.md.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
+from itertools import islice, takewhile
+from typing import Final, NamedTuple
+
+from gossip.fastlane.circle import Circle
+from gossip.member import MemberState
+from speaker.relay.probing import majority
+from speaker.relay.probing.membership import Membership
+from speaker.relay.probing.nodelist import NodeList
+from speaker.relay.probing.targets import Target
+from speaker.relay.topology import Link
+
+ALL_UP_TO: Final = 64
+"""In a cluster or on a segment with at most this many nodes, all nodes are probed."""
+LINK_SAMPLE: Final = 8
+"""On a larger segment, at least this many nodes are probed, to show that the segment passes relayed packets."""
+RESTART_S: Final = 85.0
+"""How long a node is assumed to relay after its speaker has stopped. Its rules answer proofs for that long."""
+LINGER_S: Final = 6.0
+"""Probes continue this long after the last need. Resetting idle clients and avoiding a removed endpoint take up to 5 s."""
+
+
+class Needs(NamedTuple):
+    """Asks the relay's other parts whether they need a node's probes. By default they need those of all nodes."""
+
+    always: Callable[[str], bool] = lambda _: True
+    """This node relays packets to that node, or may soon do so."""
+    at_join: Callable[[str], bool] = lambda _: False
+    """`always` would hold if the node could relay. So it must be proven before it is used."""
+    outside_ring: Callable[[str], bool] = lambda _: False
+    """The node's death must be noticed even if the ring cannot report it."""
+    at_death: Callable[[str], bool] = lambda _: False
+    """The ring's report of its death must be confirmed."""
+    while_down: Callable[[str], bool] = lambda _: False
+    """Something is done about the node until it answers again."""
+
+
+class Selection:
+    """Reads `members` and `nodes`, which `NodeProbes` changes. Times are monotonic seconds."""
+
+    def __init__(self, node: str, members: Membership, nodes: NodeList, needs: Needs) -> None:
+        self._node, self._members, self._nodes = node, members, nodes
+        self.needs: Final = needs
+        self.partial = False
+        """Whether the cluster is so large that only some nodes are probed."""
+        self._foreign: set[str] = set()
+        self._circle = Circle()
+        """The other nodes that have or had a speaker. Its order makes the samples mutual, so both ends share neighbour entries."""
+        self._large_links: set[Link] = set()
+        self._wide = False
+        self._sample: frozenset[str] | None = None
+        self._voters: dict[int, list[str]] = {}
+        self._assumed: set[str] = set()
+        self._assumed_until: dict[str, float] = {}
+        """For the assumed nodes outside the ring, the earliest first."""
+        self.assumed_addresses: dict[Link, dict[str, bytes]] = {}
+        """The packed address of each node that is assumed to relay, unless its probes show otherwise."""
+        self._unneeded_since: dict[str, float] = {}
+
+    def places_changed(self, now: float) -> None:
+        """Call it after `NodeList.locate`."""
+        members, places = self._members, self._nodes.places
+        before, self.partial = self.partial, members.ring and len(places) >= ALL_UP_TO
+        if self.partial and not before:
+            # At this speaker's start, other speakers may be restarting too.
+            for name in sorted(members.speakers - members.present - members.lost):
+                self._assume(name, until=now + RESTART_S)
+        sizes = Counter(place.link for found in places.values() for place in found)
+        self._large_links = {link for link, size in sizes.items() if link and size >= ALL_UP_TO}
+        self._sample, self.assumed_addresses = None, {}
+        self._unneeded_since = {name: at for name, at in self._unneeded_since.items() if name in places}
+        self.members_changed({*self._circle, *places})
+        for name in self._assumed:
+            self._add_addresses(name)
+
+    def members_changed(self, names: Iterable[str]) -> None:
+        """These nodes may have gained or lost a speaker."""
+        for name in names:
+            listed = name in self._nodes.current and name in self._nodes.places
+            votes = self.partial and listed and not self._members.without_speaker(name)
+            if votes != (name in self._circle):
+                (self._circle.add if votes else self._circle.remove)(name)
+                self._sample, self._voters = None, {}
+
+    def set_foreign(self, name: str, *, foreign: bool) -> None:
+        """Say whether a member runs MetalLB, or a release that may lack the relay. Such a member is always probed."""
+        (self._foreign.add if foreign else self._foreign.discard)(name)
+
+    # The sample
+
+    @property
+    def samples_majority(self) -> bool:
+        """Whether there are too many speakers to ask them all for a majority."""
+        return len(self._circle) >= ALL_UP_TO
+
+    def voters(self, count: int) -> Sequence[str]:
+        """This node's sample of the speakers' nodes. A larger sample contains every smaller one."""
+        if count not in self._voters:
+            self._voters[count] = self._nearest(count)
+        return self._voters[count]
+
+    def set_wide(self, *, wide: bool) -> None:
+        """Say whether the majority needs the wide sample."""
+        self._wide, self._sample = wide, None
+
+    def sample(self) -> frozenset[str]:
+        """The nodes that are probed for the majority, and to test the large segments."""
+        if self._sample is None:
+            narrow = self.samples_majority and not self._wide
+            on_links = (self._nearest(LINK_SAMPLE, link) for link in self._large_links)
+            voters = self.voters(majority.SAMPLE if narrow else majority.WIDE_SAMPLE)
+            self._sample = frozenset(voters).union(*on_links)
+        return self._sample
+
+    def _nearest(self, count: int, link: Link | None = None) -> list[str]:
+        def fits(name: str) -> bool:
+            return link is None or any(place.link == link for place in self._nodes.places[name])
+
+        sides = self._circle.before(self._node), self._circle.after(self._node)
+        return sorted({name for side in sides for name in islice(filter(fits, side), count // 2)})
+
+    # Starting and ending probes
+
+    def wants(self, name: str) -> bool:
+        """Whether a node of `NodeList.places` is probed even while it is healthy."""
+        return (
+            not self.partial
+            or name in self.sample()
+            or name in self._foreign
+            or any(each.link and each.link not in self._large_links for each in self._nodes.places[name])
+            or self.needs.always(name)
+            or (name not in self._members.present and self.needs.outside_ring(name))
+        )
+
+    def release(self, name: str, targets: Sequence[Target], now: float) -> bool:
+        """Return whether a node's probes end now. Call it whenever one is due.
+
+        A member that fails its probes stays probed. Otherwise it would be assumed to relay again.
+        """
+        healthy = all(each.healthy for each in targets)
+        if (
+            self.wants(name)
+            or any(each.grace for each in targets)
+            or (not healthy and (name in self._members.present or self.needs.while_down(name)))
+        ):
+            self._unneeded_since.pop(name, None)
+            return False
+        if now < self._unneeded_since.setdefault(name, now) + LINGER_S:
+            return False
+        del self._unneeded_since[name]
+        if not healthy:
+            self._stop_assuming(name)
+        return True
+
+    def checks(self, name: str, state: MemberState) -> bool:
+        """Whether this news of the ring needs probes of a node that is not probed otherwise."""
+        if state.present:
+            return name not in self._assumed and self.needs.at_join(name)
+        return state is MemberState.DEAD and (self.needs.at_death(name) or self.needs.while_down(name))
+
+    # Assumptions
+
+    def is_assumed(self, name: str) -> bool:
+        """Whether a node is assumed to relay."""
+        return name in self._assumed
+
+    def follow_member(self, name: str, state: MemberState, now: float) -> None:
+        """A member is assumed to relay, also for RESTART_S after a graceful leave."""
+        self._unneeded_since.pop(name, None)
+        if state.present and name not in self._foreign:
+            self._assume(name)
+        elif state is MemberState.LEFT and name in self._assumed:
+            self._assume(name, until=now + RESTART_S)
+        else:
+            self._stop_assuming(name)
+
+    def _assume(self, name: str, until: float | None = None) -> None:
+        """Assume that a node relays, without a time limit or `until` then."""
+        self._assumed.add(name)
+        self._assumed_until.pop(name, None)
+        if until is not None:
+            self._assumed_until[name] = until
+        self._add_addresses(name)
+
+    def _stop_assuming(self, name: str) -> None:
+        """From now on, only probes can show that a node relays."""
+        self._assumed.discard(name)
+        self._assumed_until.pop(name, None)
+        for addresses in self.assumed_addresses.values():
+            addresses.pop(name, None)
+
+    def expire(self, now: float) -> bool:
+        """End the assumptions whose time is over. Returns whether a verdict may have changed."""
+        over = list(takewhile(lambda name: self._assumed_until[name] <= now, self._assumed_until))
+        for name in over:
+            self._stop_assuming(name)
+        return self.partial and bool(over)
+
+    def _add_addresses(self, name: str) -> None:
+        for _, address, link in self._nodes.places.get(name, ()) if name in self._circle else ():
+            if link is not None:
+                self.assumed_addresses.setdefault(link, {})[name] = address.packed

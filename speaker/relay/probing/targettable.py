@@ -1,0 +1,92 @@
+"""The addresses that are being probed. Adds and removes them as the Nodes and the selection change. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+
+from announcer.relay.segments import LocalSegment
+from gossip.member import MemberState
+from speaker.relay.probing.membership import Membership
+from speaker.relay.probing.nodelist import NodeList
+from speaker.relay.probing.selection import Needs, Selection
+from speaker.relay.probing.targets import Target, answering_links, assumed_target, new_target, working_links
+from speaker.relay.topology import Link
+
+
+class TargetTable:
+    """Call `rebuild` after a change of `nodes`, `segments`, `versions` or `paths`.
+
+    `on_change` is called whenever targets are added or removed. Times are monotonic seconds.
+    """
+
+    def __init__(self, node: str, members: Membership, needs: Needs, on_change: Callable[[], None]) -> None:
+        self._members, self._on_change = members, on_change
+        self.nodes = NodeList(node)
+        self.selection = Selection(node, members, self.nodes, needs)
+        self.segments: Collection[LocalSegment] = ()
+        self.versions: frozenset[int] = frozenset()
+        self.paths: Mapping[Link, Link] = {}
+        self.by_address: dict[bytes, Target] = {}
+        self.by_node: dict[str, list[Target]] = {}
+
+    def rebuild(self, now: float) -> None:
+        """Bring the targets up to date. One that stays keeps its verdict."""
+        before, selection = self.nodes.places, self.selection
+        self.nodes.locate(self.segments, self.versions, self._members.present)
+        selection.places_changed(now)
+        known, former = self.by_address, self.by_node
+        self.by_address, self.by_node = {}, {}
+        self._on_change()
+        for name, found in self.nodes.places.items():
+            if name in former or (
+                name not in before and (selection.wants(name) or selection.needs.at_join(name))
+            ):
+                for place in found:
+                    target = known.get(place.address.packed)
+                    if target is None or target.place != place:
+                        target = new_target(place, former.get(name, ()), now)
+                    self._add(target)
+        self.select(self.nodes.places, now)
+
+    def select(self, names: Iterable[str], now: float) -> None:
+        """Start probing those of these nodes that are needed now, and any new node of the sample."""
+        idle = self.selection.sample().union(names).difference(self.by_node)
+        self._start([name for name in idle if name in self.nodes.places and self.selection.wants(name)], now)
+
+    def stop_if_unneeded(self, name: str, now: float) -> bool:
+        """Returns whether the node is no longer probed."""
+        if name in self.by_node and self.selection.release(name, self.by_node[name], now):
+            for target in self.by_node.pop(name):
+                del self.by_address[target.place.address.packed]
+            self._on_change()
+        return name not in self.by_node
+
+    def follow_member(self, name: str, state: MemberState, now: float) -> None:
+        """Probes start before the assumption changes. So a dead node keeps its grace period, and a new one needs a proof."""
+        self.selection.members_changed([name])
+        if name not in self.by_node and name in self.nodes.places and self.selection.checks(name, state):
+            self._start([name], now)
+        self.select([name], now)
+        self.selection.follow_member(name, state, now)
+
+    def _start(self, names: Collection[str], now: float) -> None:
+        """Start probing these nodes. What was assumed about each holds until its probes have a result."""
+        if not names:
+            return
+        working, answering = (
+            working_links(self.by_address.values()),
+            answering_links(self.by_address.values()),
+        )
+        for name in sorted(names):
+            assumed = self.selection.is_assumed(name)
+            seen = assumed and (name in self._members.present or name in self._members.lost)
+            for place in self.nodes.places[name]:
+                relays, answers = assumed and place.link in working, seen and place.link in answering
+                self._add(assumed_target(place, now, relays=relays, answers=answers))
+        self._on_change()
+
+    def _add(self, target: Target) -> None:
+        node, address, link = target.place
+        target.paths.set_links([second for second, carrier in self.paths.items() if carrier == link])
+        self.by_address[address.packed] = target
+        self.by_node.setdefault(node, []).append(target)
