@@ -1,7 +1,7 @@
-"""What the speakers announce, by their metrics and status objects, and what is missing of it. Pure.
+"""Compares the speakers' announcements, read from metrics and status objects, with the expected ones. Pure.
 
-`vipring plan` says what vipring will announce. Before a move, all that is announced must be part of that plan.
-After each node, all of the plan must be announced, except for what was already missing.
+`vipring plan` predicts what vipring will announce. Before a migration, every current announcement must be in that
+plan. After each node is migrated, the whole plan must be announced, except for what was already missing.
 """
 
 from __future__ import annotations
@@ -31,12 +31,18 @@ SESSION: Final = "session"
 ANNOUNCED_METRIC: Final = "metallb_speaker_announced"
 SESSION_METRIC: Final = "metallb_bgp_session_up"
 _SAMPLE: Final = re.compile(rf"^({ANNOUNCED_METRIC}|{SESSION_METRIC})\{{(.*)\}} (\S+)", re.MULTILINE)
-"""The parser of prometheus_client is too slow for a line for each node and Service."""
+"""Matches a sample of the announcement or session metric.
+
+prometheus_client's parser is too slow for one sample per node and Service.
+"""
 _LABEL: Final = re.compile(r'(\w+)="([^"]*)"')
 
 
 class Announcement(NamedTuple):
-    """The addresses of a Service that a speaker reports. A status object names them all, and means at least one."""
+    """A Service's addresses that a speaker reports as announced by one protocol.
+
+    If the source is a status object, all addresses of the Service are listed, and at least one of them is announced.
+    """
 
     protocol: str
     service: str
@@ -44,9 +50,11 @@ class Announcement(NamedTuple):
 
 
 class SpeakerReport(NamedTuple):
-    """What is known of one speaker. For the kinds in `complete`, what is not listed is known to be missing.
+    """The announcements and BGP sessions that one speaker reports.
 
-    `sessions` says whether any session with a router is up. Where only some are, `partial` has their number.
+    `complete` has the kinds (LAYER2, BGP, SESSION) that are reported fully, so that an unlisted item is known to be
+    missing. `sessions` maps each router to whether any session with it is up. If only some are up, `partial` has their
+    number.
     """
 
     announced: frozenset[Announcement] = frozenset()
@@ -56,10 +64,10 @@ class SpeakerReport(NamedTuple):
 
 
 class StatusTerms(NamedTuple):
-    """What it takes to read status objects.
+    """The context needed to interpret ServiceL2Status and ServiceBGPStatus objects.
 
-    `reliable` are the protocols for which MetalLB keeps them complete. `routers` are those of the BGPPeers, by name.
-    `routed` are the routers that get routes, by node: status objects show no other session.
+    `reliable` has the protocols for which MetalLB keeps these objects complete. `routers` maps each BGPPeer's name to
+    its router. `routed` maps each node to the routers that get routes from it; status objects show no other session.
     """
 
     reliable: Collection[str] = ()
@@ -85,12 +93,12 @@ class Item(NamedTuple):
 
 @dataclass(frozen=True)
 class Baseline:
-    """What must be there after each node.
+    """The BGP sessions, routes and layer 2 addresses that must be present after each node is migrated.
 
-    `lacking` was missing at the start. It is expected only of nodes that an earlier run of this move has replaced.
-    `excused` may be missing. `services` names a Service for each address.
-    Where only some of a node's sessions with a router were up, `partial` has their number.
-    `vrfs` says in how many VRFs a node has a session with a router's address.
+    The items in `lacking` were missing at the start. They are expected only on nodes that an earlier run has migrated.
+    The items in `excused` may be missing. `services` maps each address to a Service that uses it. If only some of a
+    node's sessions with a router were up, `partial` has their number. `vrfs` counts the VRFs in which a node has a
+    session with a router's address.
     """
 
     expected: frozenset[Item] = frozenset()
@@ -119,15 +127,19 @@ class Baseline:
         return router in self.skipped_peers or item in self.excused or 0 < self.partial.get(item, 0) <= up
 
     def fewest(self, session: Item) -> int:
-        """The least number of established sessions with this router."""
+        """Return how many sessions must be established between the node and the router of `session`."""
         return self.partial.get(session) or self.vrfs.get(session, 1)
 
     def of_node(self, node: str) -> list[Item]:
-        """What is expected of one node."""
+        """Return the BGP sessions, routes and layer 2 addresses that `node` must provide."""
         return sorted(self._by_node.get(node, ()))
 
     def unmet(self, reports: Mapping[str, SpeakerReport], replaced: Collection[str]) -> list[Item]:
-        """What keeps the move from going on, sessions first. An address on layer 2 can suffer on any node."""
+        """Return the missing items that block the migration, BGP sessions first.
+
+        Sessions and routes are checked on the `replaced` nodes. Layer 2 addresses are checked everywhere, because a
+        new speaker can affect another node's address.
+        """
         due = {item for node in replaced for item in self._by_node.get(node, ())}
         due.update(item for item in self.layer2 if item not in self.lacking)
         fewer = {
@@ -138,7 +150,10 @@ class Baseline:
         return sorted(fewer.union(missing(due, reports)), key=lambda item: (item.kind != SESSION, item))
 
     def following(self, planned: PlanResult) -> Baseline:
-        """The same after Services and their Pods have come, gone or moved. It only shrinks: call it on the original."""
+        """Return the baseline adjusted to a new plan, after Services or their Pods have changed.
+
+        Expected items are dropped or reassigned but never added, so always call this on the original baseline.
+        """
         if planned.refused:
             return self
         now = set(_planned(planned))
@@ -159,7 +174,7 @@ class Baseline:
         return replace(self, expected=frozenset(expected))
 
     def explained(self, item: Item) -> str:
-        """A missing item in one line, with the way out."""
+        """Describe a missing item in one line, with the flag that skips it."""
         if item.kind == SESSION:
             return f"{item}. {_skip_peer(item.name)}"
         service = self.services.get(item.name.partition("/")[0], "NAMESPACE/SERVICE")
@@ -175,9 +190,10 @@ def baseline_of(
     skipped_peers: Collection[str] = (),
     skipped_addresses: Collection[str] = (),
 ) -> Baseline:
-    """What a move must keep. `replaced` are the nodes that an earlier run of it has replaced.
+    """Compute the BGP sessions, routes and layer 2 addresses that a migration must preserve.
 
-    Nothing excuses them. They may also have silenced an address on layer 2 of any other node.
+    `replaced` has the nodes that an earlier run has migrated. Items that are already missing there are still required.
+    So are the layer 2 addresses of all other nodes, because the earlier run may have caused their loss.
     """
     wanted = {
         item
@@ -192,7 +208,7 @@ def baseline_of(
         for item in missing(wanted, reports)
         if item.kind != LAYER2 or not replaced or item.node in replaced
     )
-    # A node that announces nothing is not in the plan, but it has sessions.
+    # Take the sessions that are down from the reports too, because the plan omits nodes that announce nothing.
     down = (
         Item(SESSION, node, router)
         for node, report in reports.items()
@@ -212,7 +228,7 @@ def baseline_of(
 
 
 def missing(items: Iterable[Item], reports: Mapping[str, SpeakerReport]) -> Iterator[Item]:
-    """Those that are known to be missing."""
+    """Yield the items that the speakers' reports, keyed by node, show to be missing."""
 
     def addresses(protocol: str, *among: SpeakerReport) -> Iterator[str]:
         announced = (each for report in among for each in report.announced if each.protocol == protocol)
@@ -242,7 +258,7 @@ def unplanned(
     skipped_peers: Collection[str] = (),
     skipped_addresses: Collection[str] = (),
 ) -> Iterator[str]:
-    """What is announced today, and would not be by vipring."""
+    """Yield a refusal for each current announcement or BGP session that vipring would not keep."""
     items = set(_planned(planned))
     kept = {
         protocol: {_prefix(item) for item in items if item.kind == protocol} for protocol in (LAYER2, BGP)
@@ -257,7 +273,7 @@ def unplanned(
             address for text in each.addresses if text in allocation.ips and (address := parse(text))
         ]
         if each.protocol == BGP:
-            # MetalLB also reports an address that no router gets, for lack of a session of its family.
+            # MetalLB reports an address as announced even if no BGP session has its IP family. Ignore such addresses.
             addresses = [
                 one for one in addresses if any(not to or to.version == one.version for to in routers)
             ]
@@ -277,7 +293,7 @@ def unplanned(
                 f"Service {shown(each.service)}: {addresses[0]} is announced {how} today, and vipring would not announce it ({why}): "
                 f"see `vipring plan --live`, or say --skip-address {addresses[0]}"
             )
-    # A plan with peers leaves out the nodes that announce nothing.
+    # If the plan has BGP peers, it omits the nodes that announce nothing, so their sessions cannot be compared.
     for node in sorted(node for node in reports if node in planned.routes or not planned.routes):
         for router, up in reports[node].sessions.items():
             address = parse(router)
@@ -291,7 +307,7 @@ def unplanned(
 
 
 def routers_down(baseline: Baseline, reports: Mapping[str, SpeakerReport]) -> tuple[list[str], list[str]]:
-    """Refusals for routers that no node reaches, and notes on those that only some do.
+    """Return refusals for routers with which no node has a BGP session, and notes if only some nodes lack one.
 
     A router that is down cannot show whether it accepts the new speakers.
     """
@@ -316,7 +332,10 @@ def routers_down(baseline: Baseline, reports: Mapping[str, SpeakerReport]) -> tu
 
 
 def excused_notes(baseline: Baseline) -> Iterator[str]:
-    """Notes on what else the move does not wait for, beside those of `routers_down`."""
+    """Yield notes on addresses that are already unannounced and on routers with only some sessions up.
+
+    The migration does not wait for what is missing there. `routers_down` covers routers with no session on a node.
+    """
     for kind, how in ((LAYER2, "on layer 2"), (BGP, "by BGP")):
         if items := [item for item in baseline.excused if item.kind == kind]:
             names, nodes = sorted({each.name for each in items}), sorted({each.node for each in items})
@@ -330,7 +349,7 @@ def excused_notes(baseline: Baseline) -> Iterator[str]:
 
 
 def sessions_down(status: SpeakerStatus, node: str, baseline: Baseline) -> str:
-    """The sessions that a speaker of vipring lacks, each with its last error; else empty."""
+    """Describe the required BGP sessions that are down on a vipring speaker, with their errors; "" if none is."""
     up = Counter(router_of(peer.peer) for peer in status.peers if peer.state == "established")
     down = [
         peer
@@ -344,7 +363,10 @@ def sessions_down(status: SpeakerStatus, node: str, baseline: Baseline) -> str:
 
 
 def from_metrics(text: str, *, ours: bool) -> SpeakerReport | None:
-    """What a speaker's metrics say; None where they are not a speaker's. In FRR mode another page has the sessions."""
+    """Parse a speaker's Prometheus metrics, or return None if `text` is something else.
+
+    `ours` means that the speaker runs vipring. In FRR mode, the BGP sessions are on a sidecar's metrics page.
+    """
     if "metallb_" not in text:
         return None
     announced, states = set(), dict[str, list[bool]]()
@@ -373,7 +395,10 @@ def from_statuses(
     *,
     ours: bool,
 ) -> SpeakerReport:
-    """What a speaker's `statuses` say, given by protocol. Only those of vipring show that a session is down."""
+    """Build a speaker's report from its status objects, which are grouped by protocol.
+
+    Only the objects of a vipring speaker (`ours`) can show that a BGP session is down.
+    """
     announced = set()
     for protocol, found in statuses.items():
         keys = (f"{each.get('serviceNamespace')}/{each.get('serviceName')}" for each in found)
@@ -387,7 +412,7 @@ def from_statuses(
 
 
 def routed(planned: PlanResult) -> dict[str, set[str]]:
-    """The routers that get routes, by node."""
+    """Map each node to the routers that receive routes from it in the plan."""
     found: dict[str, set[str]] = {}
     for item, router in _routes(planned):
         found.setdefault(item.node, set()).add(router)
@@ -401,7 +426,7 @@ def router_of(place: str) -> str:
 
 
 def router_named(name: str) -> str:
-    """The same for a name that may lack the port, as in a plan or a BGPPeer."""
+    """Return the router's address or interface from a peer name that may lack the port, as in a plan or a BGPPeer."""
     return _normal(name) if parse(name) else router_of(name)
 
 
@@ -414,7 +439,10 @@ def _partial(reports: Mapping[str, SpeakerReport]) -> dict[Item, int]:
 
 
 def _vrfs(planned: PlanResult) -> Counter[Item]:
-    """FRR has one session with an address in each VRF, whatever the BGPPeers' ports and sources."""
+    """Count the VRFs in which each node peers with each router.
+
+    FRR has one session per peer address and VRF, whatever the BGPPeers' ports and source addresses are.
+    """
     found = {
         (Item(SESSION, node, router_named(name)), name.partition(" ")[0].partition("@")[2])
         for node, peers in planned.routes.items()
@@ -437,7 +465,11 @@ def _skip_peer(router: str) -> str:
 
 
 def _routes(planned: PlanResult) -> Iterator[tuple[Item, str]]:
-    """Each route with its router. One without a next hop is not sent, unless only the node knows its next hop."""
+    """Yield each route that will be advertised, with the router that receives it.
+
+    A route without a next hop is skipped. If no route to a peer has one, only the node knows the next hop, and all
+    count.
+    """
     for node, peers in planned.routes.items():
         for name, routes in peers.items():
             router, any_hop = router_named(name), any(route.next_hop for route in routes)
@@ -447,7 +479,7 @@ def _routes(planned: PlanResult) -> Iterator[tuple[Item, str]]:
 
 
 def _planned(planned: PlanResult) -> Iterator[Item]:
-    # Next hops have owners too, but no Service, and so no metric.
+    # Keep only Service addresses. Floating BGP next hops have owners too, but no Service, and so no metric.
     given = {address for each in planned.allocations.values() for address in each.ips}
     yield from (
         Item(LAYER2, each.node, one) for one, each in planned.owners.items() if each.node and one in given
@@ -458,7 +490,7 @@ def _planned(planned: PlanResult) -> Iterator[Item]:
 
 
 class _Addresses:
-    """Tells in logarithmic time whether a prefix holds one of some addresses."""
+    """A set of IP addresses that can test in logarithmic time whether a prefix contains any of them."""
 
     def __init__(self, texts: Iterable[str]) -> None:
         self._texts = set(texts)

@@ -1,4 +1,7 @@
-"""Refuses a move to nodes for whose CPU architecture vipring has no image. MetalLB also has arm, ppc64le and s390x. Pure."""
+"""Refuses a migration if vipring has no image for a node's CPU architecture. Pure.
+
+Unlike vipring, MetalLB has images for arm, ppc64le and s390x.
+"""
 
 from __future__ import annotations
 
@@ -19,9 +22,10 @@ LABEL: Final = "kubernetes.io/arch"
 def refusals(
     cluster: Store, pods: Mapping[str, Tree], skipped: Collection[str], *, of_chart: bool = False
 ) -> Iterator[str]:
-    """One line for each part and architecture without an image, but for the `skipped` ones. Raises MigrateError.
+    """Yield a refusal for each component that could be scheduled on an architecture without an image.
 
-    `pods` has the spec of each part's Pods by the part's name. With `of_chart`, the way out names the chart's values.
+    `pods` maps each component's name to its Pod spec. The `skipped` architectures are accepted. With `of_chart`, the
+    advice names Helm values. Raises MigrateError for an invalid Pod spec.
     """
     nodes: dict[str, list[PlacedNode]] = {}
     for tree in of_kind(cluster, "Node").values():
@@ -45,13 +49,13 @@ def refusals(
 
 
 def _architecture(node: Tree) -> str:
-    """Empty for a Node that no kubelet has registered."""
+    """Return a Node's CPU architecture, or "" if no kubelet has registered it."""
     reported = at(node, "status", "nodeInfo").get("architecture")
     return str(reported or at(node, "metadata", "labels").get(LABEL, ""))
 
 
 def _may_run(placement: Placement, node: PlacedNode) -> bool:
-    """A node that is down or cordoned counts, because it comes back."""
+    """Return whether the Pods could be scheduled on `node`. A down or cordoned node counts, since it will return."""
     return placement.selects(node) and all(
         taint.key.startswith(OF_KUBERNETES) for taint in placement.obstacles(node)
     )
@@ -65,7 +69,7 @@ def _placement(part: str, spec: Tree) -> Placement:
 
 
 def _without_nulls(value: object) -> object:
-    """A chart passes on the nulls of its values, which the API server would drop."""
+    """Drop null fields recursively, as the API server would. A Helm chart passes on the nulls in its values."""
     if isinstance(value, dict):
         return {key: _without_nulls(each) for key, each in value.items() if each is not None}
     return [*map(_without_nulls, value)] if isinstance(value, list) else value

@@ -1,4 +1,4 @@
-"""What keeps a move from beginning, and what stops it on the way. Pure."""
+"""The checks that refuse a migration before it starts, or abort it while it runs. Pure."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ _WRITTEN_BY_METALLB: Final = "metallb.universe.tf/ip-allocated-from-pool"
 
 
 def of_saved(cluster: Store, metallb: MetalLB) -> Iterator[str]:
-    """Whether somebody has installed another MetalLB since this one was saved."""
+    """Yield a refusal if the running MetalLB has another image than the one that was saved for the rollback."""
     speaker = Workload(cluster.get(metallb.speaker.ref, metallb.daemon_set))
     if not speaker.ours and speaker.image != metallb.speaker.image:
         yield f"Secret {SAVED} holds another MetalLB than the one that runs: delete that Secret"
 
 
 def of_installation(cluster: Store, metallb: MetalLB, speaker: Workload) -> Iterator[str]:
-    """Why this MetalLB cannot be replaced. `speaker` is its DaemonSet as it is now."""
+    """Yield the reasons why this MetalLB cannot be replaced. `speaker` is the speakers' live DaemonSet."""
     for owner in speaker.tree["metadata"].get("ownerReferences", ()):
         yield (
             f"{speaker.ref} belongs to {owner['kind']} {owner['name']}, whose operator would undo the move: "
@@ -49,7 +49,10 @@ def of_installation(cluster: Store, metallb: MetalLB, speaker: Workload) -> Iter
 
 
 def of_labels(*workloads: Workload) -> Iterator[str]:
-    """Helm 3's rollback leaves a move's label on MetalLB's Pods, which would then count as replaced."""
+    """Yield a refusal for each MetalLB workload that still has the revision label of an earlier migration.
+
+    A rollback with Helm 3 leaves that label on MetalLB's Pods, which would then count as already replaced.
+    """
     patch = json.dumps({"spec": {"template": {"metadata": {"labels": {REVISION: None}}}}})
     for each in workloads:
         if each.revision and not each.ours:
@@ -61,7 +64,10 @@ def of_labels(*workloads: Workload) -> Iterator[str]:
 
 
 def of_controllers(cluster: Store, controller: Workload) -> Iterator[str]:
-    """Which Pods would keep a new controller from starting: Recreate waits for their end, which a dead node never confirms."""
+    """Yield a refusal for each controller Pod on a node that is down.
+
+    The Recreate strategy starts no new Pod until the old ones have terminated, which a dead node never confirms.
+    """
     for ref, pod in controller.pods(cluster).items():
         node = cluster.get(Ref("Node", "", node_of(pod)))
         if node is not None and not is_ready(node) and pod["spec"].get("terminationGracePeriodSeconds") != 0:
@@ -69,7 +75,10 @@ def of_controllers(cluster: Store, controller: Workload) -> Iterator[str]:
 
 
 def of_taints(node: Tree, speaker: Workload) -> Iterator[str]:
-    """Which taints would keep a new speaker off a node that has one today. Every DaemonSet tolerates Kubernetes' own."""
+    """Yield a refusal for each taint that would keep the replacement speaker off `node`.
+
+    Kubernetes' own taints are ignored, because every DaemonSet tolerates them.
+    """
     for taint in at(node, "spec").get("taints", ()):
         tolerated = any(
             each.get("key", "") in ("", taint["key"])
@@ -87,11 +96,14 @@ def of_taints(node: Tree, speaker: Workload) -> Iterator[str]:
 
 
 def of_configuration(planned: PlanResult) -> Iterator[str]:
-    """Why vipring would not go on as MetalLB does. A Service that has no address today is no reason."""
+    """Yield a refusal for each way in which vipring would reject the configuration or differ from MetalLB.
+
+    A Service that already has no address causes no refusal.
+    """
     if planned.refused:
         yield from planned.errors
         return
-    # vipring runs without a broken BGP object, but MetalLB may be using it.
+    # Refuse invalid BGP resources too: vipring would ignore them, but MetalLB may be using them.
     yield from filter(_OF_RESOURCE.match, planned.errors)
     if planned.source == "configmap" and planned.pools:
         yield "ConfigMap config: MetalLB ignores it, but vipring would read it in place of the resources: delete it"
@@ -101,12 +113,12 @@ def of_configuration(planned: PlanResult) -> Iterator[str]:
 
 
 def remarks(planned: PlanResult) -> list[str]:
-    """What else the plan says, but for the annotation that MetalLB 0.13 wrote on every Service."""
+    """Return the plan's errors and warnings, except about the annotation that MetalLB 0.13 wrote on every Service."""
     return [line for line in planned.errors + planned.remarks if _WRITTEN_BY_METALLB not in line]
 
 
 def replaced_so_far(cluster: Store, pods: Collection[Tree]) -> dict[str, bool]:
-    """The nodes that a move which has stopped may have replaced, and whether they run vipring."""
+    """Map each node whose speaker an interrupted migration may have replaced to whether it runs vipring."""
     for tree in of_kind(cluster, "DaemonSet").values():
         speaker = Workload(tree)
         if speaker.container and at(tree, "spec", "updateStrategy").get("type") == "OnDelete":
@@ -115,14 +127,14 @@ def replaced_so_far(cluster: Store, pods: Collection[Tree]) -> dict[str, bool]:
 
 
 def unobserved(live: Workload, wanted: Observed) -> str:
-    """What is still to wait for before a Pod of this DaemonSet is deleted; else empty."""
+    """Return why no Pod of this DaemonSet may be deleted yet, or "" if deletion is safe."""
     if at(live.tree, "status").get("observedGeneration") != live.tree["metadata"]["generation"]:
         return f"Kubernetes has not seen the change of {wanted.ref}"
     return without_pod(live, wanted.spared)
 
 
 def without_pod(speaker: Workload, spared: int) -> str:
-    """What to do where more than `spared` nodes lack a speaker's Pod; else empty."""
+    """Return an error message if more than `spared` nodes lack a speaker Pod, else ""."""
     if speaker.lacking <= spared:
         return ""
     return (
@@ -132,7 +144,7 @@ def without_pod(speaker: Workload, spared: int) -> str:
 
 
 def hopeless(pods: Iterable[RunningPod]) -> str:
-    """Why it is no use to wait for these Pods; else empty."""
+    """Describe the first Pod that is in a crash loop or cannot pull its image, or return "" if there is none."""
     for pod in pods:
         for waiting in (container.waiting for container in pod.status.container_statuses or ()):
             if waiting.get("reason") in _HOPELESS and not pod.metadata.deletion_timestamp:
@@ -143,7 +155,7 @@ def hopeless(pods: Iterable[RunningPod]) -> str:
 
 
 def lost(before: Mapping[str, set[str]], now: Mapping[str, set[str]]) -> str:
-    """Which Services have lost an address; else empty. One that was deleted meanwhile has not."""
+    """Describe the Services that have lost an address, or return "". Deleted Services are ignored."""
     return few(
         f"Service {key} has lost {few(sorted(gone))}"
         for key, addresses in before.items()

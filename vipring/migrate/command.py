@@ -74,7 +74,7 @@ SkippedArchitectures = Annotated[
 
 
 class StepDocument(msgspec.Struct, omit_defaults=True):
-    """One step. Only a dry run has `commands`."""
+    """One migration step in the JSON output. `commands` is filled only in a dry run."""
 
     title: str
     done: bool
@@ -82,7 +82,7 @@ class StepDocument(msgspec.Struct, omit_defaults=True):
 
 
 class MigrateDocument(msgspec.Struct):
-    """What `vipring migrate --json` prints. `problem` says why the move did not begin, or stopped."""
+    """The output of `vipring migrate --json`. `problem` is why the migration was refused or stopped."""
 
     found: str = ""
     notes: list[str] = []
@@ -177,7 +177,8 @@ def migrate(
         run.where = locate(run.where, namespace, assume=tell)
         run.read()
         move = run.look()
-        # kubectl has no command that hands fields to another manager.
+        # --keep-helm and --to cannot be scripted: kubectl has no command that transfers fields to another field
+        # manager.
         scripted = dry_run and not (keep_helm or to)
         run.show(move, with_steps=not scripted)
         if scripted:
@@ -201,7 +202,7 @@ def skips_of(
     addresses: list[str] | None,
     architectures: list[str] | None,
 ) -> Skipped:
-    """The values of the --skip flags; ends the command where an address is none."""
+    """Collect the values of the --skip flags. Exits if an address is invalid."""
     from vipring.migrate.steps import Skipped
 
     return Skipped(
@@ -210,7 +211,7 @@ def skips_of(
 
 
 def prefix_of(text: str) -> str:
-    """The value of --skip-address as a prefix; ends the command where it is none."""
+    """Normalise a value of --skip-address to a CIDR prefix. Exits if it is invalid."""
     try:
         return str(ip_network(text))
     except ValueError:
@@ -218,7 +219,7 @@ def prefix_of(text: str) -> str:
 
 
 def findings(move: Move) -> list[str]:
-    """What was found, the notes and the refusals, line by line."""
+    """Return the lines that show the detected installation, and the migration's notes and refusals."""
     found = [f"found: {move.found}"] if move.found else []
     notes = [
         *move.notes,
@@ -244,7 +245,7 @@ def shipped() -> Store:
 
 
 class _Run(msgspec.Struct):
-    """One call of the command. Everything raises MigrateError or SourceError."""
+    """One invocation of `vipring migrate`. Its methods can raise MigrateError or SourceError."""
 
     where: Where
     timeout_s: int

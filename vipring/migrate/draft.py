@@ -1,4 +1,4 @@
-"""A move while it is planned: the actions that bring objects, the controller and the speakers to their goal. Pure."""
+"""Builds the steps of a migration, which bring objects, controller and speakers to their target state. Pure."""
 
 from __future__ import annotations
 
@@ -44,14 +44,17 @@ from vipring.migrate.workloads import (
 
 _BY_HAND: Final = {"type": "OnDelete"}
 _UNKNOWN: Final = "unknown"
-"""The label REVISION of Pods that no move has made, during a way back."""
+"""The value of the REVISION label with which a rollback marks unlabelled Pods that it must replace."""
 
 
 class Draft:
-    """The steps so far, and the cluster as they leave it. A method that returns actions counts them as taken.
+    """A migration being planned: the steps so far, and a model of the cluster after them.
 
-    With `from_file`, an earlier run may have had another file. Pod templates are then compared whole,
-    so those of `metallb` must have the API server's defaults.
+    A method that returns actions also applies them to the model.
+
+    `from_file` means a rollback to the manifest given with --to. An earlier run may have used a different manifest, so
+    Pod templates are then compared in full. The templates in `metallb` must therefore include the API server's
+    defaults.
     """
 
     def __init__(self, cluster: Store, metallb: MetalLB, *, from_file: bool = False) -> None:
@@ -72,7 +75,7 @@ class Draft:
         return self._metallb.mode == "frr-k8s" and frrk8s.SESSION_CRD in known
 
     def put(self, trees: Iterable[Tree]) -> list[Action]:
-        """Write those that differ."""
+        """Return actions that create or replace each given object that is missing or different in the cluster."""
         actions: list[Action] = []
         for ref, tree in stored(trees).items():
             if ref not in self.cluster or bare(self.cluster[ref]) != tree:
@@ -81,11 +84,11 @@ class Draft:
         return actions
 
     def delete(self, refs: Iterable[Ref], *, orphan: bool = False, wait: bool = True) -> list[Action]:
-        """Delete those that exist."""
+        """Return actions that delete each referenced object that exists."""
         return [Delete(ref, orphan, wait) for ref in refs if self.cluster.pop(ref, None)]
 
     def annotate(self, refs: Iterable[Ref], changes_for: Callable[[Tree], Tree]) -> list[Action]:
-        """Change the annotations of those that exist."""
+        """Return patches that apply the annotations from `changes_for` to each referenced object that exists."""
         actions: list[Action] = []
         for ref in refs:
             if ref in self.cluster and (changes := changes_for(self.cluster[ref])):
@@ -94,7 +97,10 @@ class Draft:
         return actions
 
     def label(self, wanted: Workload, program_in: Callable[[Tree], Workload]) -> None:
-        """A way back takes Pods without a label for its own. Label those of vipring's chart, or of another MetalLB."""
+        """Add a step that labels the Pods of vipring's chart, or of a different MetalLB, for replacement.
+
+        A rollback would otherwise treat these Pods as already restored, because they have no REVISION label.
+        """
         live = Workload(self.cluster.get(wanted.ref, wanted.tree))
         another = not live.ours and (live.image != wanted.image or self._differs(wanted))
         actions: list[Action] = []
@@ -104,7 +110,7 @@ class Draft:
         self.step(f"Label the Pods of {wanted.ref} that are to be replaced", actions)
 
     def _differs(self, wanted: Workload) -> bool:
-        """Whether the file has another Pod template than the cluster."""
+        """Return whether `wanted` comes from the --to manifest and its Pod template differs from the cluster's."""
         live = self.cluster.get(wanted.ref, wanted.tree)
         return self._from_file and at(live, "spec", "template") != at(wanted.tree, "spec", "template")
 
@@ -116,7 +122,10 @@ class Draft:
         return Patch(ref, {"metadata": {"labels": labels}})
 
     def release(self, owner: str, next_owner: str) -> list[Action]:
-        """Helm finds the records of a release by the label `owner`."""
+        """Return patches that change the `owner` label of the Helm release's records, to hide or restore the release.
+
+        Helm finds its records by that label.
+        """
         actions: list[Action] = []
         for ref, tree in of_kind(self.cluster, "Secret", "ConfigMap").items():
             if labelled(tree, {"owner": owner, "name": self._metallb.release}):
@@ -134,7 +143,7 @@ class Draft:
         self.step(f"Remove the Secret {SAVED}", self.delete([Ref("Secret", self._metallb.namespace, SAVED)]))
 
     def unite(self, rbac: Iterable[Tree]) -> list[Action]:
-        """Add these rules and subjects to those that are there."""
+        """Return actions that merge the rules and subjects in `rbac` into the cluster's roles and bindings."""
         united = []
         for ref, tree in stored(rbac).items():
             key = "rules" if ref.kind in ROLES else "subjects"
@@ -144,15 +153,22 @@ class Draft:
         return self.put(united)
 
     def narrow(self, rbac: Store, others: Store) -> list[Action]:
-        """Leave only the first of two sets of roles and bindings."""
+        """Return actions that write the roles and bindings in `rbac`, and delete any that are only in `others`."""
         return self.put(rbac.values()) + self.delete(ref for ref in reversed(others) if ref not in rbac)
 
     def controller(self, wanted: Workload) -> None:
-        """Two controllers must never give out addresses at once: hence Recreate, unless all of them require the Lease."""
+        """Add the step that replaces the controller.
+
+        Two controllers must never allocate addresses at once. The step therefore uses the Recreate strategy, unless
+        all old and new controllers require the Lease.
+        """
         self.step(f"Replace the controller by {wanted.image}", self._deployment(wanted))
 
     def webhook_server(self, wanted: Workload) -> None:
-        """Until it is ready, the API server refuses the FRRConfigurations of the speakers."""
+        """Add the steps that wait for frr-k8s's webhook server, and replace it if it differs from the --to manifest.
+
+        Until that server is ready, the API server rejects the speakers' FRRConfigurations.
+        """
         title = f"Wait for the webhook in {wanted.ref}"
         if self._from_file and FRR_K8S in wanted.ref.name:
             self.label(wanted, controller_in)
@@ -173,7 +189,11 @@ class Draft:
         return actions + self._strategy(wanted.ref, "strategy", strategy)
 
     def speakers_back(self, skipped: Collection[str], troubled: Collection[str]) -> None:
-        """MetalLB's speakers. The frr-k8s of another file may hold sessions, so each of its Pods stays until its node's turn."""
+        """Add the steps that restore MetalLB's speakers.
+
+        An frr-k8s from a rollback to a different manifest may hold BGP sessions. Each of its Pods therefore stays
+        until its node's speaker is replaced.
+        """
         daemons = [*map(Workload, self._metallb.frr_daemons)] if self._from_file else []
         for daemon in filter(self._differs, daemons):
             self.label(daemon, speaker_in)
@@ -193,7 +213,10 @@ class Draft:
         self.step("Remove frr-k8s from the remaining nodes", self.delete(left, wait=False))
 
     def speakers(self, wanted: Workload, skipped: Collection[str], troubled: Collection[str]) -> None:
-        """One node after the other. Those that are already replaced come first, then those that do not work anyway."""
+        """Add the steps that replace the speakers one node at a time.
+
+        Already replaced speakers are checked first. Then the faulty ones are replaced, and the healthy ones last.
+        """
         pods = {ref: pod for ref, pod in wanted.pods(self.cluster).items() if node_of(pod)}
         strategy = at(wanted.tree, "spec", "updateStrategy")
         if strategy.get("type") == _BY_HAND["type"]:
@@ -207,7 +230,7 @@ class Draft:
         ring = tuple(sorted(working)) if wanted.ours and wanted.has_ring else ()
         unfinished = not covers(at(self.cluster[wanted.ref], "spec", "updateStrategy"), strategy)
         if strategy.get("type") == _BY_HAND["type"]:
-            # The user's own strategy is that of a move, so only the Pods tell of one that has stopped.
+            # OnDelete usually reveals an interrupted migration. Here it is the user's own strategy, so check the Pods.
             broken = any(node_of(pod) in (up - working) | (up & set(troubled)) for pod in pods.values())
             unfinished |= any_old or (broken and wanted.ours)
         unfinished |= any(map(revision_of, self._frr_pods()))
@@ -237,10 +260,13 @@ class Draft:
         )
 
     def _speakers_template(self, wanted: Workload, spared: int, *, any_old: bool) -> None:
-        """Write the template. No Pod may go while more than `spared` nodes lack one: new Pods may be refused."""
+        """Add the step that writes the speakers' new Pod template without replacing any Pod.
+
+        The step waits until at most `spared` nodes lack a speaker Pod, because the cluster may be rejecting new Pods.
+        """
         live = Workload(self.cluster.get(wanted.ref, wanted.tree))
         actions = self._template(wanted, "updateStrategy", _BY_HAND)
-        # A way back that deletes no Pod has no reason to wait for one.
+        # A rollback that deletes no Pod need not wait for the nodes that lack one.
         observed = Observed(wanted.ref, spared if wanted.ours or any_old else live.lacking)
         if wanted.ours and not live.ours and (why := checks.without_pod(live, spared)):
             self.move.refusals.append(why)
@@ -257,12 +283,19 @@ class Draft:
         return [pod for daemon in daemons for pod in daemon.pods(self.cluster).values()]
 
     def _frr_is_right(self, node: str) -> bool:
-        """It is not if it comes from another file, or if its BFD daemon has started beside vipring's."""
+        """Return whether frr-k8s on `node` needs neither a restart nor removal.
+
+        It needs one if it comes from a different --to manifest, or if its BFD daemon started while vipring held the
+        ports.
+        """
         pods = (pod for pod in self._frr_pods() if node_of(pod) == node)
         return all(is_ready(pod) and not revision_of(pod) for pod in pods) and not self._surplus_frr(node)
 
     def _surplus_frr(self, node: str) -> list[Ref]:
-        """What another file has left on a node where this one has no frr-k8s: the configuration, and orphaned Pods."""
+        """Return the FRRConfiguration and the orphaned frr-k8s Pods of `node`, if the --to manifest has no frr-k8s.
+
+        An earlier rollback to a different manifest can leave them behind.
+        """
         if not self._from_file or self._metallb.mode == FRR_K8S:
             return []
         refs = [self._metallb.frr_configuration(node)]
@@ -272,7 +305,11 @@ class Draft:
         return [ref for ref in refs if ref in self.cluster]
 
     def _frr(self, wanted: Workload, node: str) -> list[Action]:
-        """frr-k8s would go on with the node's sessions, and it holds the ports of BFD. On the way back it starts again to get them."""
+        """Return actions that remove frr-k8s from `node`, or restart it there during a rollback.
+
+        Left running, frr-k8s would keep the node's BGP sessions and the BFD ports. After a rollback it must restart to
+        bind those ports.
+        """
         actions = self.delete(
             [self._metallb.frr_configuration(node)] if wanted.ours else self._surplus_frr(node)
         )
@@ -299,6 +336,6 @@ class Draft:
 
 
 def _pods(wanted: Workload, node: str = "") -> Pods:
-    """The Pods that are made from this template."""
+    """Return a selector for the Pods that were created from the Pod template of `wanted`."""
     revision = f"{REVISION}={wanted.revision}" if wanted.revision else f"!{REVISION}"
     return Pods(wanted.ref.namespace, f"{wanted.selector},{revision}", node)

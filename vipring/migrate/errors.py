@@ -1,7 +1,7 @@
-"""Why a move does not begin, or stops."""
+"""The exception for a migration that is refused or aborted."""
 
 from __future__ import annotations
 
 
 class MigrateError(Exception):
-    """One line for the user that says the way out."""
+    """A migration was refused or aborted. The message is one line for the user, and includes the remedy."""

@@ -1,6 +1,6 @@
-"""What frr-k8s says about its BGP sessions. Pure.
+"""Reads the state of frr-k8s's BGP sessions from its BGPSessionState objects. Pure.
 
-Its metrics need a login, which the API server's proxy does not pass on. So a move reads its BGPSessionState objects.
+Its metrics cannot be used: they require credentials, which the API server's proxy does not forward.
 """
 
 from __future__ import annotations
@@ -16,11 +16,14 @@ from vipring.migrate.announcements import SESSION, Baseline, Item
 SESSION_STATE: Final = "BGPSessionState"
 NODE_STATE: Final = "FRRNodeState"
 SESSION_CRD: Final = Ref(CRD, "", Ref(SESSION_STATE).resource)
-"""The frr-k8s of MetalLB 0.14 lacks it."""
+"""The CRD of BGPSessionState, which the frr-k8s of MetalLB 0.14 lacks."""
 NODE_LABEL: Final = "frrk8s.metallb.io/node"
 ESTABLISHED: Final = "Established"
 REFRESH: Final = "vipring.io/refresh"
-"""An annotation of a node's FRRNodeState. frr-k8s asks FRR only every two minutes, or when that object changes."""
+"""The annotation that is toggled on an FRRNodeState to make frr-k8s refresh the node's session states.
+
+frr-k8s polls FRR only every two minutes, or when that object changes.
+"""
 
 
 def sessions(baseline: Baseline, node: str) -> dict[str, Item]:
@@ -29,7 +32,10 @@ def sessions(baseline: Baseline, node: str) -> dict[str, Item]:
 
 
 def lacking(baseline: Baseline, node: str, states: Iterable[Tree]) -> list[Item]:
-    """Those that the node's BGPSessionState objects do not show as established. Each VRF has its own object."""
+    """Return the node's required sessions that its BGPSessionState objects do not show as established.
+
+    Each VRF has its own object.
+    """
     statuses = [at(state, "status") for state in states]
     up = Counter(status.get("peer") for status in statuses if status.get("bgpStatus") == ESTABLISHED)
     down = {status.get("peer") for status in statuses if status.get("bgpStatus") != ESTABLISHED}
@@ -41,6 +47,6 @@ def lacking(baseline: Baseline, node: str, states: Iterable[Tree]) -> list[Item]
 
 
 def _name(router: str) -> str:
-    """The name is also a label's value, so an IPv6 address is written in full and with hyphens."""
+    """Return frr-k8s's name for a router. It is a label value, so IPv6 addresses are expanded and use hyphens."""
     address = parse(router)
     return address.exploded.replace(":", "-") if address else router

@@ -1,6 +1,7 @@
-"""What the chart's hook refuses, and what it does before Helm writes the chart (docs/decisions/050-helm-hook.md). Pure.
+"""Plans the checks and steps of the hook that runs before Helm applies vipring's chart. Pure.
 
-Like a move, it plans a step only where the cluster differs from what the step makes. So it can run any number of times.
+A step is planned only if the cluster differs from the step's result, so the hook is idempotent. See
+docs/decisions/050-helm-hook.md.
 """
 
 from __future__ import annotations
@@ -29,10 +30,11 @@ _STOPPED: Final = {"spec": {"replicas": 0, "strategy": {"type": "Recreate", "rol
 
 
 class Chart(msgspec.Struct):
-    """What Helm is about to write. `daemon_set` is empty where the values turn the speakers off.
+    """The parts of vipring's rendered chart that the Helm hook checks before Helm applies them.
 
-    `placements` has the nodeSelector, affinity and tolerations of the controller and the reporter, if they are on.
-    `job` and `account` name the hook's own objects, if `helm template` has rendered them with their roles.
+    `daemon_set` is empty if the speakers are disabled. `placements` has the nodeSelector, affinity and tolerations of
+    the controller and the reporter, if enabled. `job` and `account` name the hook's own Job and service account, if
+    `helm template` has rendered them with their roles.
     """
 
     namespace: str
@@ -45,23 +47,23 @@ class Chart(msgspec.Struct):
 
     @property
     def speaker(self) -> Workload:
-        """The new speakers."""
+        """The speakers' DaemonSet as the chart renders it."""
         return Workload(self.daemon_set)
 
     @property
     def pods(self) -> dict[str, Tree]:
-        """Where the Pods of each part may run, by the part's name."""
+        """The Pod specs with the scheduling constraints of each enabled component, by component name."""
         return ({"speaker": self.speaker.pod} if self.daemon_set else {}) | self.placements
 
     @property
     def secret(self) -> Ref | None:
-        """The ring's secret; None without a ring."""
+        """The Secret with the memberlist key, or None if memberlist or the speakers are disabled."""
         name = self.daemon_set and self.speaker.ring_secret
         return Ref("Secret", self.namespace, name) if name else None
 
     @property
     def leftovers(self) -> list[Ref]:
-        """MetalLB's objects that this chart lacks. While they exist, Helm 3 cannot roll back an upgrade that has failed."""
+        """MetalLB's objects that vipring's chart lacks. While they exist, Helm 3 cannot roll back a failed upgrade."""
         return [
             Ref("Service", self.namespace, "metallb-webhook-service"),
             *(
@@ -92,16 +94,17 @@ def prepare(
     skipped: Collection[str] = (),
     skipped_architectures: Collection[str] = (),
 ) -> Move:
-    """The hook's refusals and steps. `key` is for the ring's secret, if there is none.
+    """Plan the Helm hook's refusals and steps. `key` is used to create the memberlist Secret if that is missing.
 
-    `speakers` is set where MetalLB's speakers are about to be replaced, so the caller has to check what they announce.
-    An upgrade from vipring's chart is never refused for its configuration: it may be what repairs it.
+    The result's `speakers` is set if MetalLB's speakers are about to be replaced; the caller must then check their
+    announcements. An upgrade from vipring's own chart is never refused for an invalid configuration, because it may be
+    the fix.
     """
     speaker, controller = (chart.live(cluster, kind) for kind in ("DaemonSet", "Deployment"))
     foreign = [each for each in (speaker, controller) if each and not _of_this_chart(each)]
     move = Move()
     if ignored := at(chart.daemon_set, "metadata", "annotations").get(_IGNORED):
-        # A misspelt key may be the cause of a refusal.
+        # List the ignored Helm values, because a misspelt key may be the cause of a refusal.
         move.notes.append(f"the chart ignores these values: {ignored}")
     move.refusals += _of_crds(cluster, chart, speaker or controller)
     move.refusals += _of_names(cluster, chart)
@@ -129,7 +132,7 @@ def prepare(
     if converter.get("namespace", chart.namespace) == chart.namespace:
         move.step("Turn off the conversion webhook of BGPPeers", _patched(cluster, _PEERS, _NO_CONVERSION))
     if controller and not controller.ours:
-        # Two programs that know nothing of each other must never give out addresses at once.
+        # MetalLB's and vipring's controllers do not coordinate, so they must never allocate addresses at once.
         gone = [Gone(Pods(chart.namespace, controller.selector))] if controller.pods(cluster) else []
         move.step("Stop MetalLB's controller", [*_patched(cluster, controller.ref, _STOPPED), *gone])
     if left := [ref for ref in chart.leftovers if ref in cluster]:
@@ -138,7 +141,10 @@ def prepare(
 
 
 def _of_this_chart(workload: Workload) -> bool:
-    """By the one label that neither the user's values nor common labels change."""
+    """Return whether vipring's chart rendered the workload.
+
+    It checks `helm.sh/chart`, the only label that neither the user's values nor common labels change.
+    """
     return str(at(workload.tree, "metadata", "labels").get("helm.sh/chart")).startswith("vipring-")
 
 
@@ -186,7 +192,10 @@ def _of_names(cluster: Store, chart: Chart) -> Iterator[str]:
 
 
 def _check_move(move: Move, cluster: Store, chart: Chart, old: Workload, skipped: Collection[str]) -> None:
-    """`old` runs MetalLB, or what `vipring migrate --keep-helm` has made of it."""
+    """Add to `move` the refusals and notes for replacing the `old` speakers with the chart's.
+
+    `old` runs MetalLB, or runs vipring after `vipring migrate --keep-helm`.
+    """
     metallb = MetalLB(old.tree, {}, status_protocols=status_protocols(cluster, old))
     nodes = values.nodes_of(cluster, old)
     move.refusals += _of_frr(cluster, chart, metallb)
@@ -217,7 +226,10 @@ def _of_roll(old: Workload, new: Workload, nodes: Collection[Tree]) -> Iterator[
 
 
 def _of_frr(cluster: Store, chart: Chart, metallb: MetalLB) -> Iterator[str]:
-    """What only a move can do, since it treats one node after the other and replaces the CRDs first."""
+    """Yield refusals for FRR and frr-k8s setups that a plain Helm upgrade would break.
+
+    Some need `vipring migrate`, which proceeds node by node and replaces the CRDs first.
+    """
     yield from release.of_frr_k8s(cluster, metallb, metallb.speaker)
     if metallb.mode == "frr-k8s" and of_kind(cluster, PEER.name):
         yield f"frr-k8s holds the BGP sessions, and Helm cannot hand them over node by node: {_keep_helm(chart)}"

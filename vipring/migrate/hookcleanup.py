@@ -1,4 +1,7 @@
-"""Removes the hook's Job and its rights after `kubectl apply`, which knows no hooks (docs/decisions/050-helm-hook.md)."""
+"""Removes the Helm hook's Job and permissions after `kubectl apply`, which treats them as ordinary objects.
+
+See docs/decisions/050-helm-hook.md.
+"""
 
 from __future__ import annotations
 
@@ -16,9 +19,9 @@ from vipring.migrate.hook import Chart
 
 @asynccontextmanager
 async def cleaning_up(client: ApiClient, chart: Chart, tell: Callable[[str], None]) -> AsyncIterator[None]:
-    """After the block, delete the hook's role bindings, and after a success its Job. `tell` hears if that fails.
+    """After the block, delete the hook's role bindings, and on success its Job. Errors are reported to `tell`.
 
-    It does nothing under Helm or Argo CD, which wait for the Job and then delete all of it.
+    It does nothing under Helm or Argo CD, which wait for the Job and then delete the hook's objects themselves.
     """
     succeeded = False
     try:
@@ -33,12 +36,14 @@ async def cleaning_up(client: ApiClient, chart: Chart, tell: Callable[[str], Non
 
 async def _clean_up(client: ApiClient, chart: Chart, *, succeeded: bool) -> None:
     path = f"/apis/batch/v1/namespaces/{chart.namespace}/jobs/{chart.job}"
-    # The Role names only the newest Job. So an earlier one is refused here, and leaves the rights to that one.
+    # The Role grants access only to the newest Job. An older Job is denied here, so it leaves the role bindings in
+    # place for the newest one.
     job = await if_there(if_allowed(client.get(path, Tree))) if chart.job else None
     if not job or not _from_kubectl(job):
         return
     if succeeded:
-        # The next apply restores the bindings. Only a new Job would delete them again.
+        # Let the Job be deleted: the next `kubectl apply` restores the role bindings, and only a new Job would remove
+        # them again.
         await client.patch(path, {"spec": {"ttlSecondsAfterFinished": 0}}, msgspec.Raw)
     for binding in (
         Ref("ClusterRoleBinding", "", f"{chart.namespace}:{chart.account}"),

@@ -1,4 +1,4 @@
-"""Which objects of a cluster are MetalLB's, and the Secret that keeps them for the way back. Pure."""
+"""Finds MetalLB's objects in a cluster, and saves them in a Secret for a rollback. Pure."""
 
 from __future__ import annotations
 
@@ -36,13 +36,13 @@ CRDS: Final = (*(Ref(CRD, "", f"{kind.plural}.{GROUP}") for kind in KINDS.values
 
 _KEY: Final = "metallb.json.gz"
 _RELIABLE_SINCE: Final = (0, 16)
-"""Earlier speakers leave status objects that name the wrong node."""
+"""The first MetalLB version with reliable status objects. Older speakers leave some that name the wrong node."""
 _HTTPS_SINCE: Final = (0, 16)
 _HOST_NAME: Final = "kubernetes.io/hostname"
 
 
 class MetalLB(msgspec.Struct):
-    """An installation as it was before the first change. Later versions of vipring must be able to read it."""
+    """A MetalLB installation as it was before the migration. Later vipring versions must be able to decode it."""
 
     daemon_set: Tree
     deployment: Tree
@@ -50,64 +50,64 @@ class MetalLB(msgspec.Struct):
     crds: list[Tree] = []
     webhooks: list[Tree] = []
     leftovers: list[Tree] = []
-    """What nobody needs when the last speaker is replaced."""
+    """MetalLB's objects that are no longer needed once the last speaker is replaced."""
     frr_daemons: list[Tree] = []
-    """The DaemonSet of frr-k8s, where it works for MetalLB alone."""
+    """The DaemonSets of frr-k8s, if only MetalLB uses it."""
     generations: dict[str, int] = {}
-    """Of the configuration's objects, to tell later which have changed."""
+    """The `metadata.generation` of each configuration resource, so that a rollback can list the changed ones."""
     status_protocols: list[str] = []
-    """The protocols whose status objects it keeps, so that a missing one means a missing announcement."""
+    """The protocols for which MetalLB keeps complete status objects, so a missing one means no announcement."""
 
     @property
     def speaker(self) -> Workload:
-        """The speakers."""
+        """The speakers' DaemonSet."""
         return Workload(self.daemon_set)
 
     @property
     def controller(self) -> Workload:
-        """The controller."""
+        """The controller's Deployment."""
         return Workload(self.deployment)
 
     @property
     def namespace(self) -> str:
-        """Where it runs."""
+        """The namespace in which MetalLB runs."""
         return self.speaker.ref.namespace
 
     @property
     def mode(self) -> str:
-        """`native`, `frr` or `frr-k8s`."""
+        """MetalLB's BGP backend: `native`, `frr` or `frr-k8s`."""
         return self.speaker.mode
 
     @property
     def shows_sessions(self) -> bool:
-        """Whether the metrics of its speakers' Pods have the BGP sessions, and need no login."""
+        """Whether MetalLB's speaker Pods expose their BGP sessions in metrics that need no authentication."""
         return self.mode != FRR_K8S and (self.speaker.program.version or _HTTPS_SINCE) < _HTTPS_SINCE
 
     @property
     def monitors_frr_k8s(self) -> bool:
-        """Whether its chart has made the Service through which Prometheus scrapes frr-k8s."""
+        """Whether MetalLB's chart has created the Service through which Prometheus scrapes frr-k8s."""
         return any(tree["metadata"]["name"].endswith(f"{FRR_K8S}-monitor-service") for tree in self.leftovers)
 
     @property
     def release(self) -> str:
-        """Helm's name for it; empty without Helm."""
+        """The name of MetalLB's Helm release, or "" if Helm did not install it."""
         return _release(self.daemon_set)
 
     @property
     def title(self) -> str:
-        """What it is, for people."""
+        """A description of the installation for the user: version, BGP backend, source and namespace."""
         version = self.speaker.program.version
         number = f"{version[0]}.{version[1]}" if version else "of unknown version"
         source = f"the Helm release {self.release}" if self.release else "manifests"
         return f"MetalLB {number} ({self.mode}) from {source} in {self.namespace}"
 
     def frr_configuration(self, node: str) -> Ref:
-        """What a speaker writes for frr-k8s."""
+        """Return a reference to the FRRConfiguration that MetalLB's speaker on `node` writes for frr-k8s."""
         namespace = self.speaker.setting("frrk8s-namespace", "FRRK8S_NAMESPACE") or self.namespace
         return Ref("FRRConfiguration", namespace, f"metallb-{node}")
 
     def users_frr(self, cluster: Store) -> Store:
-        """The FRRConfigurations that no speaker has written."""
+        """Return the user's own FRRConfigurations, which are all that no speaker has written."""
         return {
             ref: tree
             for ref, tree in of_kind(cluster, "FRRConfiguration").items()
@@ -116,7 +116,7 @@ class MetalLB(msgspec.Struct):
         }
 
     def sparing_frr(self, cluster: Store) -> MetalLB:
-        """The same without the objects of frr-k8s, if the user has FRRConfigurations of their own."""
+        """Return this installation without frr-k8s's objects if the user has their own FRRConfigurations."""
         if not self.users_frr(cluster):
             return self
         leftovers = [
@@ -127,7 +127,7 @@ class MetalLB(msgspec.Struct):
         return msgspec.structs.replace(self, frr_daemons=[], leftovers=leftovers)
 
     def is_bound_by(self, binding: Tree) -> bool:
-        """Whether a binding names one of its service accounts."""
+        """Return whether a role binding names the service account of MetalLB's speakers or controller."""
         return any(
             each["name"] in (self.speaker.account, self.controller.account)
             and each.get("namespace", self.namespace) == self.namespace
@@ -135,20 +135,20 @@ class MetalLB(msgspec.Struct):
         )
 
     def secret(self) -> Tree:
-        """All of it as one object."""
+        """Return the Secret that stores this installation, as gzipped JSON, for a rollback."""
         packed = base64.b64encode(gzip.compress(msgspec.json.encode(self), mtime=0)).decode()
         metadata = {"name": SAVED, "namespace": self.namespace}
         return {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": {_KEY: packed}}
 
 
 def saved(cluster: Store, namespace: str) -> MetalLB | None:
-    """What an earlier run has saved. Raises MigrateError."""
+    """Return the MetalLB installation that an earlier migration saved, or None. Raises MigrateError if corrupt."""
     secret = cluster.get(Ref("Secret", namespace, SAVED))
     return None if secret is None else unpacked(secret)
 
 
 def unpacked(secret: Tree) -> MetalLB:
-    """The content of the Secret SAVED. Raises MigrateError."""
+    """Decode the MetalLB installation that a migration saved in `secret`. Raises MigrateError if it is corrupt."""
     try:
         return msgspec.json.decode(gzip.decompress(base64.b64decode(secret["data"][_KEY])), type=MetalLB)
     except (KeyError, ValueError, OSError, EOFError, zlib.error, msgspec.DecodeError):
@@ -156,7 +156,7 @@ def unpacked(secret: Tree) -> MetalLB:
 
 
 def secrets_in(tree: Tree) -> set[str]:
-    """The keys and passwords of an object, also in what a move has saved."""
+    """Return the keys and passwords in an object, including any inside a saved MetalLB installation."""
     if tree["kind"] == "Secret" and tree["metadata"]["name"] == SAVED:
         found = unpacked(tree)
         trees = (found.daemon_set, found.deployment, *found.leftovers, *found.frr_daemons)
@@ -165,13 +165,13 @@ def secrets_in(tree: Tree) -> set[str]:
 
 
 def speakers(cluster: Store) -> list[Workload]:
-    """The DaemonSets that run speakers of either program."""
+    """Return the DaemonSets that run speakers of MetalLB or vipring."""
     daemons = map(Workload, of_kind(cluster, "DaemonSet").values())
     return [each for each in daemons if "METALLB_NODE_NAME" in each.env or "node-name" in each.flags]
 
 
 def workloads(cluster: Store, namespace: str) -> tuple[Workload, Workload]:
-    """Speakers and controller as they are now. Raises MigrateError."""
+    """Return the speakers' DaemonSet and the controller's Deployment. Raises MigrateError if missing or ambiguous."""
     found = speakers(cluster)
     if not found:
         raise MigrateError(
@@ -187,13 +187,13 @@ def workloads(cluster: Store, namespace: str) -> tuple[Workload, Workload]:
 
 
 def generations(cluster: Store) -> dict[str, int]:
-    """How often each object of the configuration has changed."""
+    """Return the `metadata.generation` of each configuration resource."""
     objects = of_kind(cluster, *(kind.name for kind in CONFIGURING))
     return {str(ref): tree["metadata"].get("generation", 0) for ref, tree in objects.items()}
 
 
 def found_in(cluster: Store, speaker: Workload, controller: Workload) -> MetalLB:
-    """The installation that these two belong to."""
+    """Collect the objects of the MetalLB installation that `speaker` and `controller` belong to."""
     found = MetalLB(bare(speaker.tree), bare(controller.tree), generations=generations(cluster))
     prefix = speaker.ref.name.removesuffix("speaker")
 
@@ -230,7 +230,7 @@ def status_protocols(cluster: Store, speaker: Workload) -> list[str]:
 
 
 def frr_scripts(namespace: str, prefix: str) -> list[Ref]:
-    """The ConfigMap that starts FRR, by MetalLB's name and by Bitnami's."""
+    """Return references to the ConfigMap with FRR's startup files, as MetalLB and as Bitnami's chart name it."""
     return [Ref("ConfigMap", namespace, f"{name}frr-startup") for name in (prefix, f"{prefix}speaker-")]
 
 
@@ -239,7 +239,7 @@ def _release(tree: Tree) -> str:
 
 
 def _rbac(cluster: Store, found: MetalLB, prefix: str) -> list[Ref]:
-    """Roles and bindings with the names of MetalLB's. Others that the user gave to its accounts are not touched."""
+    """Find MetalLB's own roles and bindings by name. Any that the user added for its accounts are left alone."""
     names = {prefix + name for name in ("controller", "speaker", "pod-lister", "config-watcher")}
     owners = (prefix.rstrip("-"), f"{prefix}metallb-system", found.namespace)
     names |= {f"{owner}:{part}" for owner in owners for part in ("controller", "speaker")}

@@ -1,6 +1,7 @@
-"""From the objects of a cluster to the steps of a move (docs/decisions/035-move-in-place.md). Pure.
+"""Derives the steps of a migration from a cluster's objects (docs/decisions/035-move-in-place.md). Pure.
 
-A step is planned only where the cluster differs from what the step makes. So a move goes on, or back, from wherever it stopped.
+A step is planned only if the cluster differs from the step's result. An interrupted migration can therefore be resumed
+or rolled back from any point.
 """
 
 from __future__ import annotations
@@ -55,11 +56,11 @@ def forward(
     keep_helm: bool = False,
     skipped_architectures: Collection[str] = (),
 ) -> Move:
-    """The way to vipring. Raises MigrateError where there is no MetalLB to move from.
+    """Plan the migration from MetalLB to vipring. Raises MigrateError if there is no MetalLB to migrate.
 
-    `shipped` are the objects of its manifests. Nobody waits for a speaker on the `skipped` nodes.
-    The speakers on the `troubled` nodes lack a session or an address, so they come first.
-    With `keep_helm` it ends by giving the release back, ready for an upgrade to vipring's chart.
+    `shipped` has the objects of vipring's manifests. The migration does not wait for speakers on the `skipped` nodes.
+    Speakers on the `troubled` nodes lack a BGP session or an address, so they are replaced first. With `keep_helm`,
+    the last steps return the release to Helm, ready for an upgrade to vipring's chart.
     """
     speaker, controller = workloads(cluster, namespace)
     before = saved(cluster, namespace)
@@ -78,7 +79,7 @@ def forward(
     taken = sorted((rbac.keys() & cluster.keys()) - replaced.keys())
     if keep_helm:
         move.refusals += release.of_keeping(cluster, metallb, speaker)
-        # An earlier move without the flag has made roles of its own.
+        # An earlier migration without --keep-helm may have created vipring's own roles, so replace them too.
         replaced, rbac = replaced | rbac, release.folded(rbac, metallb)
     if not speaker.ours or not all(speaker_in(pod).ours for pod in speaker.pods(cluster).values()):
         move.refusals += routers.conflicts(cluster, metallb)
@@ -86,14 +87,14 @@ def forward(
     for each in (speaker, controller, metallb.speaker, metallb.controller):
         needed += pruning.needed_by(each)
     tools = pruning.managers(cluster[ref] for ref in needed if ref in cluster)
-    # What goes back to its release stays in Git.
+    # With --keep-helm the release stays in Git, so its objects need no protection from pruning.
     guarded = [] if keep_helm else tools
 
     def protected(tree: Tree) -> Tree:
         return pruning.annotated(tree, pruning.protection(tree, guarded))
 
     rbac = {ref: protected(tree) for ref, tree in rbac.items()}
-    # A move that stopped after the controller goes on with the same image.
+    # A migration that was interrupted after replacing the controller resumes with the controller's image.
     image = image or (controller.image if controller.ours and not speaker.ours else None)
     new_speaker, new_controller = (
         converted(
@@ -165,7 +166,7 @@ def back(
     *,
     to: rendered.Rendered | None = None,
 ) -> Move:
-    """The way to the MetalLB that was saved, or else `to` an earlier revision of the release. Raises MigrateError."""
+    """Plan the rollback to the saved MetalLB, or to the Helm revision rendered in `to`. Raises MigrateError."""
     metallb = _destination(cluster, namespace, to)
     draft = Draft(cluster, metallb, from_file=bool(to))
     draft.move.refusals += to.refusals(cluster, namespace) if to else checks.of_saved(cluster, metallb)
@@ -188,11 +189,11 @@ def back(
         draft.webhook_server(server)
     draft.speakers_back(skipped, troubled)
     if Ref(CRD, "", Ref(L2_STATUS.name).resource) in stored(metallb.crds).keys() & cluster.keys():
-        # MetalLB 0.14 takes over another node's object, whose field `node` cannot be changed.
+        # Delete the ServiceL2Status objects: MetalLB 0.14 would reuse another node's, whose field `node` is immutable.
         draft.step(
             "Let MetalLB write its ServiceL2Status objects anew", [Clear(Ref(L2_STATUS.name, namespace))]
         )
-    # MetalLB's controller writes its certificate into the CRD of BGPPeer, so that comes first.
+    # Restore the CRDs before MetalLB's controller, which writes its certificate into the CRD of BGPPeer.
     draft.step("Bring back MetalLB's CRDs; their objects stay", draft.put(metallb.crds))
     draft.label(metallb.controller, controller_in)
     draft.controller(metallb.controller)
@@ -203,7 +204,7 @@ def back(
     added = [ref for ref in CRDS if ref not in kept and ref.name not in configuring]
     draft.step(
         "Take away the rights and objects that only vipring needed",
-        # Helm deletes the roles of vipring's chart.
+        # With --to, vipring's roles belong to its chart, so Helm deletes them later.
         draft.narrow(stored(metallb.rbac), {} if to else _rbac(shipped, metallb, controller))
         + draft.delete([*added, Ref("Lease", namespace, lease_name(controller.setting("lb-class")))]),
     )
@@ -213,9 +214,9 @@ def back(
 
 
 def _undo_other_file(draft: Draft, metallb: MetalLB, to: rendered.Rendered) -> None:
-    """Remove or correct what an earlier run has created from another file."""
+    """Add steps that remove or correct the objects that an earlier rollback created from a different manifest."""
     for ref in to.surplus(draft.cluster, metallb):
-        # Each Pod of frr-k8s keeps its sessions until its node's turn.
+        # Orphan the frr-k8s Pods, so that each keeps its BGP sessions until its node's speaker is replaced.
         orphan = ref.kind == "DaemonSet" and not metallb.frr_daemons
         draft.step(f"Remove {ref}, which {to.name} does not have", draft.delete([ref], orphan=orphan))
     outdated = stored(rendered.outdated(draft.cluster, metallb))
@@ -236,14 +237,14 @@ def _destination(cluster: Store, namespace: str, to: rendered.Rendered | None) -
 
 
 def _left(cluster: Store, metallb: MetalLB) -> list[Ref]:
-    """What nobody needs after the last speaker."""
+    """Return the objects of MetalLB and frr-k8s to delete once the last speaker is replaced."""
     frr = [pod for daemon in metallb.frr_daemons for pod in Workload(daemon).pods(cluster)]
     frr += [metallb.frr_configuration(node.name) for node in of_kind(cluster, "Node")]
     return [ref for ref in (*frr, *stored(metallb.leftovers)) if ref in cluster]
 
 
 def _rbac(shipped: Store, metallb: MetalLB, controller: Workload) -> Store:
-    """vipring's roles and bindings, for MetalLB's namespace and service accounts, and the controller's Lease."""
+    """Return vipring's roles and bindings, adapted to MetalLB's namespace and accounts and to the Lease's name."""
     accounts = {each.part: each.account for each in (metallb.speaker, metallb.controller)}
     trees = deepcopy(list(of_kind(shipped, *ROLES, *BINDINGS).values()))
     for tree in trees:

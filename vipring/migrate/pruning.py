@@ -1,4 +1,7 @@
-"""Keeps Argo CD and Flux from deleting what vipring needs when MetalLB leaves Git (docs/migration.md). Pure."""
+"""Keeps Argo CD and Flux from pruning objects that vipring needs when MetalLB is removed from Git. Pure.
+
+See docs/migration.md.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ from vipring.migrate.workloads import Workload
 ARGO: Final = "Argo CD"
 FLUX: Final = "Flux"
 BEFORE: Final = "vipring.io/annotations-before-migration"
-"""The former values of the annotations that a move has set, as JSON, for the way back."""
+"""The annotation that stores, as JSON for a rollback, the old values of the annotations that a migration set."""
 
 _OPTIONS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
     ARGO: {
@@ -43,7 +46,7 @@ def managers(trees: Iterable[Tree]) -> list[str]:
 
 
 def protection(tree: Tree, tools: Collection[str]) -> Tree:
-    """The annotations that an object lacks, to be safe from these tools. Its other options stay."""
+    """Return the annotation changes that keep the GitOps `tools` from pruning an object. Other options are kept."""
     present, changes = at(tree, "metadata", "annotations"), {}
     for key, options in (each for tool in tools for each in _OPTIONS[tool].items()):
         given = [each.strip() for each in present.get(key, "").split(",") if each.strip()]
@@ -61,12 +64,12 @@ def protection(tree: Tree, tools: Collection[str]) -> Tree:
 
 
 def restoration(tree: Tree) -> Tree:
-    """The changes of annotations that undo `protection`; None removes one."""
+    """Return the annotation changes that undo the protection from pruning. A value of None removes the annotation."""
     return _before(tree) | {BEFORE: None} if BEFORE in at(tree, "metadata", "annotations") else {}
 
 
 def annotated(tree: Tree, changes: Tree) -> Tree:
-    """A copy with these changes of annotations."""
+    """Return the object with `changes` merged into its annotations. A value of None removes the annotation."""
     if not changes:
         return tree
     merged = at(tree, "metadata", "annotations") | changes

@@ -1,4 +1,4 @@
-"""Which objects belong to a release of a chart, and how it gets back what a move has written (docs/helm.md). Pure."""
+"""Finds the objects of a Helm release, and returns migrated objects to its ownership (docs/helm.md). Pure."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _ARGO: Final = "argocd.argoproj.io/tracking-id"
 _INSTANCE: Final = "app.kubernetes.io/instance"
 _MANAGED_BY: Final = "app.kubernetes.io/managed-by"
 _WRITERS: Final = frozenset({"vipring", "kubectl-create", "kubectl-patch", "kubectl-replace"})
-"""The field managers of a move, and of the commands that its dry run prints."""
+"""The field managers of `vipring migrate`, and of the kubectl commands that its dry run prints."""
 
 
 def release_of(tree: Tree) -> str:
@@ -55,7 +55,10 @@ def frr_daemons(cluster: Store, speaker: Workload) -> Store:
 
 
 def of_frr_k8s(cluster: Store, metallb: MetalLB, speaker: Workload) -> Iterator[str]:
-    """What would be lost with the release's frr-k8s, which vipring's chart does not have."""
+    """Yield a refusal for each user's FRRConfiguration that would be deleted with the release's frr-k8s.
+
+    vipring's chart does not include frr-k8s.
+    """
     for ref in metallb.users_frr(cluster) if frr_daemons(cluster, speaker) else ():
         yield (
             f"{ref} would be deleted with the release's frr-k8s: give frr-k8s a release of its own first, "
@@ -64,14 +67,17 @@ def of_frr_k8s(cluster: Store, metallb: MetalLB, speaker: Workload) -> Iterator[
 
 
 def of_keeping(cluster: Store, metallb: MetalLB, speaker: Workload) -> Iterator[str]:
-    """Why a move cannot give the release back."""
+    """Yield the reasons why --keep-helm cannot return the release to Helm."""
     if not from_chart(metallb.daemon_set):
         yield f"no chart has installed {speaker.ref}: leave out --keep-helm"
     yield from of_frr_k8s(cluster, metallb, speaker)
 
 
 def disowned(cluster: Store, controller: Workload) -> list[Action]:
-    """MetalLB's controller owns the Secret that it has made, which Kubernetes would delete with the Deployment."""
+    """Return patches that remove the ownerReferences from Secrets that the controller's Deployment owns.
+
+    MetalLB's controller owns the memberlist Secret that it created, so Kubernetes would delete it with the Deployment.
+    """
     owner = [{"kind": "Deployment", "name": controller.ref.name}]
     return [
         Patch(ref, {"metadata": {"ownerReferences": None}})
@@ -81,12 +87,12 @@ def disowned(cluster: Store, controller: Workload) -> list[Action]:
 
 
 def claimed(crd: Tree, metallb: MetalLB) -> Tree:
-    """A CRD with the marks by which Helm knew MetalLB's. Without them Helm refuses to write it."""
+    """Return `crd` with the Helm ownership metadata of MetalLB's CRDs, without which Helm refuses to update it."""
     return marked(crd, stored(metallb.crds).get(ref_of(crd)) or next(iter(metallb.crds), {}))
 
 
 def marked(tree: Tree, model: Tree) -> Tree:
-    """An object that Helm counts as part of the same release as `model`."""
+    """Return `tree` with the Helm ownership label and annotations of `model`, so that it joins the same release."""
     metadata = dict(tree["metadata"])
     for field, keys in (("labels", (_MANAGED_BY,)), ("annotations", _HELM)):
         if marks := {key: value for key, value in at(model, "metadata", field).items() if key in keys}:
@@ -95,9 +101,9 @@ def marked(tree: Tree, model: Tree) -> Tree:
 
 
 def folded(rbac: Store, metallb: MetalLB) -> Store:
-    """vipring's rules in the release's own roles, which the upgrade then rewrites.
+    """Return the Helm release's roles and bindings with vipring's RBAC rules, for the upgrade to rewrite later.
 
-    A role of vipring stays where the release has none of its kind for one of its service accounts.
+    A vipring role stays separate if the release has no role of that kind for one of the role's service accounts.
     """
     own = stored(tree for tree in metallb.rbac if release_of(tree) == release_of(metallb.daemon_set))
     found: Store = {}
@@ -119,7 +125,7 @@ def _role_of(binding: Tree) -> Ref:
 
 
 def _binding_for(own: Store, kind: str, account: str) -> Tree:
-    """The binding of this kind that the account shares with the fewest others; empty without one."""
+    """Return the role binding of `kind` that names `account` and has the fewest subjects, or an empty dict."""
     bindings = [
         tree
         for tree in of_kind(own, kind).values()
@@ -138,14 +144,15 @@ def applier(tree: Tree) -> str:
 
 
 def written_by_move(tree: Tree) -> bool:
-    """Whether a move manages some fields of an object."""
+    """Return whether `vipring migrate`, or its kubectl script, is a field manager of the object."""
     return any(each["manager"] in _WRITERS for each in tree["metadata"].get("managedFields", ()))
 
 
 def handed_over(tree: Tree, heir: str) -> list[Tree]:
-    """An object's managedFields with those of a move given to `heir`, or to nobody.
+    """Return the object's managedFields with the migration's fields transferred to the field manager `heir`.
 
-    A server-side apply fails on another manager's fields, and removes only its own.
+    If `heir` is empty, the fields become unowned. A server-side apply conflicts with another manager's fields, and
+    removes only its own.
     """
     entries, fields = [], Tree()
     for entry in tree["metadata"].get("managedFields", ()):
@@ -157,12 +164,15 @@ def handed_over(tree: Tree, heir: str) -> list[Tree]:
     if heir:
         kind = {"operation": "Apply", "apiVersion": tree["apiVersion"], "fieldsType": "FieldsV1"}
         entries.append({"manager": heir, **kind, "fieldsV1": fields})
-    # The API server ignores an empty list.
+    # The API server ignores an empty list of managedFields, but `[{}]` clears them.
     return entries or [{}]
 
 
 def _united(one: Tree, other: Tree) -> Tree:
-    """Two sets of fields as one. An empty mapping means the field itself, as `.` does beside further keys."""
+    """Return the union of two `fieldsV1` sets.
+
+    An empty mapping denotes the field itself, as the key `.` does in a mapping with other keys.
+    """
     united = one | other
     for key in one.keys() & other.keys():
         if one[key] or other[key]:

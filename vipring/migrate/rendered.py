@@ -1,4 +1,4 @@
-"""MetalLB as its chart has rendered it, for a way back to which no move has saved anything. Pure.
+"""Reads MetalLB's rendered Helm manifest, for a rollback when no migration has saved the installation. Pure.
 
 Decision 084 has the reasons.
 """
@@ -52,9 +52,9 @@ _KINDS: Final = (
     *(CRD, "ServiceAccount", "Secret", "ConfigMap", *ROLES, *BINDINGS),
     *("Service", "Deployment", WEBHOOKS, "DaemonSet"),
 )
-"""What MetalLB needs to run, in the order of its creation. Monitors, alerts and policies are left to Helm."""
+"""The kinds that MetalLB needs to run, in creation order. Monitors, alerts and policies are left to Helm."""
 _OF_METALLB: Final = re.compile(r"frr-?k8s|frr-startup|metallb-excludel2|metallb-webhook")
-"""Tells MetalLB's objects by name from the others of an umbrella chart."""
+"""Matches the names of MetalLB's objects, to distinguish them from other objects of an umbrella chart."""
 
 
 class Rendered(NamedTuple):
@@ -64,7 +64,7 @@ class Rendered(NamedTuple):
     objects: Store
 
     def refusals(self, cluster: Store, namespace: str) -> Iterator[str]:
-        """Why these objects cannot replace the speakers that run."""
+        """Yield the reasons why the MetalLB in this manifest cannot replace the running speakers."""
         wanted, _ = workloads(self.objects, namespace)
         live, _ = workloads(cluster, namespace)
         if wanted.ref != live.ref or not covers(
@@ -75,7 +75,7 @@ class Rendered(NamedTuple):
             yield f"{ref}: MetalLB's native mode would reject the whole configuration: delete it, and its name in the BGPPeers"
 
     def metallb(self, cluster: Store, namespace: str) -> MetalLB:
-        """The installation, with the marks by which Helm knows the running speakers as part of its release."""
+        """Return the manifest's MetalLB installation, with the Helm ownership metadata of the running speakers."""
         live, _ = workloads(cluster, namespace)
         rest = {ref: release.marked(tree, live.tree) for ref, tree in self.objects.items()}
         speaker, controller = workloads(rest, namespace)
@@ -96,7 +96,11 @@ class Rendered(NamedTuple):
         return found
 
     def surplus(self, cluster: Store, metallb: MetalLB) -> list[Ref]:
-        """The webhooks and the frr-k8s that only another file has. They are in no revision, so Helm would leave them."""
+        """Return the release's live webhooks and frr-k8s objects that this manifest lacks.
+
+        An earlier rollback to a different manifest created them. They are in no Helm revision, so Helm would not
+        delete them.
+        """
         refs = webhooks(cluster, metallb.namespace)
         external = metallb.mode == FRR_K8S and not metallb.frr_daemons
         if not (external or metallb.users_frr(cluster)):
@@ -106,12 +110,15 @@ class Rendered(NamedTuple):
 
 
 def _is_of_release(live: Tree, metallb: MetalLB) -> bool:
-    """An object without marks may belong to anyone."""
+    """Return whether `live` belongs to MetalLB's release. An object without ownership metadata never counts."""
     return release.release_of(live) == release.release_of(metallb.daemon_set) != ""
 
 
 def outdated(cluster: Store, metallb: MetalLB) -> Iterator[Tree]:
-    """The leftovers that another file has created with other content. Secrets stay, because programs fill them."""
+    """Yield MetalLB's auxiliary objects whose live content differs, as after a rollback to a different manifest.
+
+    Secrets are left alone, because programs fill them at run time.
+    """
     for ref, tree in of_kind(stored(metallb.leftovers), CRD, "ConfigMap", "Service", WEBHOOKS).items():
         if ref in cluster and _OF_METALLB.search(ref.name) and _is_of_release(cluster[ref], metallb):
             live = cluster[ref]
@@ -120,7 +127,7 @@ def outdated(cluster: Store, metallb: MetalLB) -> Iterator[Tree]:
 
 
 def read(name: str, data: bytes, namespace: str) -> Rendered:
-    """What `helm get manifest` or `helm template` has printed. Raises MigrateError."""
+    """Parse the output of `helm get manifest` or `helm template`. Raises MigrateError."""
     name, text = shown(name), ""
     try:
         text = text_of(data)
@@ -159,7 +166,7 @@ def _check(objects: Store, namespace: str) -> None:
 
 
 def _completed(tree: Tree, namespace: str) -> Tree:
-    """An object with those of the API server's defaults that a move reads."""
+    """Return the object with the API server's defaults that a migration reads: namespace and update strategy."""
     tree = bare(tree)
     if tree["kind"] in _OF_CLUSTER:
         tree["metadata"].pop("namespace", None)

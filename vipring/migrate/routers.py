@@ -1,4 +1,4 @@
-"""What a move changes for BGP routers, and where frr-k8s would be in vipring's way. Pure."""
+"""Finds what a migration changes for BGP routers, and where frr-k8s would conflict with vipring. Pure."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ from vipring.migrate.steps import Patch
 from vipring.migrate.workloads import FRR_LOCAL_PREF
 
 _ONE_FAMILY_SINCE: Final = (0, 15)
-"""From this MetalLB on, FRR sends a peer only the routes of its session's family."""
+"""The first MetalLB version in which FRR sends a peer only the routes of the session's IP family."""
 _RAW_NEIGHBOR: Final = re.compile(r"^\s*neighbor\s+(\S+)\s+(?:remote-as|interface|peer-group)", re.MULTILINE)
 
 
 def both_families(cluster: Store, metallb: MetalLB) -> list[Patch]:
-    """The changes that let peers keep the routes of the other IP family."""
+    """Return the BGPPeer patches that keep both IP families on one session, as FRR did before MetalLB 0.15."""
     if (
         metallb.mode == "native"
         or (metallb.speaker.program.version or _ONE_FAMILY_SINCE) >= _ONE_FAMILY_SINCE
@@ -48,7 +48,7 @@ def both_families(cluster: Store, metallb: MetalLB) -> list[Patch]:
 
 
 def notes(cluster: Store, metallb: MetalLB) -> Iterator[str]:
-    """What routers will notice after `vipring migrate`."""
+    """Yield notes on the BGP behaviour and monitoring that change with the migration."""
     if metallb.mode != "native":
         yield (
             f"the speakers get --default-local-pref={FRR_LOCAL_PREF}: as with FRR, that is the LOCAL_PREF "
@@ -69,7 +69,7 @@ def notes(cluster: Store, metallb: MetalLB) -> Iterator[str]:
 
 
 def hold_times(cluster: Store, metallb: MetalLB) -> Iterator[str]:
-    """Which sessions get another hold time, by either way to vipring."""
+    """Yield a note on the BGPPeers whose default hold time changes, in a migration or a Helm upgrade."""
     peers = _peers(cluster)
     untimed = [name for name, spec in peers.items() if not spec.keys() & {"holdTime", "keepaliveTime"}]
     if untimed and metallb.mode != "native":
@@ -80,7 +80,7 @@ def hold_times(cluster: Store, metallb: MetalLB) -> Iterator[str]:
 
 
 def conflicts(cluster: Store, metallb: MetalLB) -> Iterator[str]:
-    """Why sessions that FRR has today would not come back."""
+    """Yield the reasons why vipring could not re-establish the BGP sessions that FRR has now."""
     yield from passwords(cluster, metallb)
     yield from _beside_frr_k8s(cluster, metallb)
 
@@ -93,7 +93,7 @@ def password_secrets(cluster: Store) -> Iterator[Ref]:
 
 
 def passwords(cluster: Store, metallb: MetalLB) -> Iterator[str]:
-    """Which passwords FRR sends otherwise than vipring would."""
+    """Yield a refusal for each BGP password with a leading or trailing space, which FRR drops and vipring keeps."""
     for name, peer in _peers(cluster).items() if metallb.mode != "native" else ():
         secret = cluster.get(Ref("Secret", metallb.namespace, at(peer, "passwordSecret").get("name", "")), {})
         stored = base64.b64decode(at(secret, "data").get("password", "")).decode(errors="replace")
@@ -102,7 +102,10 @@ def passwords(cluster: Store, metallb: MetalLB) -> Iterator[str]:
 
 
 def _beside_frr_k8s(cluster: Store, metallb: MetalLB) -> Iterator[str]:
-    """Why vipring cannot run beside an frr-k8s that stays. Today it has one session for both MetalLB and the user."""
+    """Yield the conflicts between vipring and an frr-k8s that stays installed.
+
+    frr-k8s shares one session per router between MetalLB and the user's configuration; vipring would open a second.
+    """
     if metallb.mode != "frr-k8s" or metallb.frr_daemons:
         return
     peers = _peers(cluster)
@@ -133,7 +136,7 @@ def sends_default_local_pref(cluster: Store) -> bool:
 
 
 def status_terms(cluster: Store, metallb: MetalLB) -> StatusTerms:
-    """How to read this MetalLB's status objects."""
+    """Return the context needed to interpret MetalLB's ServiceL2Status and ServiceBGPStatus objects."""
     return StatusTerms(metallb.status_protocols, by_name(cluster))
 
 
@@ -143,7 +146,7 @@ def by_name(cluster: Store) -> dict[str, str]:
 
 
 def named(cluster: Store, names: Collection[str]) -> set[str]:
-    """The routers that the values of --skip-peer mean. Raises MigrateError."""
+    """Resolve the values of --skip-peer to router addresses or interfaces. Raises MigrateError for unknown names."""
     routers = by_name(cluster)
     found = {name: routers.get(name) or router_named(name) for name in names}
     for name, router in found.items():

@@ -1,4 +1,4 @@
-"""Asks all speakers, of either program, what they announce. Everything raises ClusterError."""
+"""Collects what the speakers of MetalLB or vipring announce. API failures raise ClusterError."""
 
 from __future__ import annotations
 
@@ -21,14 +21,21 @@ from vipring.migrate.workloads import node_of, speaker_in
 
 @dataclass(frozen=True, slots=True)
 class Survey:
-    """Metrics come first. Status objects stand in where the API server cannot read them, as with MetalLB 0.16."""
+    """Reads the speakers' announcements from their metrics, through the API server's proxy.
+
+    It falls back to status objects if the metrics cannot be read, as with MetalLB 0.16.
+    """
 
     client: ApiClient
     namespace: str
-    terms: StatusTerms = StatusTerms()  # noqa: RUF009 - a tuple
+    terms: StatusTerms = StatusTerms()  # noqa: RUF009 - a NamedTuple is immutable
 
     async def reports(self, pods: Collection[Tree], routes_of: Collection[str]) -> dict[str, SpeakerReport]:
-        """By node, for the Pods that run. ServiceBGPStatus objects are many: only `routes_of` these nodes are worth a list."""
+        """Return the announcements and sessions of each running speaker Pod, by node.
+
+        ServiceBGPStatus objects are numerous, so they are listed only if a node in `routes_of` has no readable
+        metrics.
+        """
         running = {
             node_of(pod): pod
             for pod in pods
@@ -43,19 +50,22 @@ class Survey:
         return found
 
     async def page(self, pod: str, port: int, path: str) -> str:
-        """A page of a Pod, also one that says why it is not ready. Empty where there is no answer."""
+        """Fetch an HTTP path from a Pod through the API server's proxy, or return "" on failure.
+
+        The body of the Pod's own 503 is returned too, because it explains why the Pod is not ready.
+        """
         try:
             with anyio.move_on_after(ASK_S):
                 address = f"{Ref('Pod', self.namespace, pod).path}:{port}/proxy/{path}"
                 return (await self.client.raw("GET", address)).decode(errors="replace")
         except ClusterError as error:
-            # The API server's own errors have a reason.
+            # A 503 without a `reason` comes from the Pod, because the API server's own errors have one.
             if isinstance(error, ApiError) and error.status == 503 and not error.reason:
                 return error.message
         return ""
 
     async def addresses(self) -> dict[str, set[str]]:
-        """Those of each Service of type LoadBalancer."""
+        """Return the ingress IPs of each LoadBalancer Service, by `namespace/name`."""
         services = await load_balancers(self.client, Service, slim_service)
         return {
             service.metadata.key: {each.ip for each in service.status.load_balancer.ingress}
@@ -80,7 +90,7 @@ class Survey:
             ):
                 node = at(tree, "status").get("node", "")
                 owners = [each["name"] for each in tree["metadata"].get("ownerReferences", ())]
-                # Those of the node's last speaker stay until Kubernetes has collected them.
+                # Skip the status objects of the node's previous speaker Pod, which remain until garbage collection.
                 if node in pods and (not owners or pods[node]["metadata"]["name"] in owners):
                     found[node][protocol].append(tree["status"])
         return {

@@ -1,4 +1,4 @@
-"""The steps of a move as commands for a shell. Pure."""
+"""Renders the steps of a migration as shell commands. Pure."""
 
 from __future__ import annotations
 
@@ -43,7 +43,10 @@ _MISSING: Final = rf"""
   $1 == "expect" {{ for (i = 3; i <= NF; i++) if (!seen[$2, $i] || down[$2, $i]) missing = $2 " " $i }}
   END {{ print missing; exit (missing != "") }}
 """
-"""For awk. It reads a page of metrics, then the lines of `_expected`, and fails with one thing that is missing."""
+"""An awk program that checks a speaker's metrics.
+
+It reads the metrics and then the lines from `_expected`. If expected items are missing, it prints one and fails.
+"""
 _CHECK: Final = """\
 (
   expected={expected} || exit 1
@@ -60,7 +63,11 @@ _CHECK: Final = """\
 
 @dataclass(slots=True)
 class Script:
-    """Writes commands. With a `directory` they read their objects from `files` there, else from here-documents."""
+    """Renders migration actions as kubectl commands.
+
+    With a `directory`, the commands read their objects from files, which are collected in `files`. Otherwise they use
+    here-documents.
+    """
 
     kubeconfig: str | None = None
     directory: Path | None = None
@@ -70,7 +77,10 @@ class Script:
     context: str | None = None
 
     def command(self, action: Action) -> str:
-        """What does the same as the action. Only the check of a speaker has a time limit, and nothing looks at the ring."""
+        """Return the shell command that performs `action`.
+
+        Only the check of a speaker's metrics has a timeout, and no command checks ring membership.
+        """
         match action:
             case Put(tree, new):
                 return self._put(tree, "create" if new else "replace")
@@ -114,7 +124,8 @@ class Script:
             expected=self._text(_expected(items, self.baseline)),
             program=shlex.quote(_MISSING),
         )
-        # A speaker stays unready while all of its routers are down.
+        # A speaker stays unready while all its routers are down, so do not wait for readiness if all of them may be
+        # down.
         excused = self.baseline.skipped_peers or any(each.node == node for each in self.baseline.excused)
         sessions = any(each.kind == SESSION for each in items)
         return check if excused and not sessions else f"{check}\n{ready}"
@@ -136,7 +147,7 @@ class Script:
         return "\n".join([*waits, f"sleep {STEADY_S:g}"] if waits else ["true"])
 
     def _text(self, text: str) -> str:
-        """A word of the shell that has this text. Nodes with the same text share a file."""
+        """Return a shell expression that expands to `text`: a literal, or `$(cat FILE)`. Equal texts share a file."""
         if self.directory is None:
             return shlex.quote(text)
         path = next((path for path, there in self.files.items() if there == text), None)
@@ -176,7 +187,7 @@ class Script:
 
 
 def _expected(items: Iterable[Item], baseline: Baseline) -> str:
-    """What a node's metrics must show. They name no aggregate, so those are left out."""
+    """Return the awk input that lists what a node's metrics must show. Aggregate routes have no metric to check."""
     lines, names = [], {"configuration": ["loaded"]}
     for item in items:
         name, _, length = item.name.partition("/")

@@ -1,4 +1,7 @@
-"""Reads the cluster for a move, and takes its steps, with the user's own rights. Everything raises MigrateError or ClusterError."""
+"""Reads the cluster for a migration and executes the steps, with the user's own permissions.
+
+Failures raise MigrateError or ClusterError.
+"""
 
 from __future__ import annotations
 
@@ -71,9 +74,9 @@ T = TypeVar("T")
 _POLL_S: Final = 0.25
 _SURVEY_S: Final = 1.0
 _REPLAN_S: Final = 5.0
-"""Between two looks at Services and their Pods while something is missing."""
+"""The interval at which Services and their Pods are read again while an expected announcement is missing."""
 _EXPLAIN_S: Final = 15.0
-"""A wait that takes longer says what it is for."""
+"""After a wait has lasted this long, the command prints what it is waiting for."""
 _REVIEWS: Final = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 _IN_NAMESPACE: Final = (
     *("DaemonSet", "Deployment", "Pod", "Service", "ConfigMap", "Secret", "Role", "RoleBinding", "Lease"),
@@ -90,7 +93,10 @@ _FOR_PLAN: Final = ("Service", "EndpointSlice")
 
 
 class Cluster:
-    """One cluster. No action takes longer than `timeout_s`, and `tell` hears of each step before it begins."""
+    """Plans and executes a migration on one cluster.
+
+    Each action times out after `timeout_s`. `tell` is called with each step's title before the step begins.
+    """
 
     def __init__(
         self, client: ApiClient, namespace: str, timeout_s: float, tell: Callable[[str], None]
@@ -114,7 +120,10 @@ class Cluster:
         keep_helm: bool = False,
         to: Rendered | None = None,
     ) -> Move:
-        """The move, with all reasons against it. Changes nothing. `to` is as for `planner.back`."""
+        """Plan the migration or rollback, and collect all reasons to refuse it. Changes nothing.
+
+        `to` is the rendered Helm revision to roll back to, if any.
+        """
         lists = [*(Ref(kind, self._namespace) for kind in _IN_NAMESPACE), *map(Ref, _EVERYWHERE)]
         statuses = [Ref(kind, self._namespace) for kind in STATUS_KINDS.values()]
         read = (*lists, *statuses, *map(Ref, _FOR_PLAN))
@@ -146,14 +155,14 @@ class Cluster:
         return move
 
     async def _with_defaults(self, to: Rendered, cluster: Store) -> Rendered:
-        """The file with its Pod templates as the API server would store them, so that they compare with the live ones."""
+        """Return `to` with the API server's defaults in its Pod templates, so that they compare with the live ones."""
         objects = dict(to.objects)
         for ref in of_kind(objects, *STRATEGIES).keys() & cluster.keys():
             tree = objects[ref]
             try:
                 answer = await self._client.replace(ref.path, tree, Tree, dryRun="All")
             except ApiError as error:
-                # The rehearsal names a refusal.
+                # Ignore a rejection here: the server-side dry run in `_rehearse` reports it later.
                 if error.transient:
                     raise
             else:
@@ -161,7 +170,10 @@ class Cluster:
         return to._replace(objects=objects)
 
     async def look_before(self, chart: Chart, key: str, skipped: Skipped) -> Move:
-        """What the chart's hook has to do, with all reasons against it. Changes nothing. `key` is as for `prepare`."""
+        """Plan the Helm hook's steps, and collect all reasons to refuse the upgrade. Changes nothing.
+
+        `key` is used to create the memberlist Secret if that is missing.
+        """
         lists = [*(Ref(kind, self._namespace) for kind in _FOR_HOOK), Ref("Node"), Ref("FRRConfiguration")]
         cluster = await self._read(lists)
         cluster |= await self._samples(Ref(kind, self._namespace) for kind in STATUS_KINDS.values())
@@ -183,9 +195,10 @@ class Cluster:
         back: bool,
         replaces: bool = False,
     ) -> Move:
-        """The move, checked against the configuration and against what the speakers announce.
+        """Plan the migration, and check it against the configuration and the speakers' current announcements.
 
-        `planned_with` takes the nodes that are in trouble. With `replaces`, somebody else will replace the speakers.
+        `planned_with` plans the steps, given the nodes that lack a session or an address. `replaces` means that the
+        speakers will be replaced outside these steps, by a Helm upgrade.
         """
         draft = planned_with(())
         pods = await self._trees(draft.speakers)
@@ -224,7 +237,7 @@ class Cluster:
         return move
 
     async def take(self, move: Move, done: list[str]) -> None:
-        """Take the steps, and add the title of each to `done`."""
+        """Execute the migration's steps, and append the title of each finished step to `done`."""
         self._survey, self._baseline = (
             Survey(self._client, self._namespace, move.terms),
             move.baseline,
@@ -243,22 +256,25 @@ class Cluster:
             waits = [action for action in step.actions if isinstance(action, Ready)]
             if waits and (lost := checks.lost(before, await self._survey.addresses())):
                 raise MigrateError(lost)
-            # One survey after the last of several speakers that are only checked covers them all.
+            # Verify the announcements after each speaker. If the next step only waits, one later check covers both.
             if (
                 waits
                 and waits[-1].pods.node
                 and not any(each.only_waits for each in move.steps[number : number + 1])
             ):
                 reached = nodes.index(waits[-1].pods.node) + 1
-                # The first node and the previous one show a session that fails only after a while.
+                # Check the first and the previous node again, to catch a BGP session that fails only after a while.
                 recent = {nodes[0], *nodes[max(verified - 1, 0) : reached]}
                 await self._verify(move, waits[-1], recent if reached < len(nodes) else None)
                 verified = reached
             done.append(step.title)
 
     async def _verify(self, move: Move, wanted: Ready, nodes: Collection[str] | None) -> None:
-        """Wait until all addresses on layer 2 are there, and the sessions and routes of these nodes, or of all."""
-        # What a Service lacked during the last check, it may have again.
+        """Wait until all layer 2 addresses are announced, and `nodes` have their BGP sessions and routes.
+
+        If `nodes` is None, all migrated nodes are checked.
+        """
+        # Start from the original baseline: a Service that had no endpoints at the last check may have some again.
         baseline = move.baseline
         replan_at = anyio.current_time() + (0 if self._plan_changed else _REPLAN_S)
 
@@ -287,7 +303,11 @@ class Cluster:
         await self._until(attempt, STEADY_S if sessions else 0, _SURVEY_S)
 
     async def _unmet(self, baseline: Baseline, pods: Collection[Tree], checked: set[str]) -> list[Item]:
-        """Asks the `checked` nodes and the owners on layer 2. The others are asked only for an address that these lack."""
+        """Query the speakers, and return the expected sessions, routes and addresses that are missing.
+
+        It queries the `checked` nodes and the expected layer 2 owners, and the others only if a layer 2 address is
+        missing.
+        """
         asked = checked | {item.node for item in baseline.layer2}
         reports = await self._survey.reports([pod for pod in pods if node_of(pod) in asked], checked)
         unmet = baseline.unmet(reports, checked)
@@ -297,7 +317,10 @@ class Cluster:
         return unmet
 
     async def _plan(self, pods: Collection[Tree], actions: Iterable[Action] = ()) -> PlanResult:
-        """What vipring does after these actions, with a working speaker in the place of each Pod whose node is up."""
+        """Predict vipring's allocations and announcements after `actions`.
+
+        Each of `pods` whose node is up counts as a working speaker.
+        """
         name, text = await cluster_document(self._client, self._namespace)
         document = msgspec.json.decode(text)
         objects = stored(document["items"])
@@ -310,13 +333,13 @@ class Cluster:
             if is_ready(pod) or is_ready(objects.get(Ref("Node", "", node_of(pod)), {}))
         }
         found = load([(name, msgspec.json.encode(document).decode())])
-        # On the way back, MetalLB's speakers may have the class of a wrong file.
+        # Prefer the loadBalancerClass of a vipring speaker. In a rollback, MetalLB's may come from a wrong manifest.
         speakers = sorted(map(speaker_in, pods), key=lambda speaker: not speaker.ours)
         lb_class = speakers[0].setting("lb-class") if speakers else None
         return plan(found, sorted(up) or None, namespace=self._namespace, lb_class=lb_class)
 
     async def _samples(self, lists: Iterable[Ref]) -> Store:
-        """One object of each kind, where a kind can have too many to read."""
+        """Fetch at most one object of each kind, for kinds that can have too many objects to list."""
         trees = []
         for ref in lists:
             if page := await if_there(self._client.list_page(ref.path, Tree, limit=1)):
@@ -326,7 +349,7 @@ class Cluster:
     async def _read(self, lists: Iterable[Ref]) -> Store:
         trees = [tree for ref in CRDS if (tree := await self._get(ref))]
         for ref in lists:
-            # A record of Helm can have a megabyte.
+            # Use small pages, because a Helm release record can be a megabyte in size.
             trees += ref.typed(await listed(self._client, ref, Tree, limit=40))
         return stored(trees)
 
@@ -342,7 +365,7 @@ class Cluster:
         return lines
 
     async def _rehearse(self, move: Move) -> list[str]:
-        """What validation and the cluster's admission policies say against the objects."""
+        """Write the migration's objects as a server-side dry run, and return the validation and admission errors."""
         lines, seen = [], set()
         for action in move.actions:
             if isinstance(action, Put) and (ref := ref_of(action.tree)) not in seen:
@@ -359,9 +382,9 @@ class Cluster:
     async def _until(
         self, attempt: Callable[[], Awaitable[str]], steady_s: float = 0, poll_s: float = _POLL_S
     ) -> None:
-        """Repeat an attempt until it has named nothing to wait for during `steady_s`.
+        """Repeat `attempt`, which returns what is still pending, until it has returned "" for `steady_s`.
 
-        The API server may be behind an address that just moves.
+        Transient API errors are retried, because the API server may be behind an address that is failing over.
         """
         began, good_since, explained = anyio.current_time(), None, False
         while True:
@@ -383,7 +406,7 @@ class Cluster:
             await anyio.sleep(poll_s)
 
     async def _act(self, action: Action) -> str:
-        """One attempt. Returns what is still to wait for."""
+        """Try an action once. Return a description of what is still pending, or "" if the action is complete."""
         match action:
             case Put():
                 await self._put(action)
@@ -460,7 +483,8 @@ class Cluster:
         if not pod.ready:
             name = pod.metadata.name
             why = status.not_ready or await self._survey.page(name, wanted.port, "readyz") if status else ""
-            # All sessions that it lacks are excused.
+            # Accept a speaker that is unready only for lack of BGP sessions: the check above found none of them
+            # required.
             if not status or (status.not_ready_code or codes.unready_by_text(why)) != Unready.NO_SESSION:
                 said = f" ({shown(why.strip(), 500)})" if why else ""
                 return f"Pod {name} is not ready{said}: see `kubectl describe pod -n {self._namespace} {name}`, and its log"
@@ -470,7 +494,7 @@ class Cluster:
         return f"the ring of the speaker on {status.node} lacks {few(sorted(missing))}" if missing else ""
 
     async def _status(self, pod: RunningPod, port: int) -> SpeakerStatus | None:
-        """None without a `port`, or without an answer."""
+        """Fetch a speaker's status. Return None if `port` is 0, or the Pod is terminating or does not respond."""
         if not port or pod.metadata.deletion_timestamp:
             return None
         try:
@@ -484,7 +508,7 @@ class Cluster:
             return None
 
     async def _get(self, ref: Ref) -> Tree:
-        """Empty where there is no such object."""
+        """Fetch an object, or return an empty dict if it does not exist."""
         return await if_there(self._client.get(ref.path, Tree)) or {}
 
     async def _pods(self, pods: Pods, model: type[T]) -> list[T]:

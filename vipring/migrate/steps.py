@@ -1,4 +1,4 @@
-"""What a move consists of, and which rights that takes. Pure."""
+"""The actions that make up a migration, and the RBAC permissions that each needs. Pure."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from vipring.migrate.announcements import Baseline, StatusTerms
 from vipring.migrate.frrk8s import NODE_STATE, SESSION_STATE
 
 STEADY_S: Final = 3.0
-"""How long sessions must last. A router may accept a session, and end it when the routes arrive."""
+"""How long BGP sessions must stay up to count. A router may accept one, and close it when the routes arrive."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +33,7 @@ class Create:
 
 @dataclass(frozen=True, slots=True)
 class HandOver:
-    """Give the fields that a move has written to the field manager `heir`, or to nobody if that is empty."""
+    """Transfer the fields that a migration wrote to the field manager `heir`, or disown them if `heir` is empty."""
 
     ref: Ref
     heir: str
@@ -41,7 +41,7 @@ class HandOver:
 
 @dataclass(frozen=True, slots=True)
 class Patch:
-    """A merge patch."""
+    """Apply a JSON merge patch to an object."""
 
     ref: Ref
     body: Tree
@@ -49,7 +49,7 @@ class Patch:
 
 @dataclass(frozen=True, slots=True)
 class Delete:
-    """Delete an object if it is there. With `orphan` its Pods stay, with `wait` the move goes on only when it is gone."""
+    """Delete an object if it exists. `orphan` keeps its Pods, and `wait` blocks until the object is gone."""
 
     ref: Ref
     orphan: bool = False
@@ -65,9 +65,9 @@ class Clear:
 
 @dataclass(frozen=True, slots=True)
 class Observed:
-    """Wait until Kubernetes has seen a DaemonSet's new template. Before that, a deleted Pod comes back as it was.
+    """Wait until Kubernetes has observed a DaemonSet's new template, so that recreated Pods use it.
 
-    Wait also until at most `spared` of its nodes lack a Pod: where new Pods are refused, no further one may be deleted.
+    Also wait until at most `spared` of its nodes lack a Pod: if new Pods are being rejected, no more may be deleted.
     """
 
     ref: Ref
@@ -84,7 +84,7 @@ class Pods:
 
     @property
     def fields(self) -> str:
-        """The field selector. Pods that have ended, evicted ones for example, can stay for days."""
+        """The field selector for the Pods. It excludes terminated ones, such as evicted Pods, which can stay for days."""
         return "status.phase!=Failed,status.phase!=Succeeded" + (self.node and f",spec.nodeName={self.node}")
 
 
@@ -104,9 +104,10 @@ class Gone:
 
 @dataclass(frozen=True, slots=True)
 class Ready:
-    """Wait until one of these Pods is ready.
+    """Wait until one of the selected Pods is ready.
 
-    A speaker of vipring has a `port`. It must also have its BGP sessions, and the nodes of `ring` in its ring.
+    `port` is set for a vipring speaker, and serves its status. That speaker must also have its BGP sessions
+    established, and see all nodes in `ring` as live members.
     """
 
     pods: Pods
@@ -116,7 +117,7 @@ class Ready:
 
 @dataclass(frozen=True, slots=True)
 class Established:
-    """Wait until the frr-k8s in this namespace has a node's BGP sessions. MetalLB's speaker is ready without them."""
+    """Wait until frr-k8s has established a node's BGP sessions. MetalLB's speaker reports ready without them."""
 
     namespace: str
     node: str
@@ -126,37 +127,40 @@ Action = Put | Create | HandOver | Patch | Delete | Clear | Observed | End | Gon
 
 
 class Step(NamedTuple):
-    """Actions that the user sees as one."""
+    """A group of migration actions that is shown to the user under one title."""
 
     title: str
     actions: list[Action]
 
     @property
     def only_waits(self) -> bool:
-        """Whether it only waits for Pods and their sessions."""
+        """Whether the step only waits for Pods and their BGP sessions."""
         return all(isinstance(action, Ready | Established) for action in self.actions)
 
 
 @dataclass(slots=True)
 class Move:
-    """What was found, what the user should know, and what is to be done. With a refusal nothing may be done."""
+    """A planned migration or rollback: the detected installation, notes for the user, and the steps.
+
+    No step may be executed if there are `refusals`.
+    """
 
     found: str = ""
     notes: list[str] = field(default_factory=list)
     refusals: list[str] = field(default_factory=list)
     steps: list[Step] = field(default_factory=list)
     speakers: Pods | None = None
-    """The speakers of both programs."""
-    terms: StatusTerms = StatusTerms()  # noqa: RUF009 - a tuple
+    """Selects all speaker Pods, whether they run MetalLB or vipring."""
+    terms: StatusTerms = StatusTerms()  # noqa: RUF009 - a NamedTuple is immutable
     baseline: Baseline = field(default_factory=Baseline)
     secrets: set[str] = field(default_factory=set, repr=False)
-    """Keys and passwords that a message of the API server may quote."""
+    """Keys and passwords to redact, because the API server's error messages may quote them."""
     helm_values: dict[str, str] = field(default_factory=dict)
-    """What an upgrade of the release to vipring's chart needs."""
+    """The Helm values that must be set when the release is upgraded to vipring's chart."""
 
     @property
     def actions(self) -> list[Action]:
-        """Those of all steps."""
+        """The actions of all steps, in order."""
         return [action for step in self.steps for action in step.actions]
 
     def step(self, title: str, actions: list[Action]) -> None:
@@ -166,7 +170,7 @@ class Move:
 
 
 class Skipped(NamedTuple):
-    """What the user has said not to wait for, and the architectures that their own image has."""
+    """The values of the --skip flags: what not to wait for, and architectures that the user's own image supports."""
 
     nodes: Collection[str] = ()
     peers: Collection[str] = ()
@@ -175,7 +179,7 @@ class Skipped(NamedTuple):
 
 
 class Right(NamedTuple):
-    """A verb of RBAC on an object, or on all of a kind."""
+    """An RBAC permission: a verb on one object, or on all objects of a kind."""
 
     verb: str
     on: Ref
@@ -188,7 +192,7 @@ class Right(NamedTuple):
 
 
 def rights(action: Action) -> Iterator[Right]:
-    """What an action takes, beside the rights to look at the cluster."""
+    """Yield the RBAC permissions that an action needs, in addition to read access for planning."""
     match action:
         case Put(tree, new):
             ref = ref_of(tree).collection

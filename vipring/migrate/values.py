@@ -1,6 +1,6 @@
-"""The values that vipring's chart needs to take over from the running speakers. Pure.
+"""The Helm values that vipring's chart needs to take over from the running speakers. Pure.
 
-The hook refuses an upgrade without them, and a move names them before its first change.
+The Helm hook refuses an upgrade without them, and `vipring migrate` prints them before its first change.
 """
 
 from __future__ import annotations
@@ -27,11 +27,14 @@ _EFFECTS: Final = {
     "speaker.ignoreExcludeLB": f"a node has the label {EXCLUDE_LABEL}, whose effect would change",
     _LOCAL_PREF: "iBGP routers would get another LOCAL_PREF",
 }
-"""What a wrong value would do during the move."""
+"""For each Helm value, the consequence if it does not match the running speakers."""
 
 
 def refusals(cluster: Store, old: Workload, new: Workload) -> Iterator[str]:
-    """Old and new speakers run side by side, so they must agree on the ring and on who announces what."""
+    """Yield a refusal for each Helm value in which the new speakers would conflict with the old ones.
+
+    Both run side by side during the upgrade, so they must agree on the ring and on which node announces each address.
+    """
     nodes = nodes_of(cluster, old)
     wanted = _of(new, nodes)
     for key, value in _of(old, nodes).items():
@@ -42,7 +45,7 @@ def refusals(cluster: Store, old: Workload, new: Workload) -> Iterator[str]:
 
 
 def needed(cluster: Store, metallb: MetalLB, speaker: Workload) -> dict[str, str]:
-    """The values that must not keep their defaults. `speaker` is the DaemonSet that the upgrade will find."""
+    """Return the Helm values that the user must set. `speaker` is the DaemonSet as it will be before the upgrade."""
     nodes = nodes_of(cluster, speaker)
     defaults = {
         "loadBalancerClass": "",
@@ -60,7 +63,7 @@ def needed(cluster: Store, metallb: MetalLB, speaker: Workload) -> dict[str, str
 
 
 def notes(metallb: MetalLB) -> Iterator[str]:
-    """What the chart asks for beside the `needed` values, and where the owner has a choice."""
+    """Yield a note on the Helm value that keeps frr-k8s's metric names: its prerequisites and the alternative."""
     if metallb.monitors_frr_k8s:
         yield (
             "prometheus.frrk8sMetricNames=true keeps the names `frrk8s_*`, and needs prometheus.serviceMonitor "
@@ -69,7 +72,7 @@ def notes(metallb: MetalLB) -> Iterator[str]:
 
 
 def nodes_of(cluster: Store, speaker: Workload) -> list[Tree]:
-    """The nodes that have one of its Pods."""
+    """Return the Nodes that have a Pod of the `speaker` DaemonSet."""
     names = {node_of(pod) for pod in speaker.pods(cluster).values()}
     return [tree for ref, tree in of_kind(cluster, "Node").items() if ref.name in names]
 
@@ -80,7 +83,7 @@ def stuck(speaker: Workload, nodes: Collection[Tree]) -> int:
 
 
 def _of(speaker: Workload, nodes: Collection[Tree]) -> dict[str, str]:
-    """The values that give these speakers, as `--set` takes them."""
+    """Return the Helm values that reproduce the settings of `speaker`, in the form that `--set` takes."""
     found = {
         "loadBalancerClass": speaker.setting("lb-class"),
         "speaker.memberlist.enabled": str(speaker.has_ring).lower(),

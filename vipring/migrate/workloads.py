@@ -1,6 +1,7 @@
-"""MetalLB's DaemonSet and Deployment, and what they become. Pure.
+"""Reads MetalLB's DaemonSet and Deployment, and converts them to run vipring. Pure.
 
-Each keeps its name and every field that is not about the program. So the user's changes stay without a list of what MetalLB ships.
+Each keeps its name and every field that is not specific to MetalLB. This preserves the user's customisations without
+needing a list of MetalLB's defaults.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ RECREATE: Final = {"type": "Recreate"}
 STRATEGIES: Final = {"DaemonSet": "updateStrategy", "Deployment": "strategy"}
 """The field that says how each kind replaces its Pods."""
 FRR_LOCAL_PREF: Final = 100
-"""What FRR sends for an advertisement without localPref."""
+"""The LOCAL_PREF that FRR sends for an advertisement without localPref."""
 
 _SIDECARS: Final = re.compile(
     r"frr|reloader|frr-metrics|kube-rbac-proxy(-frr)?|cp-(frr-files|reloader|metrics|liveness)"
@@ -47,79 +48,82 @@ _SIDECARS: Final = re.compile(
 _VOLUMES: Final = re.compile(r"cert|reloader|metrics|frr-.*")
 _VARIABLES: Final = re.compile(r"FRR.*|METALLB_(BGP_.*|DEPLOYMENT|ML_SECRET_NAME)")
 _FLAGS: Final = re.compile(r"(webhook|cert|frrk8s|bgp-debounce|disable-cert|ml-secret-name|deployment).*")
-"""These four match what MetalLB has for FRR and its webhook."""
+"""Matches the flags that MetalLB needs only for FRR and its webhook.
+
+`_SIDECARS`, `_VOLUMES` and `_VARIABLES` match the corresponding containers, volumes and environment variables.
+"""
 _SECURE_PORT: Final = "metricshttps"
-"""MetalLB's name of the port for HTTPS, by which monitors find it."""
+"""MetalLB's name for the HTTPS metrics port, by which Prometheus monitors select it."""
 _METALLB_PORTS: Final = (str(DEFAULT_HTTP_PORT), "9120")
 _UNITS: Final = {"": 1, "k": 1e3, "M": 1e6, "G": 1e9, "Ki": 2**10, "Mi": 2**20, "Gi": 2**30}
 
 
 @dataclass(frozen=True, slots=True)
 class Workload:
-    """The speakers' DaemonSet or the controller's Deployment, whichever program it runs."""
+    """The speakers' DaemonSet or the controller's Deployment, whether it runs MetalLB or vipring."""
 
     tree: Tree
 
     @property
     def ref(self) -> Ref:
-        """Its name."""
+        """The workload's kind, namespace and name."""
         return ref_of(self.tree)
 
     @property
     def part(self) -> str:
-        """`speaker` or `controller`."""
+        """The component that the workload runs: `speaker` or `controller`."""
         return "speaker" if self.tree["kind"] == "DaemonSet" else "controller"
 
     @property
     def pod(self) -> Tree:
-        """The spec of its Pods."""
+        """The Pod spec in the workload's template."""
         return at(self.tree, "spec", "template", "spec")
 
     @property
     def container(self) -> Tree:
-        """The container of the program; empty where none has its name. Bitnami's chart has the longer one."""
+        """The main container, named `speaker` or `controller`, or empty. Bitnami's chart adds the prefix `metallb-`."""
         containers = _by_name(self.pod, "containers")
         return containers.get(self.part) or containers.get(f"metallb-{self.part}", {})
 
     @property
     def image(self) -> str:
-        """That of the program."""
+        """The image of the main container."""
         return str(self.container.get("image", ""))
 
     @property
     def ours(self) -> bool:
-        """Whether it runs vipring."""
+        """Whether the workload runs vipring rather than MetalLB."""
         return self.part in self.container.get("args", ())[:1]
 
     @property
     def requires_lease(self) -> bool:
-        """Whether this controller never works without the Lease, so that it may run beside another such one."""
+        """Whether the controller acts only while it holds the Lease, so that it can overlap with others that do too."""
         return is_on(self.flags, "require-lease")
 
     @property
     def program(self) -> Program:
-        """What the speakers run."""
+        """The implementation and version that the speakers run, detected from the Pod spec."""
         found = program_of(msgspec.convert({"spec": self.pod}, Pod))
         assert found is not None
         return found
 
     @property
     def account(self) -> str:
-        """Its service account."""
+        """The name of the Pods' service account."""
         return str(self.pod.get("serviceAccountName", "default"))
 
     @property
     def revision(self) -> str | None:
-        """None where no move has written it."""
+        """The Pod template's REVISION label, or None if no migration has written the template."""
         return revision_of(self.tree["spec"]["template"])
 
     @property
     def selector(self) -> str:
-        """Selects its Pods."""
+        """The label selector of the workload's Pods, as `key=value,...`."""
         return ",".join(map("=".join, at(self.tree, "spec", "selector", "matchLabels").items()))
 
     def pods(self, cluster: Store) -> Store:
-        """Its Pods."""
+        """Return the Pods that match the workload's selector."""
         labels = at(self.tree, "spec", "selector", "matchLabels")
         return {ref: pod for ref, pod in of_kind(cluster, "Pod").items() if labelled(pod, labels)}
 
@@ -131,16 +135,16 @@ class Workload:
 
     @property
     def flags(self) -> dict[str, str | None]:
-        """The program's flags in any form that Go takes, by name; None for one without a value."""
+        """The main container's flags by name, parsed in any syntax that Go accepts. A bare flag maps to None."""
         return flags_of((*self.container.get("command", ()), *self.container.get("args", ())))
 
     @property
     def env(self) -> dict[str, Tree]:
-        """The program's variables by name."""
+        """The main container's environment variables by name."""
         return _by_name(self.container, "env")
 
     def setting(self, flag: str, variable: str = "") -> str:
-        """The value of a flag, else that of its variable."""
+        """Return the value of `flag`, or else of the environment variable `variable`, or else ""."""
         return self.flags.get(flag) or str(at(self.env, variable).get("value", ""))
 
     @property
@@ -150,13 +154,13 @@ class Workload:
 
     @property
     def port(self) -> int:
-        """Where it serves its metrics, if it does. vipring also has its status there."""
+        """The HTTP metrics port, or the default port if metrics are off. vipring also serves its status there."""
         port = self.setting("port")
         return int(port) if port.isdigit() and port != METRICS_OFF else DEFAULT_HTTP_PORT
 
     @property
     def secure_port(self) -> int:
-        """The port that its Pods declare for metrics by HTTPS; 0 for none. Before MetalLB 0.16, a sidecar has it."""
+        """The Pods' declared HTTPS metrics port, or 0 for none. Before MetalLB 0.16, a sidecar declares it."""
         ports = (_by_name(each, "ports") for each in self.pod.get("containers", ()))
         return next((int(each[_SECURE_PORT]["containerPort"]) for each in ports if _SECURE_PORT in each), 0)
 
@@ -179,7 +183,7 @@ class Workload:
 
     @property
     def ring_secret(self) -> str:
-        """The Secret that has the ring's key; empty where it comes from none."""
+        """The name of the Secret with the memberlist key, or "" if the key does not come from a Secret."""
         path = self.setting("ml-secret-key-path", "METALLB_ML_SECRET_KEY_PATH")
         for name, mount in _by_name(self.container, "volumeMounts").items():
             if mount["mountPath"] == path:
@@ -193,22 +197,22 @@ class Workload:
 
 
 def speaker_in(pod: Tree) -> Workload:
-    """What a speaker's Pod runs, which during a move is not what its DaemonSet says."""
+    """Wrap a speaker Pod as a Workload to read its settings, which during a migration differ from its DaemonSet's."""
     return Workload({"kind": "DaemonSet", "spec": {"template": pod}})
 
 
 def controller_in(pod: Tree) -> Workload:
-    """What a controller's Pod runs."""
+    """Wrap a controller Pod as a Workload to read its settings."""
     return Workload({"kind": "Deployment", "spec": {"template": pod}})
 
 
 def revision_of(pod: Tree) -> str | None:
-    """The label REVISION."""
+    """Return the Pod's REVISION label, which identifies the template that a migration wrote, or None."""
     return at(pod, "metadata", "labels").get(REVISION)
 
 
 def node_of(pod: Tree) -> str:
-    """Where a Pod runs, or where its DaemonSet wants it while it is Pending; else empty."""
+    """Return the name of a Pod's node, or of the target node of a Pending DaemonSet Pod, or else ""."""
     wanted = at(pod, "spec", "affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
     named = (
         each["values"][0]
@@ -219,7 +223,7 @@ def node_of(pod: Tree) -> str:
 
 
 def is_ready(tree: Tree) -> bool:
-    """Of a Pod or a Node."""
+    """Return whether a Pod or Node has the condition Ready and is not being deleted."""
     ready = any(
         covers(each, {"type": "Ready", "status": "True"}) for each in at(tree, "status").get("conditions", ())
     )
@@ -227,7 +231,10 @@ def is_ready(tree: Tree) -> bool:
 
 
 def converted(old: Workload, shipped: Workload, image: str | None, notes: list[str]) -> Workload:
-    """`old` with vipring in it, as `shipped` runs it. Adds to `notes` what is not carried over. Raises MigrateError."""
+    """Return a copy of `old` that runs vipring, modelled on the workload `shipped` from vipring's manifests.
+
+    Settings that are changed or dropped are described in `notes`. Raises MigrateError.
+    """
     new, shipped = Workload(bare(old.tree)), Workload(deepcopy(shipped.tree))
     said: list[str] = []
     at(new.tree, "metadata", "annotations").pop(LAST_APPLIED, None)
@@ -254,7 +261,8 @@ def converted(old: Workload, shipped: Workload, image: str | None, notes: list[s
         if not new.requires_lease:
             spec["strategy"] = RECREATE
         elif not old.ours or spec.get("strategy") == RECREATE:
-            # 0.2.0 wrote Recreate. Any other strategy of vipring's controller is the user's choice.
+            # Recreate was written by vipring 0.2.0, so replace it. Any other strategy of a vipring controller is the
+            # user's.
             spec["strategy"] = wanted["strategy"]
     notes += [f"{old.ref}: {line}" for line in said]
     return new
@@ -267,10 +275,10 @@ def _flags(old: Workload, shipped: Workload, said: list[str]) -> dict[str, str |
         if _FLAGS.fullmatch(name) or (name == "port" and value in (*_METALLB_PORTS, METRICS_OFF)):
             continue
         if name in TLS_FLAGS and not (old.ours or old.secure_port):
-            # They were for the webhook.
+            # Without an HTTPS metrics port, MetalLB used the TLS flags only for its webhook.
             continue
         if name == "host" and value in ("localhost", "127.0.0.1", "::1"):
-            # The chart sets it where kube-rbac-proxy stands before the metrics.
+            # MetalLB's chart binds the metrics to loopback when kube-rbac-proxy is in front of them.
             said.append("the flag --host is left out, so its metrics can be read from the network")
         elif name.replace("-", "_") in vars(parser.parse_args([])):
             flags[name] = value
@@ -306,7 +314,11 @@ def _container(new: Workload, shipped: Workload, said: list[str]) -> None:
 
 
 def _resources(new: Workload, shipped: Tree, said: list[str]) -> None:
-    """Kubernetes takes a limit for a missing request. So a limit that rises or goes stays as the request."""
+    """Adjust the container's CPU and memory settings for vipring, and describe each change in `said`.
+
+    Kubernetes defaults a missing request to the limit. So before a limit is raised or removed, it is copied to a
+    missing request.
+    """
     resources = new.container["resources"] = new.container.get("resources") or shipped
     limits, requests, needed = at(resources, "limits"), at(resources, "requests"), shipped["limits"]["memory"]
     if "memory" in limits and _bytes(limits["memory"]) < _bytes(needed):
@@ -341,7 +353,7 @@ def _relay_capability(new: Workload, shipped: Workload, said: list[str]) -> None
 
 
 def _bytes(quantity: str) -> float:
-    """Units that are not known here are larger ones."""
+    """Convert a Kubernetes memory quantity to bytes. An unknown unit is assumed to be large, and gives infinity."""
     found = re.fullmatch(r"([\d.]+(?:e\d+)?)(\w*)", quantity)
     return float(found[1]) * _UNITS[found[2]] if found and found[2] in _UNITS else float("inf")
 
@@ -367,7 +379,7 @@ def _pod(new: Workload, shipped: Workload, said: list[str]) -> None:
 
 
 def _environment(new: Workload, shipped: Workload) -> None:
-    """Variables, and the volumes of the ring."""
+    """Convert the container's environment variables for vipring, and mount the memberlist Secret if needed."""
     _drop(new.container, "env", _VARIABLES)
     env = new.env
     key, path = "METALLB_ML_SECRET_KEY", "METALLB_ML_SECRET_KEY_PATH"
@@ -375,7 +387,8 @@ def _environment(new: Workload, shipped: Workload) -> None:
         raise MigrateError(f"{new.ref}: memberlist runs without a secret: give it one by {path} first")
     source = at(env, key, "valueFrom", "secretKeyRef")
     if source.get("key") == SECRET_FILE and path not in env:
-        # Early 0.13 has the secret in a variable. From a file the speaker can follow its changes.
+        # Early MetalLB 0.13 passes the memberlist key in a variable. Mount it as a file, so that the speaker sees
+        # changes.
         del env[key]
         env[path] = shipped.env[path]
         volume = _by_name(shipped.pod, "volumes")["memberlist"]
@@ -404,7 +417,7 @@ def _ports(new: Workload, shipped: Workload) -> None:
 
 
 def _https(old: Workload, new: Workload, said: list[str]) -> None:
-    """Keep the port for HTTPS under its name, so that monitors keep their targets."""
+    """Keep the HTTPS metrics port and its name, so that Prometheus monitors keep their targets."""
     port = 0 if old.setting("port") == METRICS_OFF and not old.ours else old.secure_port
     if port == new.port:
         said.append(
