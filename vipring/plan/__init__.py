@@ -1,4 +1,7 @@
-"""`vipring plan` and `vipring convert`: what controller and speakers would do with a set of objects (docs/plan.md)."""
+"""`vipring plan` predicts allocations and announcements; `vipring convert` turns a ConfigMap into resources.
+
+See docs/plan.md.
+"""
 
 from _vipring_aliases import getattr_of
 

@@ -1,4 +1,4 @@
-"""What `kubectl apply` makes of an object that the cluster has: the plan of a change is that of the result. Pure."""
+"""Simulates `kubectl apply` on an existing object, so that `vipring plan` can evaluate the result. Pure."""
 
 from __future__ import annotations
 
@@ -12,21 +12,24 @@ Tree = Mapping[str, object]
 
 
 def part(tree: Tree, key: str) -> Tree:
-    """The mapping under a key; empty where a file has anything else there."""
+    """Return `tree[key]` if it is a mapping, and an empty mapping otherwise."""
     return found if isinstance(found := tree.get(key), dict) else {}
 
 
 def from_cluster(tree: Tree) -> bool:
-    """Whether an object was read from an API server: only that gives a uid. A status alone may have been cut out of such an object."""
+    """Return whether an object was read from an API server: it has a uid, a resourceVersion or a status.
+
+    A status is enough, because the user may have trimmed the metadata.
+    """
     known = not {"uid", "resourceVersion"}.isdisjoint(part(tree, "metadata"))
     return known or any(part(tree, "status").values())
 
 
 def applied(present: Tree, manifest: Tree) -> Tree:
-    """The object `present` after `kubectl apply` of `manifest`.
+    """Return the object `present` as it would be after `kubectl apply` of `manifest`.
 
-    Fields that the manifest does not name stay, unless it named them when it was applied last, on the client's or the server's
-    side. The status always stays.
+    Fields that the manifest omits are kept, unless the previous client-side or server-side apply set them. The status
+    is always kept.
     """
     before: object = None
     with contextlib.suppress(ValueError, RecursionError):
@@ -34,15 +37,16 @@ def applied(present: Tree, manifest: Tree) -> Tree:
     wanted = {key: value for key, value in manifest.items() if key != "status"}
     named = wanted.get("metadata")
     if isinstance(named, dict):
-        # kubectl adds its own annotation, so that the others go one by one.
+        # kubectl always sends an annotation of its own, so annotations are removed one by one, never as a whole map.
         wanted["metadata"] = {"annotations": {}, **named}
     return _merged(_released(present, manifest), wanted, before if isinstance(before, dict) else {})
 
 
 def _released(present: Tree, manifest: Tree) -> Tree:
-    """The object without the fields that server-side apply replaces or removes: those that only the manifest's manager owns.
+    """Return `present` without the fields that a server-side apply of `manifest` would replace or remove.
 
-    That manager is taken to be the one that owns most fields of the manifest.
+    These are the fields that only the manifest's field manager owns. That manager is assumed to be the one that owns
+    most fields of the manifest.
     """
     entries = part(present, "metadata").get("managedFields")
     managers = [
@@ -58,7 +62,7 @@ def _released(present: Tree, manifest: Tree) -> Tree:
 
 
 def _owned(tree: Tree, fields: Tree) -> int:
-    """How many values of a tree are among a manager's `fieldsV1`."""
+    """Count the values in `tree` that a field manager owns, given its `fieldsV1` set."""
     return sum(
         _owned(value, below) if isinstance(value, dict) and below else 1
         for key, value in tree.items()
@@ -67,7 +71,10 @@ def _owned(tree: Tree, fields: Tree) -> int:
 
 
 def _without(tree: Tree, own: Tree, others: Sequence[Tree]) -> Tree:
-    """A tree without the fields that are in `own` and in none of `others`. A list goes as a whole."""
+    """Return `tree` without the fields that are in the `fieldsV1` set `own` and in none of `others`.
+
+    A list is removed or kept as a whole.
+    """
     kept = dict(tree)
     for key, value in tree.items():
         if not isinstance(below := own.get(f"f:{key}"), dict):
@@ -82,7 +89,10 @@ def _without(tree: Tree, own: Tree, others: Sequence[Tree]) -> Tree:
 
 
 def _merged(present: Tree, wanted: Tree, before: Tree) -> Tree:
-    """Mappings field by field, everything else as a whole."""
+    """Merge `wanted` into `present`, and drop the fields of the last apply (`before`) that `wanted` omits.
+
+    Mappings are merged recursively, and all other values are replaced whole.
+    """
     kept = {key: value for key, value in present.items() if key in wanted or key not in before}
     for key, value in wanted.items():
         old, last = kept.get(key), before.get(key)

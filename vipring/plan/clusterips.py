@@ -1,4 +1,4 @@
-"""The cluster addresses and families that the API server gives a Service, for those whose object is only a manifest. Pure."""
+"""Fills in the cluster IPs and IP families that the API server would assign to a Service manifest. Pure."""
 
 from __future__ import annotations
 
@@ -8,21 +8,21 @@ from typing import Final
 from vipring.plan.apply import Tree, part
 
 _IPS: Final = {"IPv4": "0.0.0.1", "IPv6": "::1"}
-"""They stand for the addresses that it would get."""
+"""Placeholders for the cluster IPs that the API server would assign."""
 _SINGLE: Final = "SingleStack"
 
 
 def lacks_cluster_ip(tree: Tree) -> bool:
-    """Whether an object is a Service of type LoadBalancer as only a manifest has it."""
+    """Return whether the object is a LoadBalancer Service without a clusterIP, as in a manifest not yet applied."""
     spec = part(tree, "spec")
     return spec.get("type") == "LoadBalancer" and not spec.get("clusterIP")
 
 
 def with_cluster_ips(tree: Tree, shown: Sequence[str]) -> Tree:
-    """Such a Service with the addresses that a dual-stack cluster gives it.
+    """Return a Service manifest with placeholder cluster IPs, as a dual-stack cluster would assign them.
 
-    The first family is that of spec.ipFamilies, else of an address in `shown`, which are those of its status, else of
-    spec.loadBalancerIP, else IPv4.
+    The primary family comes from spec.ipFamilies. Without that field, it is IPv6 if spec.loadBalancerIP or one of the
+    status addresses in `shown` is IPv6, and otherwise IPv4.
     """
     spec = tree.get("spec")
     if not isinstance(spec, dict):
@@ -38,18 +38,21 @@ def with_cluster_ips(tree: Tree, shown: Sequence[str]) -> Tree:
     policy = spec.get("ipFamilyPolicy") or _SINGLE
     made = {**spec, "clusterIP": _IPS[first], **_stacks(policy, first, [_IPS[first]])}
     if policy == _SINGLE and len(families) > 1:
-        # The API server refuses that, and whoever reads it has to be able to say so.
+        # The API server rejects SingleStack with two families. Keep both, so that the plan can report the error.
         made["ipFamilies"] = families
     return {**tree, "spec": made}
 
 
 def after_change(present: Tree, tree: Tree) -> Tree:
-    """The Service `present` of a cluster once it has become `tree`: another ipFamilyPolicy gives or takes the second address."""
+    """Return the updated Service `tree` with its second cluster IP added or removed if ipFamilyPolicy has changed.
+
+    `present` is the Service before the update.
+    """
     before, spec = present.get("spec"), tree.get("spec")
     if not isinstance(before, dict) or not isinstance(spec, dict):
         return tree
     if "ipFamilyPolicy" in before:
-        # The API server keeps a policy that is removed.
+        # The API server keeps the old ipFamilyPolicy if an update omits the field.
         spec = {"ipFamilyPolicy": before["ipFamilyPolicy"], **spec}
         tree = {**tree, "spec": spec}
     policy, ips = spec.get("ipFamilyPolicy"), spec.get("clusterIPs")
@@ -64,7 +67,7 @@ def after_change(present: Tree, tree: Tree) -> Tree:
 
 
 def _stacks(policy: object, first: str, ips: Sequence[object]) -> dict[str, object]:
-    """The fields of a Service with this policy, whose addresses so far are `ips`."""
+    """Return a Service's IP family fields for `policy`, given its primary family and its current cluster IPs."""
     if policy == _SINGLE:
         return {"ipFamilyPolicy": policy, "ipFamilies": [first], "clusterIPs": [*ips[:1]]}
     second = "IPv4" if first == "IPv6" else "IPv6"

@@ -1,4 +1,4 @@
-"""All that `vipring plan` reads, from a cluster."""
+"""Fetches the objects that `vipring plan` needs from a live cluster."""
 
 from __future__ import annotations
 
@@ -13,20 +13,20 @@ from vipring.kube.client import if_there, visible
 from vipring.kube.objects import Ref, Tree
 
 WHERE: Final = "cluster"
-"""Stands in messages in place of the name of a file."""
+"""The name that messages show in place of a file name for objects from the cluster."""
 _PAGE: Final = 500
 
 
 async def cluster_document(client: ApiClient, namespace: str) -> tuple[str, str]:
-    """The objects of a cluster whose load balancer runs in `namespace`, as name and text of a file. Raises ClusterError.
+    """Fetch the objects that a plan needs, and return them like a file: a name and a JSON text.
 
-    Secrets are read only where a BGPPeer names one.
+    `namespace` is where the load balancer runs. Secrets are read only if a BGPPeer refers to one. Raises ClusterError.
     """
     items: list[Tree] = []
     everywhere = map(Ref, ("Node", "Namespace", "Service", "EndpointSlice"))
     for ref in (*everywhere, Ref("ConfigMap", namespace), Ref("Pod", namespace)):
         items += ref.typed((await client.list(ref.path, Tree, limit=_PAGE))[0])
-    # Those of other namespaces are read too, so that misplaced ones are found.
+    # Configuration resources are read from other namespaces too, so that misplaced ones can be reported.
     for ref in (Ref(kind.name, namespace) for kind in CONFIGURING):
         items += ref.typed(await visible(client, ref, Tree, limit=_PAGE))
     if any(secret_named(msgspec.convert(each, Resource)) for each in items if each["kind"] == PEER.name):
@@ -37,5 +37,5 @@ async def cluster_document(client: ApiClient, namespace: str) -> tuple[str, str]
 
 
 async def has_crds(client: ApiClient, namespace: str) -> bool:
-    """Whether the cluster knows IPAddressPools. Raises ClusterError."""
+    """Return whether the IPAddressPool CRD is installed. Raises ClusterError."""
     return await if_there(client.list(POOL.path(namespace), Tree, limit=_PAGE)) is not None

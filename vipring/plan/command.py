@@ -65,7 +65,7 @@ _PLANNED: Final = frozenset(
         "ServiceNotAnnounced",
     }
 )
-"""Findings that a plan has in its own lines, because it must know them from files too."""
+"""The findings of `vipring status` that a plan reports itself, because it must also detect them in files."""
 
 Files = Annotated[
     list[str] | None,
@@ -90,7 +90,7 @@ Home = Annotated[
 
 
 class OrderName(StrEnum):
-    """Who owns an address: MetalLB's order since 0.11, or that of v0.9."""
+    """The algorithm that elects an address's owner: MetalLB's since 0.11, or MetalLB's in v0.9."""
 
     CURRENT = "current"
     V09 = "v0.9"
@@ -98,7 +98,10 @@ class OrderName(StrEnum):
 
 @contextmanager
 def _without_garbage_collector() -> Iterator[None]:
-    """A plan keeps nearly all that it makes. Searching that for cycles again and again took a sixth of a large one's time."""
+    """Disable the cyclic garbage collector while the block runs.
+
+    A plan keeps nearly all objects that it allocates. Scanning them repeatedly costs a sixth of a large plan's time.
+    """
     enabled = gc.isenabled()
     gc.disable()
     try:
@@ -197,12 +200,12 @@ def plan(
         planned = partial(planned, has_crds=_ask(has_crds, where))
     found: list[Finding] = []
     if where and installed(objects.pods.values()).namespace is not None:
-        # Other objects may lead to other sessions, and other findings.
+        # Live BGP sessions and findings apply only if no file or overlay changes the cluster's objects.
         snapshot, unchanged = cache(partial(collect, where, where.ask_s)), not files and not changes
         planned = partial(planned, observe=cache(partial(_observe, snapshot, where, sessions=unchanged)))
         found = about_configuration(snapshot()) if unchanged else []
     result = overlaid(objects, load([*documents, *changes]), planned) if changes else planned(objects)
-    # They often follow from another error, which is then the one to mend.
+    # Unannounced addresses are only warnings if there are other errors, which are often their cause.
     (result.remarks if result.errors else result.errors).extend(result.unannounced or ())
     if where:
         for lines in (result.errors, result.remarks):
@@ -220,7 +223,7 @@ def plan(
 
 
 def _observe(snapshot: Callable[[], Snapshot], where: Where, *, sessions: bool) -> Observed:
-    """What the running speakers know beyond the cluster's objects."""
+    """Return the state that only the running speakers have: BGP sessions, subnets and interfaces."""
     try:
         heard, unanswered = answers(snapshot(), where)
     except SourceError as error:
@@ -262,7 +265,10 @@ def convert(
 
 
 def _cluster(kubeconfig: str | None, context: str | None, namespace: str | None) -> tuple[Where, str | None]:
-    """The cluster of --live, and the namespace as if the user had named it. Without one, files may tell another."""
+    """Locate the installation for --live, and return its connection settings and the namespace to plan with.
+
+    The namespace is None if the user gave none and the default was detected. The files may then select another.
+    """
     try:
         where = locate(
             Where(kubeconfig=kubeconfig, context=context, service_account=True), namespace, assume=tell
@@ -273,7 +279,7 @@ def _cluster(kubeconfig: str | None, context: str | None, namespace: str | None)
 
 
 def _documents(files: list[str] | None, live: Where | None) -> list[tuple[str, str]]:
-    """Name and text of all that is to be read."""
+    """Return the name and text of each input: first the live cluster's objects, then the files."""
     if not files and not live:
         fail("name files with --file (-f), or read the cluster with --live", 2)
     documents = _read(files)
@@ -281,7 +287,7 @@ def _documents(files: list[str] | None, live: Where | None) -> list[tuple[str, s
 
 
 def _ask(question: Callable[[ApiClient, str], Awaitable[T]], where: Where) -> T:
-    """The cluster's answer. Ends the command where there is none."""
+    """Run the query `question` against the cluster and return its result. Exits if the query fails."""
     try:
         return where.run(lambda client: question(client, where.namespace))
     except SourceError as error:

@@ -1,4 +1,4 @@
-"""Which ConfigMap `vipring plan` takes for the cluster's configuration, and what a controller that runs already says to it."""
+"""Selects the ConfigMap that `vipring plan` uses, and predicts how a running controller reacts to it."""
 
 from __future__ import annotations
 
@@ -28,7 +28,10 @@ CONFIG_NAME: Final = "config"
 
 @dataclass(frozen=True, slots=True)
 class Chosen:
-    """The ConfigMap, None if there is none that a controller reads, and lines on the choice. `namespace` is the controller's."""
+    """The ConfigMap that the controller would read, or None, with errors and warnings about that selection.
+
+    `namespace` is the controller's namespace.
+    """
 
     config_map: ConfigMap | None
     namespace: str = NAMESPACE
@@ -37,15 +40,18 @@ class Chosen:
     remarks: tuple[str, ...] = ()
 
     def located(self, line: str) -> str:
-        """A line about the ConfigMap, with its file and name."""
+        """Prefix a message with the ConfigMap's file and name."""
         if self.config_map is None or self.place is None:
             return line
         return f"{shown(self.place.file)}: ConfigMap {shown(self.config_map.metadata.key)}: {line}"
 
     def refused(self, error: str) -> str:
-        """As `located`, for the reason of its refusal. Where the text is a block, line numbers are those of the file."""
+        """Prefix the error that rejects the ConfigMap with its file and name.
+
+        If the configuration is a YAML block scalar, the error's line numbers are made relative to the file.
+        """
         if self.config_map is not None and self.place is not None and self.place.line is not None:
-            # After as many empty lines as the file has before the text, the parser counts the lines of the file.
+            # Parse the text again after blank lines as padding, so that the error has the file's line numbers.
             text = (self.config_map.data or {}).get(DATA_KEY, "").removeprefix("\N{BYTE ORDER MARK}")
             padded = "\n" * self.place.line + text
             try:
@@ -57,9 +63,10 @@ class Chosen:
 
 
 def chosen_config(objects: Objects, name: str, namespace: str | None = None) -> Chosen:
-    """The ConfigMap that the controller reads. `namespace` is the controller's, if that is known.
+    """Select the ConfigMap that the controller reads. `namespace` is the controller's, if it is known.
 
-    Else it is metallb-system, or where that has no such ConfigMap, the only one elsewhere that holds a configuration.
+    The default is metallb-system. If that has no such ConfigMap, one from another namespace is used, provided that it
+    is the only one with a configuration.
     """
     found = {key: each for key, each in objects.config_maps.items() if each.metadata.name == name}
     home = namespace or NAMESPACE
@@ -72,7 +79,7 @@ def chosen_config(objects: Objects, name: str, namespace: str | None = None) -> 
                 f"controller and speakers read {usual}",
             )
         return Chosen(found[usual], home, objects.places.get(usual), remarks=remarks)
-    # Other programs have a ConfigMap of this name too.
+    # Check the content, because unrelated programs may have a ConfigMap of the same name.
     others = sorted(key for key, each in found.items() if _holds_pools(each)) if namespace is None else []
     if len(others) == 1:
         return _elsewhere(objects, others[0])
@@ -115,7 +122,10 @@ def _holds_pools(config_map: ConfigMap) -> bool:
 
 
 def _misnamed(objects: Objects, name: str) -> str:
-    """What to do about a configuration under another name: MetalLB's Helm chart gives it that of the release."""
+    """Return advice if a ConfigMap with another name holds a configuration, else "".
+
+    MetalLB's Helm chart names the ConfigMap after the release.
+    """
     for key, each in sorted(objects.config_maps.items()):
         if each.metadata.name != name and _holds_pools(each):
             other = shown(each.metadata.name)
@@ -127,10 +137,10 @@ def _misnamed(objects: Objects, name: str) -> str:
 
 
 def refusal_while_in_use(objects: Objects, config: Config, lb_class: str | None = None) -> str | None:
-    """What a controller says that runs already and gave the addresses in the statuses: it keeps its configuration while a new
-    one has no pool for one of them. None if it takes the new one.
+    """Return the error with which a running controller would reject `config`, or None if it would accept it.
 
-    Addresses of Nodes are left out: another load balancer writes those. So are Services of another class than `lb_class`.
+    The controller keeps its old configuration while the new one has no pool for an address that it has assigned. Node
+    addresses are ignored, because another load balancer writes them. So are Services of another class than `lb_class`.
     """
     nodes = _node_addresses(objects)
     users: dict[Address, list[str]] = {}
@@ -148,7 +158,7 @@ def refusal_while_in_use(objects: Objects, config: Config, lb_class: str | None 
 
 
 def without_config(objects: Objects, source: Source = "configmap") -> Iterator[str]:
-    """A remark on what goes on in a cluster that has no usable configuration, if the files show one that had one."""
+    """Yield a warning on how processes behave without a usable configuration, if Services have addresses."""
     if _has_addresses(objects):
         anew = "give and announce nothing until there is one"
         if source == "resources":
@@ -160,7 +170,7 @@ def without_config(objects: Objects, source: Source = "configmap") -> Iterator[s
 
 
 def without_invalid_bgp(objects: Objects) -> Iterator[str]:
-    """The same where only BGP objects are invalid."""
+    """Yield a warning about how speakers treat invalid BGP objects, if Services already have addresses."""
     if _has_addresses(objects):
         yield (
             "this plan leaves the invalid BGP objects out, as a speaker does that starts; speakers that run already keep "
@@ -173,7 +183,10 @@ def _has_addresses(objects: Objects) -> bool:
 
 
 def other_controller(objects: Objects, config: Config) -> str | None:
-    """A remark on Services whose status another load balancer writes already: it shows addresses of Nodes, and none of a pool."""
+    """Return a warning about Services whose status another load balancer writes, or None.
+
+    Such a status has only Node addresses that are in no pool.
+    """
     nodes = _node_addresses(objects)
     found = []
     for key, service in sorted(objects.services.items()):

@@ -1,4 +1,4 @@
-"""The configuration of a ConfigMap, written as `metallb.io` resources with the names that MetalLB's converter gives. Pure."""
+"""Converts a ConfigMap's configuration to `metallb.io` resources, named as by MetalLB's converter. Pure."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ from vipring.kube.objects import Tree
 
 
 def converted(config: Config, namespace: str) -> tuple[list[Tree], list[str]]:
-    """The objects, and a sentence on each thing that works otherwise with them. Raises ConfigError where they would be refused."""
+    """Convert a configuration to metallb.io resources, and return them with notes on changes in behaviour.
+
+    Raises ConfigError if the resources would be rejected.
+    """
     writer = _Writer(config, namespace)
     for peer in dict.fromkeys(config.peers):
         writer.peer(peer)
@@ -52,7 +55,7 @@ def converted(config: Config, namespace: str) -> tuple[list[Tree], list[str]]:
 
 class _Writer:
     def __init__(self, config: Config, namespace: str) -> None:
-        # What others refer to comes first, and pools last: with them the resources may come into force.
+        # Emit referenced objects first and pools last, because applying a pool may activate the new configuration.
         self.made: dict[kinds.Kind, dict[str, Tree]] = {kind: {} for kind in reversed(kinds.CONFIGURING)}
         self.notes: list[str] = []
         self._namespace = namespace
@@ -62,7 +65,7 @@ class _Writer:
     def add(
         self, kind: kinds.Kind, spec: Part, name: str = "", annotations: dict[str, str] | None = None
     ) -> str:
-        """One more object; its name. Without one it is numbered."""
+        """Add a resource to the output and return its name. Without `name`, a numbered name is generated."""
         name = name or f"{'peer' if kind is kinds.PEER else kind.name.lower()}{len(self.made[kind]) + 1}"
         metadata = {
             "name": name,
@@ -155,7 +158,7 @@ class _Writer:
 
 
 def _name(text: str) -> str:
-    """The nearest name that Kubernetes takes for an object."""
+    """Convert `text` to the closest valid Kubernetes object name."""
     parts = (re.sub("[^a-z0-9-]+", "-", part).strip("-") for part in text.lower()[:253].split("."))
     return ".".join(filter(None, parts))
 

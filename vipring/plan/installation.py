@@ -1,4 +1,4 @@
-"""How vipring runs in a cluster already, by its pods: `vipring plan` then reads the ConfigMap that they read. Pure."""
+"""Reads the settings of an installed vipring from its Pods, so that `vipring plan` uses the same ones. Pure."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ _OVER: Final = frozenset({"Succeeded", "Failed"})
 
 @dataclass(frozen=True, slots=True)
 class Installed:
-    """Namespace of the pods, and namespace and name of the ConfigMap that they read. None where no pod tells it.
+    """The settings of an installation, read from its Pods. Names and namespaces are None if no Pod shows them.
 
-    `error` says that they read different ones. That of the controller counts then. `error_for_resources` is the same for users
-    of resources, for whom only the namespace counts.
+    `error` is set if the Pods read different ConfigMaps; the controller's is then used. `error_for_resources` is set
+    if they read different namespaces, the only mismatch that matters with metallb.io resources.
     """
 
     namespace: str | None = None
@@ -34,7 +34,10 @@ class Installed:
 
 
 def installed(pods: Iterable[Pod]) -> Installed:
-    """What the pods of `vipring controller` and `vipring speaker` tell; those of MetalLB tell only the class, which a move keeps."""
+    """Read the installation's settings from the Pods of vipring's controller and speakers.
+
+    From MetalLB's Pods only the loadBalancerClass is read, because a migration keeps it.
+    """
     pods = [pod for pod in pods if pod.status.phase not in _OVER]
     found = sorted(
         (
@@ -81,7 +84,7 @@ def installed(pods: Iterable[Pod]) -> Installed:
 
 
 def has_controller(pods: Iterable[Pod]) -> bool:
-    """Whether a controller's pod runs: vipring's, or by its label MetalLB's."""
+    """Return whether a controller Pod of vipring or MetalLB is running. MetalLB's is recognised by its label."""
     return any(
         "controller"
         in (*(each.role for each in pod.spec.containers), *map(pod.metadata.labels.get, _COMPONENT))

@@ -1,4 +1,4 @@
-"""Which nodes have a live speaker, as far as pods and Nodes tell it: for `vipring plan`. Pure."""
+"""Infers from Pods and Nodes which nodes have a live speaker, for `vipring plan`. Pure."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _MEMBERS: Final = "--members=NODE,NODE says it otherwise"
 
 @dataclass(frozen=True, slots=True)
 class Speakers:
-    """The nodes with a live speaker, None if nothing is known of any, and lines on what was assumed."""
+    """The nodes with a live speaker (None if unknown), and warnings about the assumptions behind that list."""
 
     live: tuple[str, ...] | None
     remarks: tuple[str, ...] = ()
@@ -29,9 +29,10 @@ class Speakers:
 
 
 def live_speakers(pods: Collection[RunningPod], nodes: Mapping[str, PlacedNode]) -> Speakers:
-    """What the speaker pods and the Nodes tell. Without pods every Node counts that would get one by the manifest.
+    """Infer which nodes have a live speaker. Without Pods, assume one wherever the manifest would schedule it.
 
-    The pods of a machine without power stay Running for good. Its Node's condition Ready becomes Unknown after 40 to 50 s.
+    The Pods of a powered-off machine stay Running indefinitely. So the Node's Ready condition is checked too, which
+    becomes Unknown after 40 to 50 s.
     """
     running = {pod.spec.node_name: pod for pod in pods if pod.spec.node_name and _runs(pod)}
     passed_over = {} if pods else {name: why for name, node in nodes.items() if (why := node.hindrance)}
@@ -58,6 +59,6 @@ def live_speakers(pods: Collection[RunningPod], nodes: Mapping[str, PlacedNode])
 
 
 def _runs(pod: RunningPod) -> bool:
-    """Whether its speaker runs. A pod whose container crashes again and again has the phase Running too."""
+    """Return whether the Pod's speaker container is running. A crash-looping Pod also has the phase Running."""
     speaker = speaker_of(pod)
     return pod.status.phase == "Running" and not (speaker is not None and pod.stands_still(speaker.name))

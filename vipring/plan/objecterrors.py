@@ -1,4 +1,4 @@
-"""What is wrong with an object of a file, in words: the cause, and the way out. Pure."""
+"""Detects mistakes in objects from files, and describes each with its cause and remedy. Pure."""
 
 from __future__ import annotations
 
@@ -18,24 +18,30 @@ _GROUPS: Final = {
     "ConfigMap": "v1",
     "Pod": "v1",
 }
-"""The kinds that are read, and their apiVersion. Other programs have kinds of these names too."""
+"""The apiVersion of each built-in kind that a plan reads. Other API groups have kinds with the same names."""
 _CONFIG_MAP: Final = frozenset({"apiVersion", "kind", "metadata", "data", "binaryData", "immutable"})
-"""The fields of a ConfigMap. kubectl refuses others; where it was told not to, the API server silently drops them."""
+"""The valid top-level fields of a ConfigMap.
+
+kubectl rejects any other. If its validation is off, the API server silently drops them.
+"""
 _CHOICES: Final = {
     "type": ("ClusterIP", "NodePort", "LoadBalancer", "ExternalName"),
     "externalTrafficPolicy": ("Cluster", "Local"),
 }
-"""Fields of a Service's spec that the API server refuses in any other spelling, and that would silently change a plan."""
+"""The allowed values of enum fields in a Service's spec.
+
+The API server rejects any other spelling, which would silently change a plan if it went unchecked.
+"""
 
 
 def is_read(kind: str, tree: Tree) -> bool:
-    """Whether it is one of the kinds of the API server itself, and not another program's of the same name."""
+    """Return whether the object is of a built-in kind that a plan reads, and not a custom kind of the same name."""
     version = str(tree.get("apiVersion") or _GROUPS.get(kind, ""))
     return kind in _GROUPS and version.rpartition("/")[0] == _GROUPS[kind].rpartition("/")[0]
 
 
 def mistake(kind: str, tree: Tree) -> str | None:
-    """What is wrong with a document before its fields are looked at, and what to do about it."""
+    """Return an error message with advice if a document has a mistake that shows before decoding, else None."""
     if not tree:
         return "no Kubernetes object (does kubectl lack -o yaml?)"
     if not kind:
@@ -63,7 +69,7 @@ def mistake(kind: str, tree: Tree) -> str | None:
 
 
 def _misspelt(kind: str, tree: Tree) -> str | None:
-    """Which kind of the API server was meant. Another program's group may have any kind."""
+    """Return an error if `kind` is a misspelling of a built-in kind. Third-party API groups are not checked."""
     group = str(tree.get("apiVersion", "")).rpartition("/")[0]
     if "." in group and not group.endswith(".k8s.io"):
         return None
@@ -74,7 +80,7 @@ def _misspelt(kind: str, tree: Tree) -> str | None:
 
 
 def _beside_data(tree: Tree) -> str | None:
-    """Which field is none of a ConfigMap."""
+    """Return an error if a ConfigMap has an unknown top-level field, else None."""
     strays = [str(key) for key in tree if key not in _CONFIG_MAP]
     if ours := FIELDS.intersection(strays):
         return f"{min(ours)} stands beside data: the text below `config: |` has to be indented further than `config`"
@@ -86,7 +92,7 @@ def _beside_data(tree: Tree) -> str | None:
 
 
 def _no_text(tree: Tree) -> str | None:
-    """Which label, annotation or text of a ConfigMap is something else; YAML converts it silently."""
+    """Return an error if a label, annotation or `data` value is not a string, as after YAML's implicit typing."""
     meta = part(tree, "metadata")
     for path, texts in (
         ("metadata.labels", part(meta, "labels")),
@@ -102,7 +108,7 @@ def _no_text(tree: Tree) -> str | None:
 
 
 def _letters(kind: str) -> str:
-    """The letters of a kind, in whatever case, width and company they were written."""
+    """Normalise a kind for fuzzy comparison: apply NFKC, convert to lower case, and keep only letters."""
     return "".join(char for char in unicodedata.normalize("NFKC", kind[:100]).lower() if char.isalpha())
 
 

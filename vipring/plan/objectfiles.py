@@ -40,7 +40,7 @@ T = TypeVar("T", bound=Object)
 SERVICE_NAME_LABEL: Final = SERVICE_NAME
 
 _NAMESPACES: Final = dict.fromkeys(("Service", "EndpointSlice", "Endpoints", "Pod"), "default")
-"""Where an object goes that names no namespace. For a ConfigMap the plan looks at what it holds."""
+"""The default namespace by kind. ConfigMaps are absent, because the plan selects one by its content."""
 
 
 class EndpointAddress(Object, frozen=True):
@@ -65,7 +65,10 @@ class Endpoints(Object, frozen=True):
 
 
 class Place(NamedTuple):
-    """Where an object was found: the name of the file, and the line before the text of a ConfigMap's `config`, if that is a block."""
+    """The file in which an object was found.
+
+    If a ConfigMap's `config` is a YAML block scalar, `line` is the number of the line before its text.
+    """
 
     file: str
     line: int | None = None
@@ -73,10 +76,13 @@ class Place(NamedTuple):
 
 @dataclass(slots=True)
 class Objects:
-    """What was found, by `namespace/name` (nodes by name). Of an object given twice the last one counts; a manifest after an
-    object from the cluster changes that as `kubectl apply` does.
+    """The loaded Kubernetes objects, keyed by `namespace/name`, or by name for Nodes.
 
-    `errors` are one line each and name the file and the object. `places` are those of the ConfigMaps.
+    If an object is given twice, the last one wins. But a manifest that follows an object from the cluster is merged
+    into it, as by `kubectl apply`.
+
+    Each of the `errors` is one line that names the file and the object. `places` has the file location of each
+    ConfigMap.
     """
 
     services: dict[str, Service] = field(default_factory=dict)
@@ -91,7 +97,7 @@ class Objects:
     custom: ResourceFiles = field(default_factory=ResourceFiles)
 
     def add(self, tree: object, where: str) -> None:
-        """Take over one document: an object or a List of objects. Kinds that vipring does not read are passed over."""
+        """Add one document, which is an object or a List of objects. Kinds that vipring does not read are skipped."""
         for kind, item in _items(tree):
             problem = mistake(kind, item)
             if problem is None and _is_taken(kind, item):
@@ -103,7 +109,7 @@ class Objects:
                 self.errors.append(f"{shown(where)}: {title(kind, item)}: {problem}")
 
     def service_slices(self) -> Iterator[EndpointSlice]:
-        """All EndpointSlices; for a Service that has none, those that its Endpoints object stands for."""
+        """Yield all EndpointSlices. For a Service without any, convert its Endpoints object to one."""
         yield from self.slices.values()
         served = {piece.service_key for piece in self.slices.values()}
         yield from (_as_slice(each) for key, each in self.endpoints.items() if key not in served)
@@ -149,7 +155,7 @@ def _is_taken(kind: str, tree: Tree) -> bool:
 
 
 def load(documents: Iterable[tuple[str, str]]) -> Objects:
-    """The objects in YAML or JSON texts, each given as (name of the file, text). Never raises for what they hold."""
+    """Load the objects from (file name, YAML or JSON text) pairs. Invalid content is recorded, and never raises."""
     objects = Objects()
     found = 0
     for where, text in documents:
@@ -177,13 +183,13 @@ def load(documents: Iterable[tuple[str, str]]) -> Objects:
 
 
 class _Twice(NamedTuple):
-    """A key that stands a second time in its mapping, and the line of that."""
+    """A duplicate key in a YAML mapping, and the line of its second occurrence."""
 
     key: str
     line: int
 
     def error(self) -> str:
-        """What is lost by it, and why that may be."""
+        """Return the error message for the duplicate key. A repeated `kind` or `apiVersion` suggests a missing `---`."""
         if self.key in _HEAD:
             return (
                 f"line {self.line}: {self.key} comes a second time, so that the object before it is lost: "
@@ -196,10 +202,10 @@ _HEAD: Final = frozenset({"apiVersion", "kind"})
 
 
 def _trees(text: str) -> Iterator[tuple[object, _Twice | None]]:
-    """The documents of a text, YAML or one JSON value after the other, each with the first key that it has twice."""
+    """Yield each document of a YAML stream or of concatenated JSON, with its first duplicate YAML key, if any."""
     rest = text.lstrip()
     if rest.startswith("{"):
-        # YAML takes most of JSON, but no character that is escaped in two halves.
+        # Try JSON first: the YAML parser accepts most JSON, but not escaped surrogate pairs.
         trees: list[object] = []
         with contextlib.suppress(ValueError, RecursionError):
             while rest:
@@ -217,7 +223,10 @@ _JSON: Final = json.JSONDecoder()
 
 
 def text_of(data: bytes) -> str:
-    """The text of a file: UTF-8, or UTF-16 as Windows' PowerShell writes it. Raises ValueError with the line that is neither."""
+    """Decode a file as UTF-8, or as UTF-16 with a BOM, which Windows PowerShell writes.
+
+    Raises ValueError for invalid bytes. For UTF-8, the message names the line.
+    """
     if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return data.decode("utf-16")
     try:
@@ -230,7 +239,7 @@ def text_of(data: bytes) -> str:
 
 
 class _Block(str):
-    """A text written as a block (`|`), with the number of the line before its first."""
+    """A string from a YAML block scalar (`|`). `line` is the number of the line before its text."""
 
     __slots__ = ("line",)
 
@@ -238,7 +247,10 @@ class _Block(str):
 
 
 class _Loader(FileLoader):
-    """Keeps the place of a block, and that of the first key that a document has twice: PyYAML silently takes the last one."""
+    """A YAML loader that records the lines of block scalars and of each document's first duplicate key.
+
+    PyYAML alone silently keeps the last value of a duplicate key.
+    """
 
     def __init__(self, text: str) -> None:
         super().__init__(text)
@@ -246,7 +258,7 @@ class _Loader(FileLoader):
         self._seen: set[yaml.Node] = set()
 
     def flatten_mapping(self, node: yaml.MappingNode) -> None:
-        """Put what is merged by << into a mapping. Before that it has the keys that were written there."""
+        """Check a mapping for duplicate keys, then expand its `<<` merges, which may repeat keys legitimately."""
         if node not in self._seen:
             self._seen.add(node)
             keys = set[str]()
@@ -257,14 +269,14 @@ class _Loader(FileLoader):
         super().flatten_mapping(node)
 
     def first_twice(self) -> _Twice | None:
-        """The first key that the last document has twice."""
+        """Return the first duplicate key of the document just read, and reset the state for the next one."""
         twice, self._twice = self._twice, None
         self._seen.clear()
         return twice
 
 
 def _text(loader: yaml.SafeLoader, node: yaml.ScalarNode) -> str:
-    """A text; a block keeps its place, so that an error inside it can be found in the file."""
+    """Construct a YAML string. A block scalar keeps its line number, so that errors inside it can be located."""
     text = loader.construct_scalar(node)
     if node.style != "|":
         return str(text)
@@ -274,7 +286,10 @@ def _text(loader: yaml.SafeLoader, node: yaml.ScalarNode) -> str:
 
 
 class _Ambiguous(str):
-    """A word without quotes that is text for PyYAML, and a number or a truth value for kubectl: `1e+06`, `08`, `0o17`, `y`."""
+    """An unquoted scalar that PyYAML reads as a string, but kubectl as a number or a boolean.
+
+    Examples are `1e+06`, `08`, `0o17` and `y`.
+    """
 
     __slots__ = ()
 
@@ -283,7 +298,7 @@ class _Ambiguous(str):
     )
 
     def value(self) -> bool | float:
-        """What kubectl sends for it."""
+        """Return the boolean or number that kubectl would send for this scalar."""
         if self.isalpha():
             return self in ("y", "Y")
         return int(self, 8) if "o" in self else float(self)
@@ -295,7 +310,7 @@ _Loader.add_implicit_resolver("!ambiguous", _Ambiguous.FORM, list("yYnN+-.012345
 
 
 def _items(tree: object) -> Iterator[tuple[str, Tree]]:
-    """(kind, object) of a document; the items of a ServiceList may leave their kind out."""
+    """Yield (kind, object) for each object in a document. Items of a list such as ServiceList may omit their kind."""
     if not isinstance(tree, dict):
         yield "", {}
         return
@@ -310,7 +325,7 @@ def _items(tree: object) -> Iterator[tuple[str, Tree]]:
 
 
 def _put(store: dict[str, T], tree: Tree, model: type[T], namespace: str) -> str:
-    """Decode one object into a store; its key there. Raises msgspec.ValidationError that names the field."""
+    """Decode an object into `store` and return its key. Raises msgspec.ValidationError, which names the field."""
     metadata = part(tree, "metadata")
     if not metadata.get("name"):
         raise msgspec.ValidationError("metadata.name is missing")
@@ -322,9 +337,10 @@ def _put(store: dict[str, T], tree: Tree, model: type[T], namespace: str) -> str
 
 
 def _as_stored(value: object, *, exact: bool = False) -> object:
-    """A manifest as the API server has it after kubectl: null is the default, keys are text, and 4.2e+09 is a whole number.
+    """Normalise a manifest as kubectl and the API server would.
 
-    An ambiguous word stays text, unless `exact` or below a resource's `spec`.
+    Null fields are dropped, keys become strings, and whole floats such as 4.2e+09 become integers. An ambiguous scalar
+    such as `y` or `08` stays a string, except with `exact` or inside the `spec` of a metallb.io resource.
     """
     if isinstance(value, dict):
         ours = "spec" in value and in_group(value)
@@ -338,7 +354,7 @@ def _as_stored(value: object, *, exact: bool = False) -> object:
     if isinstance(value, list):
         entries = []
         for inner in value:
-            entries.append(_as_stored(inner, exact=exact))  # noqa: PERF401 - the same
+            entries.append(_as_stored(inner, exact=exact))  # noqa: PERF401 - saves a stack frame
         return entries
     if exact and isinstance(value, _Ambiguous):
         value = value.value()
@@ -357,7 +373,7 @@ def _ingress_texts(tree: Tree) -> list[str]:
 
 
 def _as_slice(endpoints: Endpoints) -> EndpointSlice:
-    """What the API server mirrors an Endpoints object into."""
+    """Convert an Endpoints object to the EndpointSlice that Kubernetes would mirror it into."""
     found = [
         Endpoint([address.ip], EndpointConditions(ready=ready), address.node_name)
         for subset in endpoints.subsets or ()

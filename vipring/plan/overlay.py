@@ -25,19 +25,22 @@ _SETTINGS: Final = {
     "vrf": "VRF",
     "bfd": "BFD",
 }
-"""Fields of `Peer` whose names do not speak for themselves."""
+"""Display names for the fields of `Peer` whose identifiers would read badly in a message."""
 
 
 def overlaid(present: Objects, changed: Objects, plan: Callable[[Objects], PlanResult]) -> PlanResult:
-    """The plan of `changed`, with its `changes`. Services begin with the addresses that the plan of `present` gives them."""
+    """Return the plan for `changed`, with its differences from the plan for `present` in `changes`.
+
+    Services start with the addresses that the plan for `present` assigns them.
+    """
     before = plan(present)
     for key, allocation in before.allocations.items():
         status = ServiceStatus(LoadBalancerStatus([LoadBalancerIngress(ip) for ip in allocation.ips]))
         changed.services[key] = msgspec.structs.replace(changed.services[key], status=status)
     after = plan(changed)
-    # Processes that run go on with the last good configuration.
+    # A rejected configuration changes nothing, because running processes keep the last valid one.
     after.changes = [] if after.refused else list(_changes(before, after))
-    # What nobody announces already is not the overlay's fault.
+    # An address that was already unannounced before the overlay is only a warning.
     known, lines = set(before.unannounced or ()), after.unannounced or ()
     after.remarks += [line for line in lines if line in known]
     new = [line for line in lines if line not in known]
@@ -71,7 +74,7 @@ def _changes(before: PlanResult, after: PlanResult) -> Iterator[Change]:
             yield Change("interfaces", address, sorted(known) or ["all"], sorted(names) or ["all"])
     yield from _resets(before, after)
     if after.bgp_refused:
-        # Speakers that run keep the last good version of each invalid object.
+        # Report no route changes: running speakers keep the last valid version of each invalid BGP object.
         return
     differing = {
         peer
@@ -88,7 +91,7 @@ def _changes(before: PlanResult, after: PlanResult) -> Iterator[Change]:
 
 
 def _resets(before: PlanResult, after: PlanResult) -> Iterator[Change]:
-    """The sessions that end and are opened again. No reason shows a value: it may be a password."""
+    """Yield the BGP sessions that the change resets. Reasons name settings but no values, which may be passwords."""
     causes = cache(reset_by)
     nodes: dict[tuple[str, str], list[str]] = {}
     for session, peer in after.details.sessions.items():

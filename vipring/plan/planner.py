@@ -1,7 +1,7 @@
-"""`vipring plan`: what controller and speakers would do with the objects in some files, by running their own code.
+"""`vipring plan`: predicts what controller and speakers would do with a set of objects, by running their code.
 
-Objects go through the controller's Reconciler and the speaker's Decider, exactly as watches feed them; there is no second
-copy of any rule here.
+Objects are fed to the controller's Reconciler and the speaker's Decider exactly as watches would feed them, so no rule
+is duplicated here.
 """
 
 from __future__ import annotations
@@ -48,18 +48,20 @@ from vipring.plan.resources import Configured, configured, namespaces
 from vipring.plan.unannounced import Observed, announced
 
 LINE = 1000
-"""Characters of a message that are shown: more than any that a configuration of sane names brings about."""
+"""The maximum length of a message in characters. Only unreasonably long names make a message exceed it."""
 _SAID_BY_SPEAKERS = frozenset({"otherLoadBalancerClass"})
-"""Speakers say more of these."""
+"""The reasons of controller Events that a plan omits, because the speakers' diagnosis has more detail."""
 
 
 class Allocation(msgspec.Struct, omit_defaults=True):
-    """The addresses of one LoadBalancer Service, one or one of each family, and their pool.
+    """The addresses of one LoadBalancer Service, at most one per IP family, and their pool.
 
-    `reason` says why it has none, or in a word why it lost the one in its status. It is `invalidRequest` where that one stays
-    because nobody can tell which address is asked for, and null for any other address kept or just given. `released` are addresses of its status that it loses, and `lost` says why in a sentence. `problem` is what keeps its
-    addresses from being announced, in the words of `vipring explain`. JSON has the last three only where there is something
-    to say.
+    `reason` explains why the Service has no address, or is a code for why it lost the address in its status. It is
+    `invalidRequest` if the old address is kept because the requested one is unclear, and null for any other kept or
+    new address.
+
+    `released` has the status addresses that the Service loses, and `lost` explains why in a sentence. `problem` is the
+    `vipring explain` code for why its addresses are not announced. JSON omits these three fields when empty.
     """
 
     ips: list[str]
@@ -71,7 +73,10 @@ class Allocation(msgspec.Struct, omit_defaults=True):
 
 
 class OwnerPlan(msgspec.Struct):
-    """Who announces one layer 2 address: `node` is the first of `ranking`; a reason for every node not in it."""
+    """The election result for one layer 2 address.
+
+    `node` is the owner, the first in `ranking`. `excluded` has the reason for each node that is not ranked.
+    """
 
     node: str | None
     ranking: list[str]
@@ -79,9 +84,9 @@ class OwnerPlan(msgspec.Struct):
 
 
 class PoolPlan(msgspec.Struct):
-    """One pool: how many addresses it can hand out, how many of them are used then, also for each family, and its ranges.
+    """One pool's ranges, its `capacity`, and the number of `addresses` in use, in total and per IP family.
 
-    `protocols` are all by which it is advertised. `protocol` is the first of them, or empty.
+    `protocols` lists all protocols that advertise the pool. `protocol` is the first of them, or empty.
     """
 
     name: str
@@ -115,9 +120,10 @@ class Change(msgspec.Struct):
 
 @dataclass(slots=True)
 class Details:
-    """What only an overlay compares: sessions by node and peer, and by address the interfaces of its owner, empty for all.
+    """Plan data that is used only to compute the changes for --overlay.
 
-    `stored`: the plan is that of the stored last valid pools.
+    `sessions` has the settings of each BGP session. `interfaces` maps each address to its owner's announcing
+    interfaces; an empty set means all. `stored` means that the plan uses the saved copy of the last valid pools.
     """
 
     sessions: dict[NodeSession, Peer] = field(default_factory=dict)
@@ -126,15 +132,16 @@ class Details:
 
 
 class PlanResult(msgspec.Struct, dict=True):
-    """Allocations by `namespace/name`, owners by address, and what is wrong, one line each.
+    """The result of `vipring plan`: allocations by `namespace/name`, owners by address, and one-line errors.
 
-    `remarks` are lines on what is right and yet good to know. `order` is the order of election that counts. `routes` are those
-    that each node announces by BGP, by node and address of the peer. `source` is the kind of configuration in force, and
-    `refused` says that running processes would not take it. JSON has `changes` only with an overlay.
+    `remarks` are warnings. `order` is the election algorithm in use. `routes` has the BGP routes by node and peer
+    address. `source` is the kind of the active configuration, and `refused` means that running processes would reject
+    it. JSON has `changes` only with an overlay.
 
-    `peers` summarises `routes` by peer. `unannounced` has a line for each address that nobody announces; the command counts
-    them among the errors. `bgp_refused`: BGP objects are invalid, and the rest applies. `shares` has each node's
-    fraction of the new connections of each spread address. JSON leaves these out where empty.
+    JSON omits the following fields when empty. `peers` summarises `routes` by peer. `unannounced` has a line for each
+    address that no node announces; the command reports them as errors if there are no others. `bgp_refused` means that
+    BGP objects are invalid, while the rest applies. `shares` has each node's fraction of the new connections to each
+    spread address.
     """
 
     allocations: dict[str, Allocation]
@@ -152,11 +159,11 @@ class PlanResult(msgspec.Struct, dict=True):
     bgp_refused: bool | msgspec.UnsetType = msgspec.UNSET
     shares: dict[str, dict[str, float]] | msgspec.UnsetType = msgspec.UNSET
     findings: list[Finding] | msgspec.UnsetType = msgspec.UNSET
-    """Those of `status` about the configuration and the Services. Only `--live` without files has them."""
+    """The findings of `vipring status` on the configuration and the Services. Set only for `--live` without files."""
 
     @cached_property
     def details(self) -> Details:
-        """No field, since it holds passwords and must stay out of JSON."""
+        """Extra data for --overlay. It is not a struct field, because it holds passwords and must stay out of JSON."""
         return Details()
 
 
@@ -174,15 +181,20 @@ def plan(
     has_crds: bool = False,
     heed_cordon: bool = False,
 ) -> PlanResult:
-    """What the cluster of `objects` comes to, as after a restart of controller and speakers.
+    """Compute the allocations and announcements for `objects`, as after a restart of controller and speakers.
 
-    `members` are the nodes with a live speaker; if None those of the speaker pods, and without such pods all Nodes. Without
-    Nodes too, the ring counts as off. With members and no Node among the objects, every member counts as a healthy Node.
-    `order` is the speakers' `--order`; without it the speaker pods decide, as they do in a speaker. `ignore_exclude_label` is
-    the speakers' `--ignore-exclude-lb` where no pod of vipring tells it. The next four are the flags `--config`, `--namespace`,
-    `--lb-class` and `--default-local-pref`; pods tell them too. `observe` asks running speakers, and is called only for BGP and `interfaces`.
-    `has_crds`: the cluster has the metallb.io CRDs, so a missing configuration is a missing IPAddressPool.
-    `heed_cordon`: the speakers have `--cordon-is-maintenance`, whatever their pods tell.
+    `members` are the nodes with a live speaker. They default to the nodes of the speaker Pods, or else to all Nodes.
+    If there are no Nodes either, the ring counts as disabled. If there are members but no Node objects, every member
+    counts as a healthy Node.
+
+    `order` is the speakers' `--order`; by default it is detected from the speaker Pods, as in a speaker.
+    `ignore_exclude_label` is their `--ignore-exclude-lb`, and applies only if there is no vipring speaker Pod.
+    `config_name`, `namespace`, `lb_class` and `default_local_pref` override the Pods' flags `--config`, `--namespace`,
+    `--lb-class` and `--default-local-pref`. `heed_cordon` assumes `--cordon-is-maintenance`, whatever the Pods' flags
+    are.
+
+    `observe` queries the running speakers, and is called only if advertisements use BGP or name interfaces. `has_crds`
+    means that the metallb.io CRDs are installed, so a missing configuration is reported as a missing IPAddressPool.
     """
     running = installed(objects.pods.values())
     config_name = config_name or running.config_name or CONFIG_NAME
@@ -193,7 +205,7 @@ def plan(
         chosen = replace(chosen, errors=(f"{no_pool(chosen.namespace)}: nothing is allocated or announced",))
     both = configured(objects, chosen, namespace, lb_class)
     stored = isinstance(both.reading.found, Refusal) and both.reading.found.stored
-    # No grace period ends while the pools are refused.
+    # While the pools are invalid, an address without a pool keeps its grace period and is not released.
     core = Reconciler(lb_class, GRACE_S if stored else 0.0)
     core.config_name = config_name
     steps = _reconcile(core, objects, both)
@@ -274,7 +286,7 @@ def plan(
 
 
 def _waiting_for_controller(objects: Objects, allocations: Mapping[str, Allocation]) -> list[str]:
-    """A line on the Services of a cluster without a controller that only the plan gives an address."""
+    """Return a warning about existing Services that lack their planned address because no controller is running."""
     waiting = [
         key
         for key, each in allocations.items()
@@ -293,12 +305,12 @@ def _has_config_key(objects: Objects) -> bool:
 def _configuration_says(
     core: Reconciler, objects: Objects, chosen: Chosen, both: Configured, lb_class: str
 ) -> tuple[list[str], list[str], bool]:
-    """What is wrong in the files and their configuration, remarks on it, and whether running processes refuse it."""
+    """Return the errors and warnings on files and configuration, and whether running processes would reject it."""
     errors, remarks = [*objects.errors, *both.errors], list(both.remarks)
     of_config_map = both.reading.source == "configmap"
     refused = core.refusal is not None and not core.refusal.bgp_only
     if of_config_map:
-        # A file that cannot be read may hold the configuration.
+        # Do not report a missing ConfigMap if a file has errors, because that file may contain it.
         errors += () if objects.errors else chosen.errors
         remarks += chosen.remarks
         if core.config_error is not None:
@@ -321,7 +333,7 @@ def _configuration_says(
 def _controller_says(
     core: Reconciler, steps: Sequence[Step], objects: Objects, errors: list[str], remarks: list[str]
 ) -> None:
-    """Add what is wrong with Services for the controller, and what else it warns of."""
+    """Append the controller's errors about Services to `errors`, and its warnings to `remarks`."""
     waiting: dict[str, str] = {}
     for step in steps:
         key = step.service.metadata.key
@@ -336,7 +348,7 @@ def _controller_says(
     for key, why in sorted(core.lacking.items()):
         one_only.setdefault(why, []).append(key)
     remarks += [f"{few(keys)}: one address, where two should be: {why}" for why, keys in one_only.items()]
-    # Some got an address later, once another was free.
+    # Report only Services that are still pending. Others got an address later, after one was released.
     errors += [message for key, message in waiting.items() if key in core.pending]
     headless = dict.fromkeys(
         step.service.metadata.key for step in steps if step.outcome.obstacle == "noClusterIP"
@@ -353,12 +365,12 @@ def _controller_says(
 
 
 def _named(key: str, message: str) -> str:
-    """The text of an Event, which hangs on its Service, as a line that stands alone."""
+    """Prefix an Event's message with the key of its Service, unless the message already names the Service."""
     return message if f'"{key}"' in message else f"{shown(key)}: {message}"
 
 
 def _reconcile(core: Reconciler, objects: Objects, both: Configured) -> list[Step]:
-    """All that the controller does until nothing is left to do."""
+    """Feed the objects to the controller's reconciler, run it until it is idle, and return all its steps."""
     for key in sorted(objects.services):
         core.set_service(slim_service(objects.services[key]))
     for each in namespaces(objects):
@@ -368,7 +380,8 @@ def _reconcile(core: Reconciler, objects: Objects, both: Configured) -> list[Ste
     steps: list[Step] = []
     while look := list(iter(core.step, None)):
         steps += look
-        # The controller goes on while its writes are on their way: an address that is given up is free only after them.
+        # Confirm status writes only after the batch, because the real controller continues while they are in flight. A
+        # released address is free only after its write.
         for step in look:
             if step.write:
                 annotations = annotations_for(step.outcome, core.allocator)
@@ -380,7 +393,7 @@ def _reconcile(core: Reconciler, objects: Objects, both: Configured) -> list[Ste
 def _allocation(
     service: Service, steps: Sequence[Step], decider: Decider, lb_class: str, problem: str | None
 ) -> Allocation:
-    """What the steps of a service came to."""
+    """Summarise the controller's reconcile steps for one Service as its final allocation."""
     before = [entry.ip for entry in service.status.load_balancer.ingress if entry.ip]
     if not is_ours(service, lb_class):
         return Allocation(
@@ -403,7 +416,7 @@ def _allocation(
 
 
 def _excluded_remarks(objects: Objects) -> list[str]:
-    """Which Nodes announce nothing although `--ignore-exclude-lb` was given: the running speakers lack it."""
+    """Return a warning about Nodes that stay excluded because the running speakers lack `--ignore-exclude-lb`."""
     labelled = [name for name, node in sorted(objects.nodes.items()) if EXCLUDE_LABEL in node.metadata.labels]
     if not labelled:
         return []
@@ -414,7 +427,7 @@ def _excluded_remarks(objects: Objects) -> list[str]:
 
 
 def _order_remarks(dialect: CompatibilityMode) -> list[str]:
-    """Why the order of v0.9 counts, and which speaker pods do not fit."""
+    """Return warnings on the election algorithm: why v0.9's applies, and Pods with an unknown or conflicting one."""
     because = [f"the order of election is {dialect.order}: {dialect.because}"]
     return [
         *(because if dialect.order is Order.V09 and not dialect.given else ()),
@@ -430,14 +443,14 @@ def _decide(
     outcomes: dict[str, Outcome],
     live: Sequence[str] | None,
 ) -> None:
-    """Let the speakers' part decide, once the controller's statuses are written."""
+    """Feed the objects, with the controller's allocations, to the speakers' Decider and run it until it is idle."""
     if config is not None:
         decider.set_config(config)
     unseen = [Node(metadata=ObjectMeta(name=name)) for name in live or ()]
     for node in objects.nodes.values() or unseen:
         decider.set_node(node)
     decider.set_members(live, "plan")
-    # Files do not tell whether a relay works.
+    # Assume that every node can relay IPv4 and IPv6, because the objects do not show whether it can.
     decider.set_relay_reports(dict.fromkeys(live or (), RelayReport(frozenset({4, 6}))))
     for piece in objects.service_slices():
         decider.set_slice(slim_slice(piece))

@@ -23,7 +23,7 @@ _UNANNOUNCED: Final = {
 
 
 def plan(console: Console, result: PlanResult, *, all_routes: bool = False) -> None:
-    """Allocations, owners, pools, remarks and errors of a plan. With an overlay its changes take the place of the tables.
+    """Print a plan's allocations, owners, pools, warnings and errors. With an overlay, changes replace the tables.
 
     Routes are summarised by peer, unless `all_routes` is set.
     """
@@ -45,7 +45,7 @@ def plan(console: Console, result: PlanResult, *, all_routes: bool = False) -> N
 
 
 def _by_peer(changes: Sequence[Change]) -> Iterator[Change]:
-    """The changes, with one entry in place of many that concern the routes to one peer."""
+    """Yield the changes, and collapse many route changes for one BGP peer into a single entry."""
     routes: dict[tuple[str, str], list[Change]] = {}
     for each in changes:
         if each.what in ("route", "attributes"):
@@ -136,11 +136,11 @@ def _routes(console: Console, result: PlanResult) -> None:
 
 
 def _reason(allocation: Allocation) -> str:
-    """All that is to say of a Service's address."""
+    """Return a Service's REASON cell: why its address is missing, lost or not announced."""
     lost = f"loses {', '.join(allocation.released)}" if allocation.released else ""
     if allocation.lost:
         lost = f"{lost}: {allocation.lost}" if lost else allocation.lost
-    # The word for the loss is for programs where a sentence says the same.
+    # Omit the reason code if the sentence in `lost` already explains the loss of the address.
     reason = (
         ""
         if allocation.lost and (allocation.ips or allocation.reason == allocation.lost)
@@ -153,7 +153,7 @@ def _reason(allocation: Allocation) -> str:
 
 
 def _excluded(owner: OwnerPlan) -> str:
-    """The nodes that cannot announce an address: each with its reason, or a few for each reason."""
+    """Format the nodes that cannot announce an address with their reasons. Many nodes are grouped by reason."""
     if len(owner.excluded) <= FEW:
         return "  ".join(f"{node} {reason}" for node, reason in sorted(owner.excluded.items())) or "-"
     by_reason: dict[str, list[str]] = {reason: [] for reason in dict.fromkeys(owner.excluded.values())}

@@ -1,4 +1,4 @@
-"""The `metallb.io` resources among the objects of some files, and the Secrets and Namespaces that they refer to. Pure."""
+"""Loads `metallb.io` resources from files, with the Secrets and Namespaces that they refer to. Pure."""
 
 from __future__ import annotations
 
@@ -49,21 +49,24 @@ class Filed(NamedTuple):
 
 @dataclass(slots=True)
 class ResourceFiles:
-    """Resources by kind and `namespace/name`, Secrets by the latter, Namespaces by name."""
+    """The loaded metallb.io resources by kind and `namespace/name`, Secrets by `namespace/name`, and Namespaces."""
 
     resources: dict[tuple[Kind, str], Filed] = field(default_factory=dict)
     secrets: dict[str, Secret] = field(default_factory=dict)
     namespaces: dict[str, Namespace] = field(default_factory=dict)
 
     def add(self, kind: str, tree: object, where: str) -> None:
-        """Take over an object for which `belongs` holds. Raises msgspec.ValidationError for a resource alone."""
+        """Store a metallb.io resource, a Secret or a Namespace.
+
+        An invalid resource raises msgspec.ValidationError. An invalid Secret or Namespace does not.
+        """
         if kind in KINDS:
             resource = msgspec.convert(tree, Resource)
             if not resource.metadata.name:
                 raise msgspec.ValidationError("metadata.name is missing")
             self.resources[KINDS[kind], resource.metadata.key] = Filed(KINDS[kind], resource, where)
             return
-        # Most Secrets belong to other programs, and some are encrypted in their files.
+        # Ignore decoding errors: most Secrets belong to other programs, and some are encrypted in their files.
         with suppress(msgspec.ValidationError):
             if kind == "Secret":
                 secret = _secret(tree)
@@ -74,7 +77,7 @@ class ResourceFiles:
 
 
 def _secret(tree: object) -> Secret:
-    """A Secret. One whose data cannot be read has none, which is an error of the BGPPeers that name it."""
+    """Decode a Secret. Undecodable data is dropped, which causes an error only for BGPPeers that refer to it."""
     try:
         return msgspec.convert(_unwrapped(tree), Secret)
     except msgspec.ValidationError:
@@ -82,7 +85,7 @@ def _secret(tree: object) -> Secret:
 
 
 def _unwrapped(secret: object) -> object:
-    """A Secret without the line breaks in its base64, which the API server passes over."""
+    """Return a Secret without the line breaks in its base64 values, which the API server ignores."""
     if not isinstance(secret, dict) or not isinstance(data := secret.get("data"), dict):
         return secret
     joined = {
@@ -92,18 +95,21 @@ def _unwrapped(secret: object) -> object:
 
 
 def belongs(kind: str, tree: Tree) -> bool:
-    """Whether `ResourceFiles` takes this object."""
+    """Return whether the object is a metallb.io configuration resource, a Secret or a Namespace."""
     if kind in ("Secret", "Namespace"):
         return tree.get("apiVersion") == "v1"
     return KINDS.get(kind) in CONFIGURING and in_group(tree)
 
 
 def in_group(tree: Tree) -> bool:
-    """Whether an object means to be one of `metallb.io`. The operator's own kind configures no address, and is not."""
+    """Return whether an object is meant to be in the API group `metallb.io`, even if its apiVersion is mistyped.
+
+    The operator's kind `MetalLB` is excluded, because it configures no address.
+    """
     if tree.get("kind") == _OPERATORS:
         return False
     group = str(tree.get("apiVersion", "")).strip().lower().partition("/")[0]
-    # Other programs have kinds of these names too, each in a group of its own.
+    # Other projects use the same kind names, so only a group without a dot or similar to "metallb" counts as a typo.
     mistyped = "." not in group or group.startswith(("metallb", "metalb"))
     return group == GROUP or (mistyped and KINDS.get(str(tree.get("kind"))) in CONFIGURING)
 
@@ -147,7 +153,7 @@ def _wrong_label(metadata: Tree) -> str | None:
 
 
 def refused_change(kind: str, present: Tree, changed: Tree) -> str | None:
-    """Why the API server would refuse to make one resource of the other."""
+    """Return why the API server would reject the update from `present` to `changed`, or None."""
     before, after = (
         isinstance(spec := tree.get("spec"), dict) and spec.get("enableGracefulRestart")
         for tree in (present, changed)

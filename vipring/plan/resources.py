@@ -1,4 +1,4 @@
-"""Which resources `vipring plan` takes, and which of them have no effect in this cluster. Pure."""
+"""Selects the metallb.io resources that `vipring plan` uses, and warns about any that have no effect. Pure."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from vipring.plan.resourcefiles import Filed
 
 
 class Configured(NamedTuple):
-    """What is in force, the namespace that it is read in, and lines on the resources."""
+    """The active configuration, the namespace that it is read from, and errors and warnings about the resources."""
 
     reading: Reading
     namespace: str
@@ -33,7 +33,10 @@ class Configured(NamedTuple):
 
 
 def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class: str) -> Configured:
-    """The configuration of both sources. `namespace` is the one that vipring reads, if that is known."""
+    """Determine the active configuration from the ConfigMap and the metallb.io resources.
+
+    `namespace` is the namespace that vipring reads, if it is known.
+    """
     found = objects.custom
     remarks: list[str] = []
     home = namespace or chosen.namespace
@@ -47,7 +50,7 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class
             "this plan holds only if controller and speakers run there too"
         )
     sources, files = Sources(lb_class), {}
-    # One without a namespace comes last: with `kubectl apply -n` it replaces the cluster's.
+    # Process resources without a namespace last: with `kubectl apply -n`, they replace the cluster's versions.
     for kind, resource, file in sorted(
         found.resources.values(), key=lambda each: not each.resource.metadata.namespace
     ):
@@ -115,7 +118,7 @@ def _index(objects: Iterable[ObjectMeta]) -> LabelIndex:
 
 
 def _unmatched(objects: Objects, valid: Sequence[Filed]) -> Iterator[str]:
-    """A line for each selector that selects nothing."""
+    """Yield a warning for each label selector in the resources that matches no object."""
     nodes = "Node", _index(each.metadata for each in objects.nodes.values())
     candidates = {
         "nodeSelectors": nodes,

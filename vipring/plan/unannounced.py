@@ -1,4 +1,4 @@
-"""Which addresses of a plan do not reach their clients. Pure."""
+"""Finds the addresses of a plan that clients could not reach, and the reasons. Pure."""
 
 from __future__ import annotations
 
@@ -21,24 +21,28 @@ from vipring.health.wording.subnets import USUAL_LENGTH, subnets_of, without_lay
 from vipring.plan.objectfiles import Objects
 
 NO_SESSION: Final = "noSession"
-"""The problem of an address whose routes would all go over sessions that are down."""
+"""The problem code for an address whose routes would all use BGP sessions that are down."""
 NO_INTERFACE: Final = "noInterface"
-"""The problem of an address whose owner has none of the interfaces that its L2Advertisements name."""
+"""The problem code for an address whose owner has none of the interfaces that its L2Advertisements name."""
 
 
 @dataclass(frozen=True, slots=True)
 class Observed:
-    """What running speakers say. `down` are the sessions that are not established: node and peer as in /status."""
+    """The state that running speakers report. `down` has the unestablished BGP sessions, named as in /status."""
 
     down: Collection[NodeSession] = frozenset()
     subnets: list[Network] = field(default_factory=list)
     remarks: tuple[str, ...] = ()
     interfaces: Mapping[str, Collection[str]] = field(default_factory=dict)
-    """By node, those on which its speaker can answer ARP or NDP."""
+    """The interfaces on which each node's speaker can answer ARP or NDP, by node name."""
 
 
 def observed(statuses: Collection[SpeakerStatus], unanswered: Collection[str], *, sessions: bool) -> Observed:
-    """What these statuses add to a plan. `unanswered` are nodes. `sessions`: their present state counts."""
+    """Extract the state that a plan needs from the speakers' statuses.
+
+    `unanswered` has the nodes whose speaker did not respond. The state of BGP sessions is used only if `sessions` is
+    true.
+    """
     interfaces = {
         each.node: {*each.responder.interfaces, *(each.ndp.interfaces if each.ndp else ())}
         for each in statuses
@@ -63,9 +67,10 @@ def observed(statuses: Collection[SpeakerStatus], unanswered: Collection[str], *
 
 
 class Announced(NamedTuple):
-    """`problems` has every LoadBalancer Service, with the reason why none of its addresses is announced, or None.
+    """The planned BGP routes, and the Services and addresses that would not be announced.
 
-    `unannounced` has a line for each address that nobody announces.
+    `problems` maps every LoadBalancer Service to the reason why none of its addresses is announced, or to None.
+    `unannounced` has a message for each address that no node announces.
     """
 
     bgp: BgpPlan
@@ -82,7 +87,10 @@ def announced(
     nodes_known: bool,
     only_controller: bool,
 ) -> Announced:
-    """What follows from the speakers' decisions. `only_controller`: vipring is installed without speakers."""
+    """Derive the BGP routes and the unannounced addresses from the speakers' decisions.
+
+    `only_controller` means that vipring is installed without speakers.
+    """
     pools = decider.config.pools if decider.config is not None else ()
     confined = any(
         isinstance(each, Layer2Advertisement) and each.interfaces
@@ -118,10 +126,10 @@ def announced(
 def _speakers_remarks(
     decider: Decider, objects: Objects, diagnoses: Mapping[str, Diagnosis], said: Sequence[str]
 ) -> list[str]:
-    """What speakers find unusual, in the words of `vipring explain` and of Events. Lines in `said` are left out."""
+    """Return the speakers' warnings, worded as in `vipring explain` and Events, except for the lines in `said`."""
     found = dict.fromkeys(decider.pools_over_nodes().values())
     if decider.addresses() and not (objects.slices or objects.endpoints):
-        # Only objects of a cluster have a uid.
+        # Only objects read from a cluster have a uid, so without one the input consists of manifests.
         unknown = not any(service.metadata.uid for service in objects.services.values())
         also = ", and which addresses other Services of the cluster have is not known" if unknown else ""
         found[f"the files hold no EndpointSlices: without endpoints nobody announces an address{also}"] = None
@@ -135,7 +143,10 @@ def _speakers_remarks(
 def _problems(
     decider: Decider, key: str, routed: Container[Address], seen: Observed
 ) -> dict[Address, str | None]:
-    """For each address of a Service why nobody announces it, or None. `routed` are those to which a peer gets a route."""
+    """Map each address of a Service to the reason why it is not announced, or to None.
+
+    `routed` has the addresses that are advertised to at least one BGP peer.
+    """
     found = {}
     for address in pooled_addresses(decider, key):
         problem, owner = address_problem(decider, key, address), decider.owner(address)
@@ -182,7 +193,7 @@ def _unannounced(
 
 
 def _in_node_subnets(decider: Decider, objects: Objects, seen: Observed) -> Iterator[str]:
-    """A remark for each pool with addresses that only BGP announces, though they lie in a subnet of the nodes."""
+    """Yield a warning for each pool with addresses that are in a node subnet but are announced only by BGP."""
     config = decider.config
     if config is None or not (pools := [pool for pool in config.pools if BGP in pool.protocols]):
         return
@@ -215,7 +226,7 @@ def _internal_addresses(objects: Objects) -> Iterator[Address]:
 
 
 def _widest(networks: Collection[Network]) -> list[Network]:
-    """Those that lie in no other one."""
+    """Return the networks that are not contained in another one of `networks`."""
     found: list[Network] = []
     for each in sorted(networks, key=lambda each: (each.version, int(each.network_address), each.prefixlen)):
         if not found or each.network_address not in found[-1]:
