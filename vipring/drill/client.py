@@ -25,11 +25,17 @@ from vipring.drill.replies import ANSWER, TIMEOUT, UNFOLLOWED, Answers, Wait
 from vipring.drill.target import Door
 
 LATE_S: Final = 0.02
-"""A longer delay counts as a stall of this process. With a lower value, ordinary jitter would count too."""
+"""A tick that is later than this counts as a stall of this process.
+
+With a lower value, ordinary jitter would count too.
+"""
 MOST_FOLLOWED: Final = 400
-"""So many requests stay open after their timeout. With the command's MOST_OPEN, they fit the usual 1024 file descriptors."""
+"""The maximum number of timed-out requests that are kept open to record their final outcome.
+
+Together with `command.MOST_OPEN`, it fits the usual limit of 1024 file descriptors.
+"""
 _OTHER_FILES: Final = 64
-"""So many file descriptors are left to the rest of the process."""
+"""The number of file descriptors reserved for the rest of the process."""
 _RESET: Final = struct.pack("ii", 1, 0)
 _READ_BYTES: Final = 65536
 
@@ -42,15 +48,16 @@ class _Request:
 
 
 class Client:
-    """At each tick it opens a connection and ends it, asks a website on a new connection, or sends a question by UDP.
+    """Sends one request per tick: a bare TCP connect, an HTTP request on a new connection, or a UDP datagram.
 
-    With `forget` it deletes its own machine's neighbour entry of the address again and again, as far as it may: `forgets` says
-    whether it does. So it is served like a client that has to ask who has the address.
+    With `forget`, it repeatedly deletes the local ARP/NDP entry of the address, to behave like a new client that must
+    resolve it. That needs privileges; `forgets` is true once a deletion has succeeded.
 
-    Every request that was sent before `settled` has been answered or has failed. `failure` and `response` are the latest ones.
+    Every request sent before the time `settled` has been answered or has failed. `failure` and `response` hold the
+    latest results.
 
-    A request fails after `timeout_s`. By TCP it is still followed until it is `hang_timeout_s` old, as a browser would wait.
-    What becomes of it then changes only `answers.ended`.
+    A request fails after `timeout_s`. A TCP request still stays open until it is `hang_timeout_s` old, as in a
+    browser. Its late outcome is recorded only in `answers.ended`.
     """
 
     def __init__(
@@ -94,7 +101,10 @@ class Client:
         self._thread.join(2.0)
 
     def snapshot(self) -> Answers:
-        """What it knows so far. Read `settled` first. Raises DrillError if the client has ended by itself."""
+        """Return a copy of the results so far. Raises DrillError if the client's thread has crashed.
+
+        Read `settled` before this call, so that the copy is complete up to that time.
+        """
         if self._thread.ident and not self._thread.is_alive() and not self._over.is_set():
             raise DrillError("the drill's client has crashed, so nothing more is measured")
         found = self.answers
@@ -108,7 +118,7 @@ class Client:
         )
 
     def stop_asking(self) -> None:
-        """Send no further request. Those that are open go on."""
+        """Stop sending new requests. Requests in flight continue."""
         self._asking = False
 
     def _run(self) -> None:
@@ -131,7 +141,7 @@ class Client:
         self._selector.close()
 
     def _held_up(self, now: float, seconds: float) -> None:
-        """A request must not time out because this process did not run."""
+        """Record a stall of this process, and extend all deadlines so that the stall causes no timeout."""
         self.answers.held_up.append((now, seconds))
         for request in (*self._open.values(), *self._followed.values()):
             request.deadline += seconds
@@ -161,7 +171,7 @@ class Client:
                 self._fail(number, _failure(error))
 
     def _advance(self, number: int, request: _Request) -> None:
-        """The request's socket is ready. Raises OSError."""
+        """Continue a request whose socket has become readable or writable. Raises OSError."""
         sock = request.sock
         if request.exchange is not None:
             request.exchange.receive(sock.recv(_READ_BYTES))
@@ -189,7 +199,8 @@ class Client:
             return
         self.response, self.answers.answered[number] = response, now
         self._end(number, ANSWER, now)
-        # Right after an answer: a gap that begins here begins for other programs of this machine at the same time.
+        # Delete the ARP/NDP entry right after a reply, so that the measured gap begins at the moment when other
+        # programs on this machine lose the address too.
         if self._neighbour is not None and self._neighbour.forget(now):
             self.forgets = True
 
@@ -222,14 +233,17 @@ class Client:
         with contextlib.suppress(KeyError, ValueError):
             self._selector.unregister(sock)
         if self._door.protocol == "TCP":
-            # A reset: thousands of them would otherwise wait for their end, here and on the node.
+            # Close with RST. Otherwise thousands of closed connections would linger, here and on the node.
             with contextlib.suppress(OSError):
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET)
         sock.close()
 
 
 def _most_followed(in_flight: int) -> int:
-    """Old requests must not take the file descriptors of new ones, which would then fail. macOS allows only 256."""
+    """Return how many timed-out requests may stay open within the limit on file descriptors.
+
+    They must leave enough descriptors for new requests, which would otherwise fail. macOS allows only 256.
+    """
     allowed, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     return min(MOST_FOLLOWED, allowed - in_flight - _OTHER_FILES)
 

@@ -1,4 +1,4 @@
-"""What a drill asks of the API server, and which rights it needs there."""
+"""The Kubernetes API calls of a drill, with the RBAC permission that each needs."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ LOG_LINES: Final = 20_000
 
 
 class Cluster:
-    """The Services and the speakers of one cluster. Everything raises DrillError."""
+    """Access to the Services and speakers of one cluster. Every method can raise DrillError."""
 
     def __init__(self, client: ApiClient, where: Where) -> None:
         self._client = client
@@ -28,7 +28,7 @@ class Cluster:
         self._pods = Ref("Pod", where.namespace).path
 
     async def service(self, key: str) -> Service:
-        """One Service."""
+        """Fetch a Service by `namespace/name`."""
         namespace, name = key.split("/")
         with _told(f"get services in {namespace}"):
             return await self._client.get(Ref("Service", namespace, name).path, Service)
@@ -44,13 +44,13 @@ class Cluster:
             return await ask(self._client, self._where, pods, service, lambda _: None)
 
     async def annotate(self, pod: str, value: str | None) -> None:
-        """Set the annotation of a speaker's pod, or take it away."""
+        """Set the annotation that makes a speaker exit abruptly, or remove it if `value` is None."""
         body = {"metadata": {"annotations": {ANNOTATION: value}}}
         with _told(f"patch pods in {self._where.namespace}"):
             await self._client.patch(f"{self._pods}/{pod}", body, RunningPod)
 
     async def log(self, pod: RunningPod, seconds: float, *, previous: bool = False) -> str:
-        """What a speaker has logged in the last seconds; `previous`: before it started anew."""
+        """Return the last `seconds` of a speaker's log. `previous` reads the container from before its restart."""
         with _told(f"get pods/log in {self._where.namespace}"):
             body = await self._client.raw(
                 "GET",
@@ -67,7 +67,7 @@ class Cluster:
 
 @contextmanager
 def _told(right: str) -> Iterator[None]:
-    """Turns what the API server says into a DrillError, which names the right that is missing."""
+    """Convert API errors to DrillError. For HTTP 403, the message names `right` as the missing permission."""
     try:
         yield
     except (ClusterError, SourceError) as error:

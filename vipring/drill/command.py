@@ -40,9 +40,12 @@ EXAMPLES = examples(
 )
 RATE: Final = 100
 WEBSITE_RATE: Final = 20
-"""Lower, because each request costs the website a handshake and a page."""
+"""The default requests per second with --url. It is low because each costs the website a handshake and a page."""
 MOST_OPEN: Final = 500
-"""So many requests may be within --request-timeout at once. Each needs a file descriptor, like the client's MOST_FOLLOWED."""
+"""The maximum number of requests in flight, which is --rate times --request-timeout.
+
+Each needs a file descriptor, as do the timed-out requests that `client.MOST_FOLLOWED` limits.
+"""
 
 
 def drill(

@@ -12,10 +12,13 @@ from typing import Final, NamedTuple
 from vipring.drill.target import Door
 
 COUNT: Final = 5
-"""Few, because some servers limit their idle connections."""
+"""The number of connections to hold open. It is small because some servers limit their idle connections."""
 KEEPALIVE_S: Final = 1
 JUDGED_AFTER_S: Final = 3 * KEEPALIVE_S + 1.0
-"""So long after a fault, three keepalives have had time for an answer. Earlier, a connection that hangs looks alive."""
+"""How long to wait after a fault before checking the connections, so that three keepalives can be answered.
+
+Before that, a hung connection looks alive.
+"""
 MAX_UNANSWERED: Final = 1
 """A connection with more unanswered keepalives than this is broken."""
 _CONNECT_S: Final = 1.0
@@ -26,7 +29,10 @@ _CLOSED: Final = 7
 
 
 class Outcome(NamedTuple):
-    """Connections that are still open, and those that were reset or hang. Those that the server closed are neither."""
+    """Counts of connections that are still open, and of connections that were reset or hang.
+
+    A connection that the server closed in order counts as neither.
+    """
 
     survived: int
     broken: int
@@ -36,7 +42,7 @@ NO_CONNECTIONS: Final = Outcome(0, 0)
 
 
 class OpenConnections(ExitStack):
-    """Holds connections to a TCP port while it is entered. It holds none for UDP, or without Linux's TCP_INFO."""
+    """A context manager that keeps TCP connections open. It opens none for UDP, or without Linux's TCP_INFO."""
 
     def __init__(self, address: str, way_in: Door) -> None:
         super().__init__()
@@ -45,7 +51,7 @@ class OpenConnections(ExitStack):
         self._sockets: list[socket.socket] = []
 
     def open(self) -> None:
-        """Connect. It blocks, and stops at the first failure."""
+        """Open the connections. The call blocks, and stops at the first failure."""
         with suppress(OSError):
             for _ in range(self._wanted):
                 held = self.enter_context(socket.create_connection(self._target, _CONNECT_S))
@@ -55,7 +61,7 @@ class OpenConnections(ExitStack):
                 self._sockets.append(held)
 
     def outcome(self) -> Outcome:
-        """What has become of the connections so far. Ask no sooner than JUDGED_AFTER_S after the fault."""
+        """Count the surviving and the broken connections. Call it no sooner than JUDGED_AFTER_S after the fault."""
         found = Counter(map(_fate, self._sockets))
         return Outcome(found["survived"], found["broken"])
 

@@ -1,7 +1,7 @@
-"""Why a drill is not played, or not to its end."""
+"""The exception for a drill that is refused or aborted."""
 
 from __future__ import annotations
 
 
 class DrillError(Exception):
-    """One line for the user that says the way out."""
+    """A drill was refused or aborted. The message is one line for the user, and includes the remedy."""

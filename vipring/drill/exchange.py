@@ -15,7 +15,7 @@ from vipring.drill.website import Website
 BODY_BYTES: Final = 256 * 1024
 """A response counts as complete after this much of its body."""
 LOGIN: Final = (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN)
-"""A protected website gives these answers when it works."""
+"""HTTP statuses that count as success, because a working website that requires a login returns them."""
 CERTIFICATE: Final = "certificate"
 
 
@@ -27,14 +27,17 @@ class Failure(NamedTuple):
 
 
 class Response(NamedTuple):
-    """The status and the Location header of a response that counts as an answer."""
+    """The status and the Location header of an HTTP response that counts as successful."""
 
     status: int
     location: str = ""
 
 
 class Exchange:
-    """Send what `take_output` returns, at first and after each `receive`, until there is a `result`."""
+    """The client side of one HTTP request and its response, without I/O.
+
+    Send the bytes from `take_output` at the start and after each `receive`, until `result` is set.
+    """
 
     def __init__(self, site: Website) -> None:
         self.result: Response | Failure | None = None
@@ -58,11 +61,11 @@ class Exchange:
             self._decrypt(self._tls)
 
     def take_output(self) -> bytes:
-        """What is to be sent now."""
+        """Return and clear the bytes that are waiting to be sent to the server."""
         return self._outgoing.read()
 
     def receive(self, data: bytes) -> None:
-        """Bytes from the server; none means that it has closed the connection. Never raises."""
+        """Process bytes from the server. Empty `data` means that it has closed the connection. Never raises."""
         try:
             if self._tls is not None and data:
                 self._incoming.write(data)

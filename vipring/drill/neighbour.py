@@ -1,4 +1,4 @@
-"""This machine's neighbour entry of an address: where it is on a segment of this machine, and how it is forgotten."""
+"""Looks up and deletes this machine's ARP/NDP cache entry for an address."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _PATIENCE_S: Final = 0.02
 
 
 class Neighbour:
-    """The entry of one address, of either family."""
+    """The local ARP/NDP cache entry of one IPv4 or IPv6 address."""
 
     def __init__(self, address: str) -> None:
         self._vip = ip_address(address).packed
@@ -22,7 +22,7 @@ class Neighbour:
         self._socket = _netlink()
 
     def forget(self, now: float) -> bool:
-        """Delete the entry when it is time and it is resolved; whether it was deleted."""
+        """Delete the ARP/NDP entry if it is resolved, at most once per FORGET_S. Return whether it was deleted."""
         if self._socket is None or now < self._due:
             return False
         self._due = now + FORGET_S
@@ -33,14 +33,14 @@ class Neighbour:
             self._socket.send(deletion(interface, self._vip))
             return deleted(self._socket.recv(4096))
         except OSError:
-            # Not allowed: everybody but root keeps the entry.
+            # Only root may delete a neighbour entry, so stop trying.
             self._socket.close()
             self._socket = None
             return False
 
 
 def on_segment(address: str) -> bool:
-    """Whether this machine has a resolved neighbour entry for the address itself."""
+    """Return whether the address is on a local segment, judged by a resolved ARP/NDP entry for it."""
     asking = _netlink()
     if asking is None:
         return False
@@ -50,7 +50,7 @@ def on_segment(address: str) -> bool:
 
 
 def _netlink() -> socket.socket | None:
-    """None where there is none: only Linux has netlink."""
+    """Open an rtnetlink socket. Return None if that fails, as on any system but Linux."""
     with contextlib.suppress(OSError, AttributeError):
         made = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 0)
         made.settimeout(_PATIENCE_S)
@@ -59,7 +59,7 @@ def _netlink() -> socket.socket | None:
 
 
 def _interface(asking: socket.socket, vip: bytes) -> int:
-    """The index of the interface behind which the address is resolved, 0 for none. Raises OSError."""
+    """Return the index of the interface with a resolved neighbour entry for `vip`, or 0. Raises OSError."""
     for index, _ in socket.if_nameindex():
         asking.send(question(index, vip))
         if found_in(asking.recv(4096)):

@@ -1,4 +1,4 @@
-"""Netlink messages that read and delete one neighbour entry (rtnetlink(7)). The lab's instrument uses them too."""
+"""Netlink messages that read and delete one neighbour entry (rtnetlink(7)). The test lab uses them too."""
 
 import errno
 import os
@@ -24,19 +24,19 @@ def _message(kind: int, flags: int, index: int, vip: bytes) -> bytes:
 
 
 def deletion(index: int, vip: bytes) -> bytes:
-    """The netlink message that deletes an entry and asks whether it did."""
+    """Build the netlink request that deletes a neighbour entry, with an acknowledgement."""
     return _message(_RTM_DELNEIGH, NLM_F_ACK, index, vip)
 
 
 def question(index: int, vip: bytes) -> bytes:
-    """The netlink message that asks for an entry."""
+    """Build the netlink request that reads the neighbour entry of `vip` on the interface `index`."""
     return _message(_RTM_GETNEIGH, 0, index, vip)
 
 
 def found_in(answer: bytes) -> str:
-    """The MAC address in the answer to `question`, empty where there is no entry or it is not resolved.
+    """Return the MAC address in an RTM_GETNEIGH reply, or "" if the entry is missing or unresolved.
 
-    Raises OSError where the kernel refuses.
+    Raises OSError if the kernel refused the request.
     """
     kind, _, _, body = next(messages(answer))
     if kind == NLMSG_ERROR:
@@ -47,9 +47,9 @@ def found_in(answer: bytes) -> str:
 
 
 def deleted(answer: bytes) -> bool:
-    """Whether the kernel's answer says that the entry was deleted; False when there was none.
+    """Return whether an RTM_DELNEIGH reply confirms the deletion; False if there was no entry.
 
-    Raises OSError where it refuses.
+    Raises OSError if the kernel refused the request.
     """
     return not _refused(next(messages(answer))[3], "deleted")
 

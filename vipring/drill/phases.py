@@ -1,4 +1,4 @@
-"""When a death was noticed and the heir announced, from the speakers' own log lines. Pure."""
+"""Finds in the speakers' logs when a failure was detected and when the successor announced the address. Pure."""
 
 from __future__ import annotations
 
@@ -33,7 +33,10 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class Takeover:
-    """Who announced an address after a death, and when, in seconds of that node's clock. `noticed` is None where its log does not say."""
+    """The node (`heir`) that took over an address, and when it detected the failure and announced the address.
+
+    Times are seconds on that node's wall clock. `noticed` is None if its log does not show the detection.
+    """
 
     heir: str
     noticed: float | None
@@ -58,12 +61,12 @@ def entries(text: str) -> list[Entry]:
 
 
 def death(log: Iterable[Entry], value: str) -> float | None:
-    """When the speaker obeyed the annotation with this value."""
+    """Return when the speaker exited because of the drill annotation with this value, or None if not logged."""
     return next((entry.at for entry in log if entry.event == "drill" and entry.value == value), None)
 
 
 def takeover(logs: Mapping[str, Iterable[Entry]], owner: str, address: str, since: float) -> Takeover | None:
-    """The first announcement of an address after `since` by another node than its owner; `logs` is by node."""
+    """Find the first announcement of `address` after `since` by any node but `owner`. `logs` is keyed by node."""
     found = []
     for node, log in logs.items():
         told = [entry for entry in log if entry.at >= since]

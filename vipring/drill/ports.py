@@ -19,7 +19,7 @@ _TRIES: Final = 20
 
 
 class SourcePorts:
-    """Hands out the machine's ephemeral ports in turn. At 100 requests a second, each rests for over four minutes."""
+    """Hands out ephemeral ports round-robin. At 100 requests a second, none is reused for over four minutes."""
 
     def __init__(self) -> None:
         first, last = _USUAL

@@ -1,4 +1,4 @@
-"""When a client's requests were answered: the longest time in which none was, and the times in which some failed. Pure."""
+"""The timings of a client's requests, from which gaps without replies and failure periods are computed. Pure."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Final
 TIMEOUT: Final = "timeout"
 ANSWER: Final = "answer"
 UNFOLLOWED: Final = "unfollowed"
-"""The request timed out while too many older ones were pending, so nobody knows how it would have ended."""
+"""The outcome of a timed-out request that was abandoned because too many older ones were still pending."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,13 +23,16 @@ class Gap:
 
     @property
     def seconds(self) -> float:
-        """Its length."""
+        """The duration of the gap."""
         return self.end - self.start
 
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """How long a patient client waited for one request. `outcome` is ANSWER, UNFOLLOWED, or the code of a failure."""
+    """The duration and outcome of one request, for a client that keeps waiting after the request timeout.
+
+    `outcome` is ANSWER, UNFOLLOWED (abandoned), or the code of a failure.
+    """
 
     seconds: float
     outcome: str
@@ -37,11 +40,11 @@ class Wait:
 
 @dataclass(slots=True)
 class Answers:
-    """The questions of one client, `interval_s` apart, by the times at which they were sent and answered.
+    """The send and reply times of one client's requests, by request number. Requests are `interval_s` apart.
 
-    `held_up` are times at which the client itself did not run, with their lengths: a gap there is not the cluster's.
-    `reasons` has a code for each request that failed. Periods include their start and exclude their end.
-    `ended` is what a patient client got. Only there does an answer count that came after the request's timeout.
+    `held_up` lists the client's own stalls as (end, duration); a gap during a stall is not the cluster's fault.
+    `reasons` has a code for each failed request. `ended` has each request's final outcome, and is the only field that
+    counts a reply after the request timeout. Periods include their start and exclude their end.
     """
 
     interval_s: float
@@ -53,11 +56,14 @@ class Answers:
 
     @property
     def noise_s(self) -> float:
-        """Up to this length a gap may be chance."""
+        """The longest gap between replies that may still be random jitter."""
         return max(0.05, 5 * self.interval_s)
 
     def longest_gap(self, since: float) -> Gap | None:
-        """The longest time without an answer that ends after `since`; None where none came before it, or none after it."""
+        """Return the longest gap between replies that ends after `since`.
+
+        Returns None unless there are replies both before and after `since`.
+        """
         arrivals = sorted(self.answered.values())
         if not arrivals or arrivals[0] > since:
             return None
@@ -65,7 +71,7 @@ class Answers:
         return max(gaps, key=lambda gap: gap.seconds, default=None)
 
     def first_gap(self, since: float, until: float) -> Gap | None:
-        """The first time without an answer that is no chance, and that begins between two times."""
+        """Return the first gap between replies that exceeds jitter and begins between `since` and `until`."""
         gaps = (Gap(*pair) for pair in pairwise(sorted(self.answered.values())) if since <= pair[0] < until)
         return next((gap for gap in gaps if gap.seconds > self.noise_s), None)
 
@@ -74,11 +80,11 @@ class Answers:
         return sum(since <= at < until for at in self.sent.values())
 
     def lost(self, since: float, until: float) -> int:
-        """How many of them were never answered."""
+        """Count the requests sent between `since` and `until` that were not answered in time."""
         return len(self._failed(since, until))
 
     def failures(self, since: float, until: float) -> dict[str, int]:
-        """The same by reason, the most frequent first."""
+        """Count the failed requests sent between `since` and `until` by reason, the most frequent first."""
         reasons = Counter(self.reasons.get(number, TIMEOUT) for number in self._failed(since, until))
         return dict(reasons.most_common())
 
@@ -87,7 +93,7 @@ class Answers:
         return not self.lost(since, until) and self.count(since, until) > 0
 
     def failing(self, since: float, until: float, apart_s: float) -> list[Gap]:
-        """The periods in which some requests failed, by when those were sent. `apart_s` without a failure ends a period."""
+        """Group the failed requests into periods by their send times. `apart_s` without a failure ends a period."""
         periods: list[Gap] = []
         for at in sorted(self.sent[number] for number in self._failed(since, until)):
             start = periods.pop().start if periods and at - periods[-1].end < apart_s else at
@@ -95,18 +101,18 @@ class Answers:
         return periods
 
     def pending(self, since: float, until: float) -> list[float]:
-        """When those requests between two times were sent for which a patient client still waits."""
+        """Return the send times, between `since` and `until`, of the requests that are still open."""
         return [at for n, at in self.sent.items() if since <= at < until and n not in self.ended]
 
     def waits(self, since: float, until: float) -> tuple[Wait, ...]:
-        """How the other requests between two times have ended."""
+        """Return the duration and outcome of each finished request sent between `since` and `until`."""
         return tuple(self.ended[n] for n, at in self.sent.items() if since <= at < until and n in self.ended)
 
     def _failed(self, since: float, until: float) -> list[int]:
         return [n for n, at in self.sent.items() if since <= at < until and n not in self.answered]
 
     def held_up_s(self, gap: Gap) -> float:
-        """For how long the client itself did not run at an edge of the gap: so much too long it may be."""
+        """Return how long the client stalled at either end of `gap`. The gap may be overstated by this much."""
         return sum(
             seconds
             for at, seconds in self.held_up
@@ -115,10 +121,13 @@ class Answers:
 
 
 def onset(gap: Gap, failing: Iterable[Gap]) -> float:
-    """When the trouble began that a gap belongs to. While some requests fail, the longest gap may come late by chance."""
+    """Return the start of the outage that `gap` belongs to, given the periods in which requests failed.
+
+    If only some requests fail, the longest gap may by chance occur late in the outage.
+    """
     return min([gap.start, *(each.start for each in failing if each.end > gap.start)])
 
 
 def counted(failures: Mapping[str, int]) -> str:
-    """`timeout: 30, HTTP 502: 3`."""
+    """Format failure counts, as in `timeout: 30, HTTP 502: 3`."""
     return ", ".join(f"{reason}: {count}" for reason, count in failures.items())

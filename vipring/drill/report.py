@@ -1,4 +1,4 @@
-"""What a drill found: the document for scripts, and the same in sentences. Pure."""
+"""Formats the result of a drill as a JSON document and as text. Pure."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from vipring.drill.run import Played
 from vipring.drill.target import Target
 
 BEGINS_MS: Final = 150.0
-"""So long after the death of the speaker a client's gap may begin: until then it remembers who had the address."""
+"""How long after the speaker's exit a client's outage may begin. Until then it uses the cached MAC address."""
 LINGERS_MS: Final = 3000.0
-"""If requests fail for so much longer than the gap, the move of the address does not explain it."""
+"""If failures last this much longer than the longest gap between replies, the failover does not explain them."""
 _ENDINGS: Final = {
     ANSWER: "was answered",
     TIMEOUT: "had no answer when the drill gave up",
@@ -24,20 +24,23 @@ _ENDINGS: Final = {
 
 
 class DrillDocument(msgspec.Struct, frozen=True):
-    """What `vipring drill --json` prints. Times are in milliseconds, null where nobody knows.
+    """The output of `vipring drill --json`. Times are in milliseconds, and null if unknown.
 
-    `gap_ms` is the longest time without an answer at this machine, known to `interval_ms`. The phases count from the death
-    of the owner's speaker, or from the last answer where its log does not tell that: `noticed_ms` and `announced_ms` are the heir's, by its
-    node's clock; `served_ms` is when this machine was served again, null where it noticed no gap. `asked_anew`: this machine had to ask
-    who has the address, as new clients do. `problem` says what is not as it was. `connections_survived` and
-    `connections_broken` count the TCP connections that were open throughout.
+    `gap_ms` is the longest time without a reply at this machine, with a resolution of `interval_ms`. `heir` is the
+    node that took the address over. The phases count from the exit of the owner's speaker, or from the last reply if
+    no log shows the exit. `noticed_ms` and `announced_ms` are when the successor detected the failure and announced
+    the address, by its own clock. `served_ms` is when this machine got replies again, or null if it saw no gap.
 
-    `failing_ms` is for how long some requests failed, summed over `failing_periods`. In those, `lost` of `failing_requests`
-    failed, and `failures` counts them by reason. `recovered` is false if requests still failed at the end.
+    `asked_anew` means that this machine had to resolve the address by ARP or NDP, as new clients do. `problem` is why
+    the drill failed. `connections_survived` and `connections_broken` count the long-lived TCP connections.
 
-    A patient client waits beyond the request's timeout. Its slowest request took `slowest_ms`, and `slowest_outcome` is `answer`
-    or the reason of a failure. It saw `patient_lost` requests fail, by reason in `patient_failures`. These leave out how the
-    `unfollowed` requests would have ended. UDP has no patient client.
+    `failing_ms` is the total length of the `failing_periods`, in which some requests failed. In those periods, `lost`
+    of `failing_requests` failed, and `failures` counts them by reason. `recovered` is false if requests still failed
+    at the end.
+
+    A patient client is one that waits beyond the request timeout (TCP only). Its slowest request took `slowest_ms`,
+    and `slowest_outcome` is `answer` or the reason of a failure. It saw `patient_lost` requests fail, by reason in
+    `patient_failures`. These figures lack the outcomes of the `unfollowed` requests, which the drill abandoned.
     """
 
     service: str
@@ -71,7 +74,7 @@ class DrillDocument(msgspec.Struct, frozen=True):
 def document(
     aim: Target, played: Played, max_outage_s: float | None = None, max_wait_s: float | None = None
 ) -> DrillDocument:
-    """The facts. An outage of more than `max_outage_s` is a problem, and so is a request of more than `max_wait_s`."""
+    """Build the drill's report. An outage over `max_outage_s` or a request over `max_wait_s` sets its `problem`."""
     heir, notes = played.takeover, list(played.notes)
     noticed, announced, served = _phases(played)
     if heir is not None and announced is None:
@@ -79,7 +82,7 @@ def document(
     gap = played.gap
     if gap is not None and (held_up := played.answers.held_up_s(gap)):
         notes.append(f"this machine was busy: the gap may be up to {_ms(held_up * 1000)} too long")
-    # The request after a period is sent at about its end.
+    # The first request after a failure period is sent at about the period's end. A margin keeps it out of the count.
     half = played.answers.interval_s / 2
     gap_ms = None if gap is None else round(gap.seconds * 1000, 1)
     failing_ms = round(sum(each.seconds for each in played.failing) * 1000, 1)
@@ -146,7 +149,7 @@ def _problem(aim: Target, played: Played, outage_ms: float, max_outage_s: float 
 
 
 def before(aim: Target, *, by_hand: bool) -> list[str]:
-    """What is going to happen."""
+    """Return the lines that describe the planned drill to the user before it starts."""
     lines = [
         f"{aim.owner} announces {aim.address} ({aim.service}); {aim.heirs[0]} is to take it over",
         f"{len(aim.moving)} other addresses move with it:"
@@ -168,7 +171,7 @@ def before(aim: Target, *, by_hand: bool) -> list[str]:
 
 
 def after(found: DrillDocument, *, near: bool, noise_ms: float) -> list[str]:
-    """What came of it."""
+    """Return the lines that describe the drill's result to the user."""
     lines = [_failing(found)]
     if found.gap_ms is None:
         lines.append(f"{found.address} has not answered since")
@@ -205,7 +208,7 @@ def _failing(found: DrillDocument) -> str:
 
 
 def _patient(found: DrillDocument) -> list[str]:
-    """What a client got that waits for each answer."""
+    """Return the report's lines about a client that keeps waiting after the request timeout."""
     if found.slowest_ms is None or found.slowest_outcome is None:
         return []
     ending = _ENDINGS.get(found.slowest_outcome, f"failed ({found.slowest_outcome})")
@@ -225,10 +228,10 @@ def _patient(found: DrillDocument) -> list[str]:
 
 
 def _unnoticed(found: DrillDocument, *, near: bool) -> list[str]:
-    """Why a client may notice nothing, and what others would have noticed."""
+    """Return lines that explain why this client saw no outage, and how long other clients would have waited."""
     who = "this machine" if near else "the router on the way"
     if ":" in found.address:
-        # The table that tells whether a machine is near has IPv4 alone.
+        # For IPv6, the message does not rely on `near` (whether this machine is on the address's segment).
         who = "this machine, or the router on the way,"
     lines = [
         f"{who} still knew the MAC address of {found.owner}, and that node forwards without its speaker too: no gap"
@@ -241,7 +244,10 @@ def _unnoticed(found: DrillDocument, *, near: bool) -> list[str]:
 
 
 def _phases(played: Played) -> tuple[float | None, float | None, float | None]:
-    """When the heir noticed, when it announced, and when the client was served again; what clocks contradict is left out."""
+    """Return the milliseconds from the failure to its detection, the new announcement and the next reply.
+
+    A value is None if it is unknown, or if the machines' clocks contradict each other.
+    """
     gap, heir = played.gap, played.takeover
     if gap is not None and gap.seconds <= played.answers.noise_s:
         gap = None

@@ -1,4 +1,4 @@
-"""One drill from its first question to the moment at which all is as it was."""
+"""Runs one drill, from the initial checks until the cluster has recovered."""
 
 from __future__ import annotations
 
@@ -26,24 +26,30 @@ from vipring.health.announcements import announcement
 from vipring.kube.pods import RunningPod
 
 ENDS_WITHIN_S: Final = 20.0
-"""The speaker obeys at once; its node tells the API server some seconds later.
-With a lower value, a drill fails because of a slow kubelet."""
+"""How long to wait for the API server to show that the speaker has exited.
+
+The speaker exits at once, but the kubelet reports that seconds later. With a lower value, a slow kubelet fails the
+drill.
+"""
 BACK_WITHIN_S: Final = 360.0
-"""Kubernetes waits for up to five minutes before it starts a container again that has ended several times."""
+"""How long to wait for the speaker to be ready again. CrashLoopBackOff delays a restart by up to five minutes."""
 PULLED_WITHIN_S: Final = 600.0
 HEIRS_HEARD: Final = 3
 CLOCKS_S: Final = 5.0
-"""So much more of the logs is read than the drill lasted."""
+"""The margin added to the drill's duration when the speakers' logs are fetched."""
 SKEW_S: Final = 0.5
-"""So far the clocks of this machine and a node, and of two nodes, may be apart."""
+"""The tolerated clock skew between this machine and a node, or between two nodes."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class How:
-    """`question` makes a UDP port answer; `warm` keeps this machine's neighbour entry; by hand the user pulls the plug.
+    """The options of a drill.
 
-    Requests may go on failing for `served_within_s` after the address has moved, or after the crashed speaker is back.
-    A request has failed after `request_timeout_s`, but is followed until it is `hang_timeout_s` old.
+    `question` is the payload of UDP requests. `warm` keeps this machine's ARP/NDP entry. With `by_hand`, the user
+    powers off the node.
+
+    Requests may keep failing for `served_within_s` after the address has moved, or after the crashed speaker is back.
+    A request counts as failed after `request_timeout_s`, but stays open until it is `hang_timeout_s` old.
     """
 
     rate: float
@@ -58,10 +64,14 @@ class How:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Played:
-    """What came of a drill. `died` is when the speaker ended, in seconds of its node's clock; `wall_s` added to a time of this
-    machine's monotonic clock gives its wall clock; `problem` is what is not as it was; `forgot` whether this machine had to ask anew who has the address, `near` whether it is on the address's segment.
-    `failing` are the periods in which some requests failed, and `recovered` says whether the last one has ended.
-    `waits` is what a patient client got for each request; UDP has none."""
+    """The raw measurements of a finished drill.
+
+    `died` is when the speaker exited, in seconds on its node's clock. `wall_s` is the offset from this machine's
+    monotonic clock to its wall clock. `problem` describes what has not recovered. `forgot` is whether this machine
+    deleted its ARP/NDP entry, and `near` whether it is on the address's segment. `failing` lists the periods in which
+    some requests failed, and `recovered` is whether the last one has ended. `waits` has each request's final outcome,
+    including late replies; it is empty for UDP.
+    """
 
     answers: Answers
     since: float
@@ -81,7 +91,7 @@ class Played:
 
 
 async def prepare(cluster: Cluster, key: str, how: How) -> Target:
-    """What would happen. Raises DrillError where the drill would hurt."""
+    """Choose the address and node to test, and change nothing. Raises DrillError if the drill would be unsafe."""
     service = await cluster.service(key)
     way_in = door(service, how.question, how.website)
     pods = await cluster.speakers()
@@ -95,9 +105,9 @@ async def prepare(cluster: Cluster, key: str, how: How) -> Target:
 
 
 async def play(cluster: Cluster, aim: Target, how: How, tell: Tell) -> Played:
-    """Ask through the address, end its owner's speaker or wait until the user does, and wait until all is as it was.
+    """Run the drill: send requests, crash the owner's speaker or wait for a power cut, and wait for recovery.
 
-    Raises DrillError where nothing was broken, or nobody can tell what came of it.
+    Raises DrillError if no failure was caused, or if its effect cannot be measured.
     """
     client = Client(
         aim.address,
@@ -128,11 +138,11 @@ async def play(cluster: Cluster, aim: Target, how: How, tell: Tell) -> Played:
         client.stop_asking()
         answers = client.snapshot()
         if how.by_hand and (first := answers.first_gap(since, moved)) is not None:
-            # A stray failure while the user walked to the plug is no part of the outage.
+            # A stray failure before the user powered off the node is not part of the outage.
             since = max(since, first.start - how.request_timeout_s)
         failing = tuple(answers.failing(since, until, steady_s(answers.interval_s)))
         if client.snapshot().pending(since, until):
-            # Whoever interrupts the wait need not repeat the power cut for this figure.
+            # Print the outage now, so that a user who interrupts the following wait need not repeat the power cut.
             tell(f"requests failed for {sum(each.seconds for each in failing):.2f} s")
         tcp = aim.door.protocol == "TCP"
         waits = await patience(client, since, until, how.hang_timeout_s, tell) if tcp else ()
@@ -160,7 +170,7 @@ async def play(cluster: Cluster, aim: Target, how: How, tell: Tell) -> Played:
 
 
 async def _crashed(cluster: Cluster, aim: Target, value: str, tell: Tell) -> str | None:
-    """End the owner's speaker, and wait until it is back; what is wrong if it is not."""
+    """Crash the owner's speaker and wait until it is ready again. Return an error message on timeout, else None."""
     pod = (await cluster.speakers())[aim.owner]
 
     held_back = ""
@@ -197,8 +207,10 @@ async def _crashed(cluster: Cluster, aim: Target, value: str, tell: Tell) -> str
 
 
 def has_ended(before: RunningPod, now: RunningPod | None) -> bool:
-    """Whether the speaker that ran in the pod `before` has ended. A restart is counted only when the next one starts, perhaps minutes
-    later."""
+    """Return whether the speaker has exited between two readings of its Pod.
+
+    The restart count alone is not enough: it rises only when the next container starts, perhaps minutes later.
+    """
     if now is None or now.stands_still(now.speaker_container):
         return True
     return (now.metadata.name, now.restarts) != (before.metadata.name, before.restarts)
@@ -215,7 +227,7 @@ async def _tidied(cluster: Cluster, pod: RunningPod, tell: Tell) -> None:
 
 
 async def _pulled(cluster: Cluster, aim: Target, tell: Tell) -> None:
-    """Wait until the user has broken the owner, and another node announces the address."""
+    """Wait until the user has powered off the owner's node, and another node announces the address."""
     pods = await cluster.speakers()
     heirs = [pods[name] for name in aim.heirs if name in pods]
 
@@ -243,9 +255,9 @@ async def _announced(cluster: Cluster, aim: Target) -> bool:
 async def _logged(
     cluster: Cluster, aim: Target, value: str, began: float, seconds: float
 ) -> tuple[float | None, Takeover | None, tuple[str, ...]]:
-    """When the speaker ended, who took over, and what could not be read.
+    """Read the speakers' logs, and return the owner's exit time, the takeover, and notes about unreadable logs.
 
-    `began` is the wall clock's time of the client's last answer before its gap, which counts where no log tells of the death.
+    `began` is the wall-clock time at which the client's outage began. It is used if no log shows the exit.
     """
     died: float | None = None
     try:

@@ -1,4 +1,4 @@
-"""What a drill would do, and whether it may: from the statuses of speakers, before anything happens. Pure."""
+"""Determines from the speakers' statuses what a drill would affect, and whether it is safe to run. Pure."""
 
 from __future__ import annotations
 
@@ -13,12 +13,15 @@ from vipring.health.announcements import announcement
 
 DNS_PORT = 53
 DNS_QUESTION = b"vr\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x00\x02\x00\x01"
-"""For the name servers of the root: every DNS server answers, if only to refuse."""
+"""A DNS query for the root's NS records. Every DNS server replies to it, if only with a refusal."""
 
 
 @dataclass(frozen=True, slots=True)
 class Door:
-    """Where a client asks. `question` is what makes a UDP port answer; a TCP port answers a connection, or for a `website`."""
+    """The Service port that the drill's client tests, and the request that it sends.
+
+    `question` is the UDP payload. For TCP, the client requests `website` if that is set, and otherwise only connects.
+    """
 
     port: int
     protocol: str
@@ -28,7 +31,7 @@ class Door:
 
 @dataclass(frozen=True, slots=True)
 class Moving:
-    """An address of the same owner. `heir` is None where no other node could announce it."""
+    """Another address of the node under test, which fails over too. `heir` is its successor node, if any."""
 
     address: str
     services: tuple[str, ...]
@@ -37,7 +40,7 @@ class Moving:
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """One drill: `heirs` may take the address over, the first of them in the ring's order should."""
+    """The address that a drill tests, with its owner. `heirs` lists the possible successors in election order."""
 
     service: str
     address: str
@@ -48,7 +51,11 @@ class Target:
 
 
 def door(service: Service, question: bytes | None, website: Website | None = None) -> Door:
-    """The port to ask: the website's, else the first TCP port, else a UDP port that a question is known for. Raises DrillError."""
+    """Choose the Service port to test. Raises DrillError if none is suitable.
+
+    It is the website's port if one is given, or the first UDP port if the payload `question` is given. Otherwise it is
+    the first TCP port, or else UDP port 53.
+    """
     ports = service.spec.ports
     if website is not None:
         tcp = [port.port for port in ports if port.protocol == "TCP"]
@@ -73,7 +80,10 @@ def door(service: Service, question: bytes | None, website: Website | None = Non
 
 
 def owned(key: str, seen: SpeakerStatus, preferred: str | None = None) -> VipStatus:
-    """An address of the Service that has an owner, as some speaker sees it: `preferred`, else the first. Raises DrillError."""
+    """Return an address of the Service that has an owner in `seen`: `preferred` if possible, else the first.
+
+    Raises DrillError if there is none.
+    """
     found = [vip for vip in seen.vips if key in vip.services and vip.owner is not None]
     if not found:
         if any(key in route.services for route in seen.routes):
@@ -87,10 +97,10 @@ def owned(key: str, seen: SpeakerStatus, preferred: str | None = None) -> VipSta
 def target(
     service: Service, address: str, own: SpeakerStatus, way_in: Door, *, by_hand: bool = False
 ) -> Target:
-    """What a drill for this address would do. `own` is the whole status of its owner's speaker.
+    """Return what a drill of `address` would affect. `own` is the full status of the owner's speaker.
 
-    Raises DrillError where the owner does not announce the address, where nobody could take it over, or where the speaker
-    would not come back as it was.
+    Raises DrillError if the owner does not announce the address, if no other node could take it over, or if the
+    speaker could not resume after a restart.
     """
     key, node = service.metadata.key, own.node
     vip = next((vip for vip in own.vips if vip.address == address and vip.owner == node), None)
@@ -114,7 +124,7 @@ def target(
 
 
 def _comes_back(own: SpeakerStatus) -> None:
-    """Whether a speaker that starts again would announce what it announces now. Raises DrillError."""
+    """Raise DrillError if the speaker could not resume its announcements after a restart."""
     if own.config.stale:
         raise DrillError(
             f"a speaker that starts again would have no configuration: mend the ConfigMap first "

@@ -1,4 +1,4 @@
-"""Waiting on a drill's client: until the address works, until no request fails any more, and until none is pending."""
+"""Waits for the stages of a drill: the address works, requests stop failing, and no request is pending."""
 
 from __future__ import annotations
 
@@ -19,14 +19,19 @@ from vipring.drill.replies import TIMEOUT, Wait, counted
 from vipring.drill.target import Target
 
 STEADY_S: Final = JUDGED_AFTER_S + 1.0
-"""A drill ends when no request has failed for at least so long. Open connections can be judged by then."""
+"""The minimum time without a failed request before a drill ends. By then, hung connections are detectable too."""
 STEADY_REQUESTS: Final = 300
-"""It also needs so many answers in a row. If one Pod in 50 is dead, that happens by chance once in 400 tries."""
+"""The number of consecutive successful requests that a drill needs before it ends.
+
+If one Pod in 50 is dead, such a streak occurs by chance once in 400 tries.
+"""
 BASELINE_REQUESTS: Final = 100
-"""So many answers in a row are needed before anything is broken.
-With fewer, a Service that already loses requests passes, and the drill blames the fault for them."""
+"""The number of consecutive successful requests that a drill needs before it causes the failure.
+
+With fewer, a Service that already loses requests would pass, and the drill would blame the failover for them.
+"""
 BASELINE_WITHIN_S: Final = 5.0
-"""For so long the first requests may fail, as while caches fill."""
+"""How long the first requests of a drill may fail, for example while caches fill."""
 PROGRESS_S: Final = 5.0
 POLL_S: Final = 0.25
 
@@ -41,12 +46,15 @@ Tell = Callable[[str], None]
 
 
 def steady_s(interval_s: float) -> float:
-    """For how long no request may fail at the end. Failures that are closer together belong to one period."""
+    """Return the failure-free time that counts as recovery. Failures closer together belong to one period."""
     return max(STEADY_S, STEADY_REQUESTS * interval_s)
 
 
 async def baseline(client: Client, aim: Target) -> tuple[str, ...]:
-    """Wait until the address works; returns what makes the measurement doubtful. Raises DrillError if it does not work."""
+    """Wait until the address replies reliably, and return warnings about the validity of the measurement.
+
+    Raises DrillError if the address does not work.
+    """
     site, began = aim.door.website, time.monotonic()
     seconds = BASELINE_REQUESTS * client.answers.interval_s
     if not await _steady(client, seconds, BASELINE_WITHIN_S):
@@ -83,7 +91,10 @@ async def recovery(client: Client, within_s: float, tell: Tell) -> bool:
 async def patience(
     client: Client, since: float, until: float, limit_s: float, tell: Tell
 ) -> tuple[Wait, ...]:
-    """Wait until the requests between two times have ended; returns how. The client ends each after `limit_s`."""
+    """Wait until all requests sent between `since` and `until` have finished, and return their outcomes.
+
+    The client abandons each request after `limit_s`.
+    """
     due = time.monotonic()
     while pending := (answers := client.snapshot()).pending(since, until):
         if (now := time.monotonic()) >= due:
@@ -97,7 +108,7 @@ async def patience(
 
 
 async def _steady(client: Client, seconds: float, within_s: float) -> bool:
-    """Wait for a time without failures, of `seconds`, that begins between now and `within_s` from now."""
+    """Wait for `seconds` without a failed request. Return False if no such period begins within `within_s`."""
     began = time.monotonic()
     while True:
         until, answers = client.settled, client.snapshot()
@@ -110,7 +121,7 @@ async def _steady(client: Client, seconds: float, within_s: float) -> bool:
 
 @asynccontextmanager
 async def progress(client: Client, tell: Tell) -> AsyncIterator[None]:
-    """While the block runs, tell of failed requests every few seconds."""
+    """Report failed requests to the user every few seconds while the block runs."""
 
     async def run() -> None:
         began = told = client.settled
@@ -135,7 +146,10 @@ async def progress(client: Client, tell: Tell) -> AsyncIterator[None]:
 
 
 async def within(seconds: float, condition: Callable[[], Awaitable[bool]]) -> bool:
-    """Wait until something holds; False when it does not in time. An API server that does not answer says nothing."""
+    """Poll `condition` until it is true, or return False after `seconds`.
+
+    A DrillError, as from an unreachable API server, counts as "not yet".
+    """
     with anyio.move_on_after(seconds):
         while True:
             with suppress(DrillError):

@@ -1,4 +1,4 @@
-"""What `--url` names: the host and path to ask the Service's address for. The host is never resolved."""
+"""Parses `--url` into the host and path to request from the Service's address. The host is never resolved."""
 
 from __future__ import annotations
 
@@ -22,7 +22,10 @@ _UNESCAPED: Final = "%/?:@!$&'()*+,;=[]"
 
 @dataclass(frozen=True, slots=True)
 class Website:
-    """`host` is an ASCII name, or an IP address without brackets. `path` includes the query. `tls` is None for http."""
+    """The page that a drill requests.
+
+    `host` is an ASCII name, or an IP address without brackets. `path` includes the query. `tls` is None for http.
+    """
 
     host: str
     port: int
@@ -31,7 +34,7 @@ class Website:
 
     @property
     def scheme(self) -> str:
-        """http or https."""
+        """The URL's scheme: `http` or `https`."""
         return "http" if self.tls is None else "https"
 
     @property
@@ -46,7 +49,10 @@ class Website:
         return f"{self.scheme}://{self.authority}{self.path}"
 
     def upgraded(self, location: str) -> str | None:
-        """The URL of a redirect that only leads from http to https, else None. An ingress controller sends those itself."""
+        """Return the redirect's URL if `location` leads from http to https on the same host, else None.
+
+        An ingress controller sends such redirects itself, without contacting the application.
+        """
         try:
             to = urlsplit(urljoin(self.url, location))
         except ValueError:
@@ -55,7 +61,10 @@ class Website:
 
 
 def website(url: str, *, cacert: Path | None = None, insecure: bool = False) -> Website:
-    """What the flags name. Certificates are verified with `cacert`, or else with the system's CAs. Raises DrillError."""
+    """Build a Website from --url and the TLS flags. Raises DrillError if they are invalid.
+
+    Certificates are verified with `cacert`, or else with the system's CAs.
+    """
     if re.match(r"([^/]*//)?[^/?#]*@", url):
         raise DrillError("--url: a user or password is not supported; name a page that needs none")
     try:
@@ -74,7 +83,7 @@ def website(url: str, *, cacert: Path | None = None, insecure: bool = False) -> 
 
 
 def _host(text: str) -> str:
-    """Raises ValueError."""
+    """Normalise a URL's host to an IP address or an ASCII (IDNA) name. Raises ValueError if it is neither."""
     try:
         return str(ip_address(text))
     except ValueError:
