@@ -1,4 +1,4 @@
-"""A campaign as one SVG picture: how long detection takes, and who believes what over time."""
+"""Plots simulation runs as SVG: failure detection times, and the members' views of each other over time."""
 
 from __future__ import annotations
 
@@ -8,8 +8,11 @@ from vipring.simulate.svg import Line, Panel, picture, shares
 
 
 def plot(campaign: Campaign) -> str:
-    """The picture: the share of crashes known within a time, and below it how many members hold how many others for
-    suspect or dead in the first run."""
+    """Return an SVG with two panels for a series of simulation runs.
+
+    The upper panel is the cumulative distribution of crash detection times. The lower one counts, over the first run,
+    the pairs of members in which one considers the other suspect or dead.
+    """
     outcomes = campaign.outcomes
     detection = {
         "first dead": shares([value for outcome in outcomes for value in outcome.first_dead_s]),
@@ -30,7 +33,7 @@ def plot(campaign: Campaign) -> str:
 
 
 def _views(outcome: Outcome) -> dict[str, Line]:
-    """By state, how many pairs of observer and subject hold it at which moment."""
+    """Return a time series for "suspect" and for "dead": the number of (observer, subject) pairs in that state."""
     held: dict[tuple[str, str], str] = {}
     lines: dict[str, list[tuple[float, float]]] = {"suspect": [(0.0, 0.0)], "dead": [(0.0, 0.0)]}
     for told in outcome.told:

@@ -1,4 +1,4 @@
-"""`vipring simulate`: rings in virtual time, what their detection takes, and what breaks them."""
+"""`vipring simulate`: runs gossip rings in virtual time, and reports detection times and violated invariants."""
 
 from __future__ import annotations
 
@@ -29,11 +29,11 @@ from vipring.tables import print_table, table
 
 
 class SimulateError(Exception):
-    """Wrong input; one line for people."""
+    """Invalid input to `vipring simulate`. The message is one line for the user."""
 
 
 class Counterexample(msgspec.Struct, frozen=True):
-    """A run that broke a rule, made as short as it could be."""
+    """A simulation run that violated an invariant, shrunk to the shortest fault schedule found."""
 
     rule: str
     at_s: float
@@ -55,10 +55,9 @@ class SimulationReport(Figures, frozen=True, kw_only=True):
 
 
 def find_plan(name: str, members: int) -> Plan:
-    """A named plan, or the one in a file.
+    """Return the built-in fault plan called `name`, or else load the file at that path.
 
-    Raises:
-        SimulateError: neither, or a file that is wrong; names the field and what is allowed.
+    Raises SimulateError if neither exists or the plan is invalid. The message names the field and the allowed values.
     """
     plan = PLANS.get(name)
     if plan is None:
@@ -70,7 +69,7 @@ def find_plan(name: str, members: int) -> Plan:
         except (OSError, UnicodeDecodeError):
             raise SimulateError(f"{name}: not a readable text file") from None
         try:
-            # Finds what PyYAML lets pass: a key given twice, more than one document.
+            # Reject what the following parse would accept silently: duplicate keys, and more than one YAML document.
             load_document(text)
             plan = plan_from(first_document(text.encode()))
         except (DocumentError, ConfigError) as error:
@@ -94,7 +93,7 @@ def find_plan(name: str, members: int) -> Plan:
 def simulate(
     setting: Setting, runs: int, seed: int, done: Callable[[int], None] = lambda _: None
 ) -> tuple[Campaign, Figures]:
-    """All runs, of the seeds from `seed` upwards; `done` is told how many are over."""
+    """Run `runs` simulations with consecutive seeds from `seed`. `done` is called with the count after each."""
     campaign = Campaign(setting)
     began = time.process_time()
     for number in range(runs):
@@ -116,10 +115,9 @@ def command(
     json_file: Path | None,
     plot_file: Path | None,
 ) -> bool:
-    """Run, show, write; False if a rule was broken.
+    """Run the simulations, print the results and write the output files. Return False if an invariant was violated.
 
-    Raises:
-        SimulateError: wrong input, or a file that cannot be written.
+    Raises SimulateError for invalid input, or if a file cannot be written.
     """
     plan = find_plan(faults, members)
     if plain > members:
@@ -176,14 +174,14 @@ def command(
 
 
 def counterexample(plan: Plan, outcome: Outcome) -> Counterexample:
-    """A run that broke a rule as a plan that repeats it."""
+    """Return a run's first invariant violation, with the seed and the fault plan that reproduce it."""
     worst: Violation = outcome.violations[0]
     schedule = Plan(network=plan.network, faults=outcome.schedule)
     return Counterexample(worst.rule, round(worst.at, 3), worst.detail, outcome.seed, schedule)
 
 
 def show(console: Console, report: SimulationReport) -> None:
-    """The figures as tables; a counterexample as a plan that can be copied into a file."""
+    """Print the statistics as tables, and any counterexample as a fault plan that can be copied into a file."""
     rows = table("SECONDS FROM CRASH", "N", "MEAN", "P50", "P90", "P99", "MAX")
     for title, spread in (("first dead", report.first_dead_s), ("all know", report.all_know_s)):
         rows.add_row(title, str(spread.n), *_cells(spread))
@@ -222,7 +220,7 @@ def show(console: Console, report: SimulationReport) -> None:
 
 
 def list_plans(console: Console) -> None:
-    """The named plans, a line each."""
+    """Print a table of the built-in fault plans."""
     rows = table("NAME", "WHAT HAPPENS")
     for name, plan in PLANS.items():
         rows.add_row(name, plan.about)

@@ -7,7 +7,7 @@ from html import escape
 from typing import Final, NamedTuple, TypeAlias
 
 Line: TypeAlias = Sequence[tuple[float, float]]
-"""Points from left to right; the value holds until the next one."""
+"""The (x, y) points of a step curve, sorted by x. Each y holds until the next point."""
 
 _WIDTH: Final = 760
 _HEIGHT: Final = 260
@@ -19,7 +19,7 @@ _COLOURS: Final = ("#0b6e4f", "#b25d00", "#b00020", "#24539c", "#6b3fa0", "#5555
 
 
 class Panel(NamedTuple):
-    """One diagram: its lines by name, and the highest value."""
+    """One chart. `lines` has its curves by name, `unit` labels the x axis, and `top` is the y axis's maximum."""
 
     title: str
     unit: str
@@ -41,7 +41,7 @@ def picture(panels: Sequence[Panel]) -> str:
 
 
 def shares(values: Sequence[float]) -> Line:
-    """The share of the values that are at most so great."""
+    """Return the empirical cumulative distribution of `values`."""
     ordered = sorted(values)
     return [(value, number / len(ordered)) for number, value in enumerate(ordered, start=1)]
 
@@ -77,7 +77,7 @@ def _panel(y: int, panel: Panel) -> list[str]:
 
 
 def _steps(line: Line, right: float, top: float, bottom: int) -> str:
-    # Of all steps at one place only the last is seen: a ring of a thousand takes a quarter of a million.
+    # Keep only the last step at each x coordinate, the only visible one. A ring of 1000 members has 250,000 steps.
     places = {f"{_LEFT + x / right * _WIDTH:.1f}": bottom - value / top * _HEIGHT for x, value in line}
     level = float(bottom)
     path = [f"M{_LEFT},{bottom}"]
