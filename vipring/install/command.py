@@ -36,7 +36,7 @@ _POLICIES_SINCE: Final = (1, 30)
 
 
 class _Present(NamedTuple):
-    """What the cluster has already. `version` is that of Kubernetes, and None where it is not known."""
+    """The parts of an installation that already exist. `version` is the Kubernetes version, or None if unknown."""
 
     speakers: Sequence[RunningPod] = ()
     has_secret: bool = False
@@ -116,7 +116,11 @@ def _shipped(*names: str) -> list[Tree]:
 
 
 def _check_reporter(present: _Present, *, wanted: bool) -> None:
-    """Ends the command where kubectl would create the reporter's rights, and fail at the policies that confine them."""
+    """Exit if Kubernetes is too old for the reporter, and warn if an installed reporter is left out.
+
+    On an old version, kubectl would grant the reporter's permissions, but fail to create the policies that confine
+    them.
+    """
     if wanted and present.version is not None and present.version < _POLICIES_SINCE:
         needed, found = (".".join(map(str, each)) for each in (_POLICIES_SINCE, present.version))
         fail(f"--reporter: its admission policies need Kubernetes {needed} or later, and this is {found}")
@@ -125,7 +129,7 @@ def _check_reporter(present: _Present, *, wanted: bool) -> None:
 
 
 def _check_default(default: str, running: Sequence[RunningPod]) -> None:
-    """Warns of the default image, and ends the command if that would replace one from another repository."""
+    """Warn that nodes cannot pull the default image. Exit if the speakers run an image from another repository."""
     for speaker in filter(None, map(speaker_of, running)):
         if not speaker.image.startswith(f"{default.rpartition(':')[0]}:"):
             fail(
@@ -135,9 +139,10 @@ def _check_default(default: str, running: Sequence[RunningPod]) -> None:
 
 
 def _look(where: Where, namespace: str | None) -> tuple[str, _Present]:
-    """The namespace to install in, and what it has.
+    """Return the namespace to install in, and the parts that are already installed there.
 
-    Ends the command if the output would do harm, or if the cluster cannot be read: kubectl may reach it all the same.
+    Exits if applying the manifests would do harm. Also exits if the cluster cannot be read, because kubectl might
+    still reach it.
     """
     blind = "--offline prints without a look at the cluster"
     if not where.flags and not any(file.exists() for file in kubeconfig_paths(None, os.environ)):
@@ -158,7 +163,10 @@ def _look(where: Where, namespace: str | None) -> tuple[str, _Present]:
 
 
 async def _present(client: ApiClient, namespace: str) -> _Present:
-    """It has the speakers of all namespaces if the user may list them, and the ring's Secret if the user may read it."""
+    """Read which parts of an installation exist in the cluster, as far as the user's permissions allow.
+
+    Speakers are listed in all namespaces if possible. The ring's Secret counts as missing if the user may not read it.
+    """
     if (pods := await if_allowed(speakers(client, ""))) is None:
         pods = await speakers(client, namespace)
         tell(f"you may not list Pods in all namespaces, so a MetalLB outside {namespace} goes unnoticed")
@@ -171,7 +179,7 @@ async def _present(client: ApiClient, namespace: str) -> _Present:
 
 
 def _installed_otherwise(speaker: RunningPod) -> str | None:
-    """Why the manifests must not be applied over this speaker, or beside it."""
+    """Return a refusal if this speaker is MetalLB's, or was installed by Helm or `vipring migrate`; else None."""
     home = speaker.metadata.namespace
     if speaker.runs_metallb:
         return f"MetalLB runs in {home}: replace it with `vipring migrate -n {home}`"

@@ -12,7 +12,10 @@ from vipring.manifests import NAMESPACE
 
 RING_KEY_NAME: Final = "memberlist"
 _CREATE_ONLY: Final = "1"
-"""A resourceVersion that no Secret has. kubectl drops it to create an object; the API server refuses a change that names it."""
+"""A resourceVersion that matches no existing Secret, so that `kubectl apply` can create but not update one.
+
+kubectl drops the field when it creates an object. On an update, the API server reports a conflict.
+"""
 
 
 def adapted(shipped: Iterable[Tree], namespace: str, image: str | None) -> list[Tree]:
@@ -22,7 +25,8 @@ def adapted(shipped: Iterable[Tree], namespace: str, image: str | None) -> list[
         for reference in filter(None, (tree["metadata"], tree.get("roleRef"), *tree.get("subjects", ()))):
             if "namespace" in reference:
                 reference["namespace"] = namespace
-            # The Namespace, and ClusterRoles and policies with their bindings. Two installations must not share these.
+            # Rename the Namespace, and the ClusterRoles, policies and bindings whose names contain it. Two
+            # installations must not share these cluster-scoped objects.
             reference["name"] = reference["name"].replace(NAMESPACE, namespace)
         spec = tree.get("spec", {})
         if "policyName" in spec:
@@ -35,7 +39,7 @@ def adapted(shipped: Iterable[Tree], namespace: str, image: str | None) -> list[
 
 
 def containers(tree: Tree) -> list[Tree]:
-    """Those of a workload; none for other objects."""
+    """Return the containers in a workload's Pod template, or an empty list for any other object."""
     return list(tree.get("spec", {}).get("template", {}).get("spec", {}).get("containers", ()))
 
 
