@@ -1,4 +1,4 @@
-"""The files of `manifests/`. The wheel has them in this folder, and a checkout at its top level."""
+"""Locates the files of `manifests/`, which are in this package in a wheel and at the top level in a checkout."""
 
 from pathlib import Path
 from typing import Any, Final
@@ -6,7 +6,7 @@ from typing import Any, Final
 import yaml
 
 NAMESPACE: Final = "metallb-system"
-"""The one that the manifests name."""
+"""The namespace that the bundled manifests use."""
 
 
 def path(name: str) -> Path:
