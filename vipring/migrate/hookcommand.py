@@ -31,9 +31,10 @@ def helm_hook(
     skipped_addresses: SkippedAddresses = None,
     skipped_architectures: SkippedArchitectures = None,
 ) -> None:
-    """Check and prepare the cluster before Helm writes vipring's chart. The chart runs this itself (docs/helm.md).
+    """Check and prepare the cluster before Helm applies vipring's chart. The chart runs this itself (docs/helm.md).
 
-    Give it flags by the chart's value hook.args. Exit 1 where it refuses, which changes nothing, or has stopped.
+    Set its flags in the Helm value hook.args. Exit 1 if it refuses the change or stops partway. A refusal changes
+    nothing.
     """
     import anyio
 
