@@ -39,13 +39,13 @@ class Allocator(Ledger):
         super().__init__()
         self._spared: frozenset[Address] = frozenset()
         self._kept: dict[Address, str] = {}
-        """The Service for which each address is kept. `_keeps` is the same by Service."""
+        """Maps each address that is set aside to the Service that will get it. `_keeps` is the reverse index."""
         self._keeps: dict[str, dict[Address, Terms]] = {}
 
     def keep_for(
         self, service: str, pool: str, wanted: Mapping[Version, Address | None], terms: Terms
     ) -> None:
-        """Keep free addresses of a pool for a Service that takes them later. Others get them only on request.
+        """Set aside free addresses of a pool for a Service to take later. Other Services get them only by request.
 
         `wanted` has the requested address of each family, or None for any. Call `stop_keeping` first.
         """
@@ -56,7 +56,7 @@ class Allocator(Ledger):
                 self._keeps.setdefault(service, {})[address] = terms
 
     def stop_keeping(self, service: str) -> None:
-        """Free the addresses that are kept for a Service."""
+        """Free the addresses that `keep_for` has set aside for a Service."""
         for address in self._keeps.pop(service, ()):
             del self._kept[address]
             self._give_back(address)
@@ -75,13 +75,13 @@ class Allocator(Ledger):
         return Taken(super()._taken, self._kept, ()) if self._kept else super()._taken
 
     def spare(self, addresses: Iterable[Address]) -> None:
-        """Set the addresses for which Services wait. Others get one of them only if its pool has no other left."""
+        """Set the addresses that queued Services request. Automatic allocation picks them last within their pool."""
         before, self._spared = self._spared, frozenset(addresses)
         for address in before - self._spared:
             self._give_back(address)
 
     def allocate(self, service: str, version: Version, terms: Terms, pool: str | None = None) -> Address:
-        """The same as `choose`, for one address of one family. The controller itself calls `choose`."""
+        """Assign a Service one address of this IP version. It wraps `choose`, which the controller calls directly."""
         return self.choose(service, [(version,)], terms, pool)[0]
 
     def choose(
@@ -113,7 +113,7 @@ class Allocator(Ledger):
         if homes:
             groups = [sorted(names, key=lambda name: homes.get(name, 0)) for names in groups]
             groups.sort(key=lambda names: homes.get(names[0], 0) if names else 0)
-        # Search these pools even if they are full: they have a preferred address, or one to share.
+        # These pools are searched even if full, because they have an address that the Service prefers or can share.
         despite = {*homes, *(assignment.state.pool.name for _, assignment in self._sharable(terms))}
         of_family = {address.version: address for address in given}
         for names, versions in product(groups, choices):
@@ -158,7 +158,7 @@ class Allocator(Ledger):
         terms: Terms,
         asked: str | None,
     ) -> AllocationError:
-        """Why no pool has an address of each of these families for a service."""
+        """Build the error for a Service that found no addresses of these IP versions in the pools `names`."""
         states = list(map(self._pools.states.__getitem__, names))
         gone = [
             (state.pool.name, version)
@@ -184,7 +184,7 @@ class Allocator(Ledger):
         return AllocationError(why + self._hints(states, versions, terms), code=code)
 
     def _hints(self, states: Sequence[PoolState], versions: Sequence[Version], terms: Terms) -> str:
-        """Text for the error that names addresses which look free, and says what takes them."""
+        """Return a suffix for an allocation error, explaining why addresses that look free are unavailable."""
         used = (
             used_by(address, *next(iter(self.external_uses.users(address).items())))
             for state, version in product(states if self.external_uses.by_address else (), versions)
@@ -208,7 +208,7 @@ class Allocator(Ledger):
         return named + "".join(self._clash(states, version, terms) for version in versions)
 
     def _clash(self, states: Sequence[PoolState], version: Version, terms: Terms) -> str:
-        """Why a service with a sharing key does not share an address of these pools."""
+        """Return an error suffix on why a Service with a sharing key cannot share an address of these pools, or empty."""
         for address in self._shared.get(terms.keys, ()) if terms.sharing_key else ():
             assignment = self._assignments[address]
             if (
@@ -229,9 +229,10 @@ class Allocator(Ledger):
         return ""
 
     def _first(self, service: str, state: PoolState, version: Version, terms: Terms) -> Address | None:
-        """The best address of a pool for a Service.
+        """Return the best available address of a pool for a Service, or None.
 
-        That is one of `_preferred`, or else the first in the pool's order that is free or can be shared.
+        An address from its status or spec.externalIPs is preferred. Next is the first in pool order that is free or
+        can be shared.
         """
         for address in self._preferred(service, terms):
             if address.version == version and self._pools.find(address) is state:
@@ -260,14 +261,14 @@ class Allocator(Ledger):
         return best
 
     def _sharable(self, terms: Terms) -> list[tuple[Address, Assignment]]:
-        """The shared addresses that have the same keys as these terms, and none of their ports."""
+        """Return the assigned addresses that a Service with `terms` could share: equal keys, and no port in common."""
         shared = self._shared.get(terms.keys, {})
         if any(self._shared_ports[terms.keys, port] == len(shared) for port in terms.ports):
             return []
         return [entry for entry in shared.items() if entry[1].clash("", terms) is None]
 
     def _preferred(self, service: str, terms: Terms) -> list[Address]:
-        """The addresses of a Service's status, then of its spec.externalIPs, that it may have but does not hold."""
+        """Return the addresses in a Service's status, then in its spec.externalIPs, that could be newly assigned to it."""
         found, held = [], self._held.get(service, ())
         own = (
             address

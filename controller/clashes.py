@@ -1,4 +1,4 @@
-"""Two Services on one address: which one keeps it, and the warning that both get. Pure."""
+"""Orders Services that compete for one address, and builds the warning about their clash. Pure."""
 
 from __future__ import annotations
 
@@ -22,29 +22,36 @@ def seniority(service: Service) -> tuple[bool, str]:
 
 
 def predates(service: Service, other: Service) -> bool:
-    """Whether a Service was last written before the other. False if the resource versions are not numbers.
+    """Whether `service` has a lower resourceVersion than `other`. False if the versions are not numbers.
 
-    A Service that predates its own known version comes from a restore of etcd. Not every restore shows in this way.
+    An update that predates the cached version of the same Service reveals a restore of etcd. Not every restore is
+    detected so.
     """
     ours, theirs = service.metadata.resource_version, other.metadata.resource_version
     return ours.isdecimal() and theirs.isdecimal() and int(ours) < int(theirs)
 
 
 def users_of_held(key: str, allocator: Allocator) -> list[str]:
-    """The Services whose `clash_warning` depends on what this one holds."""
+    """Return the Services that use an address assigned to Service `key`, for example in spec.externalIPs.
+
+    Their clash warnings must be recomputed when that assignment changes.
+    """
     return [
         user for address in allocator.addresses_of(key) for user in allocator.external_uses.examined(address)
     ]
 
 
 def set_uses(key: str, used: Sequence[UsedAddress], terms: Terms, allocator: Allocator) -> list[str]:
-    """Pass a Service's external uses to the allocator. Returns the Services whose `clash_warning` may have changed."""
+    """Record the pool addresses that a Service has in spec.externalIPs or from another load balancer.
+
+    Returns the Services whose clash warning may have changed.
+    """
     if allocator.external_uses.has(key, used, terms):
         return []
     before = [*_examined_at(key, allocator)]
     allocator.use(key, used, terms)
     now = [*_examined_at(key, allocator)]
-    # On each address that the Service no longer uses, the next user becomes one of the first EXAMINED.
+    # Only the first EXAMINED users of an address are checked for clashes. Where this Service left, another moves up.
     successors = (
         allocator.external_uses.examined(address)[EXAMINED - 1 :] for address in {*before}.difference(now)
     )
@@ -52,10 +59,15 @@ def set_uses(key: str, used: Sequence[UsedAddress], terms: Terms, allocator: All
 
 
 def clash_warning(key: str, allocator: Allocator) -> tuple[EventFact, ...]:
-    """An Event if the Service holds an address that another uses, or uses one that another holds. It names the first such pair."""
+    """Return a warning Event about the Service's first address clash, or an empty tuple.
+
+    In a clash, an address is assigned to one Service, and another has it in spec.externalIPs or from another load
+    balancer.
+    """
     for address, holder, user in _pairs(key, allocator):
         via, terms = allocator.external_uses.users(address)[user], allocator.external_uses.terms[user]
-        # kube-proxy tells Services on one address apart by their ports, but two load balancers both announce it.
+        # An externalIP clashes only on a common port, because kube-proxy separates Services by port. Another load
+        # balancer always clashes, because both would announce the address.
         if via is Via.OTHER_CLASS or allocator.holders(address)[holder].common_port(terms):
             text = (
                 f"{used_by(address, user, via)}, but it is the address of {holder}, so clients may reach the wrong Service; "
@@ -66,7 +78,7 @@ def clash_warning(key: str, allocator: Allocator) -> tuple[EventFact, ...]:
 
 
 def _pairs(key: str, allocator: Allocator) -> Iterator[tuple[Address, str, str]]:
-    """Address, holder and user, where the Service is one of the two."""
+    """Yield the possible clashes of Service `key` as (address, assigned Service, Service that also uses it)."""
     for address in allocator.addresses_of(key):
         holders = allocator.holders(address)
         yield from (
@@ -78,7 +90,10 @@ def _pairs(key: str, allocator: Allocator) -> Iterator[tuple[Address, str, str]]
 
 
 def _examined_at(key: str, allocator: Allocator) -> Iterator[Address]:
-    """The addresses for which the Service is among the first EXAMINED users."""
+    """Yield the externally used addresses on which the Service is checked for clashes.
+
+    Only the first EXAMINED Services that use an address are checked.
+    """
     return (
         use.address
         for use in allocator.external_uses.of(key)

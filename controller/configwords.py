@@ -7,7 +7,10 @@ from controller.outcome import EventFact
 
 
 def no_config(refusal: Refusal | None, config_name: str, no_pool: str = "") -> str:
-    """Why no service gets an address. `config_name` is what messages call the ConfigMap, `no_pool` is for users of resources."""
+    """Return the error for pending Services while the configuration is missing or refused.
+
+    `config_name` is the ConfigMap's display name. `no_pool`, if set, replaces the text about a missing ConfigMap.
+    """
     if refusal is None:
         return no_pool or f"there is no configuration, ConfigMap {config_name} is missing"
     if refusal.source == "resources":
@@ -16,7 +19,7 @@ def no_config(refusal: Refusal | None, config_name: str, no_pool: str = "") -> s
 
 
 def stale_pools(refusal: Refusal | None, config_name: str) -> str:
-    """The end of a Service's error while the latest pools are refused and earlier ones are active; else empty."""
+    """Return a suffix for allocation errors if the latest pools are refused and older ones are active; else empty."""
     if refusal is None or refusal.bgp_only:
         return ""
     if refusal.source == "resources":
@@ -27,7 +30,7 @@ def stale_pools(refusal: Refusal | None, config_name: str) -> str:
 
 
 def stale_event(refusal: Refusal, *, loaded: bool) -> EventFact:
-    """The Event about a refused configuration. `loaded`: an earlier one is active."""
+    """Build the Event about a refused configuration. `loaded` is whether an earlier configuration is still active."""
     if refusal.bgp_only:
         rest = "allocation, layer 2 and the valid BGP objects are not affected"
     elif loaded and refusal.source == "resources":

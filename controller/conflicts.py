@@ -16,12 +16,16 @@ from cluster.text import shown
 from controller.outcome import EventFact, LogFact
 
 AGAIN_S: Final = 60.0
-"""The minimum interval between two writes of a contested status, except for the first.
-With a lower value, two controllers overwrite each other faster. A higher one leaves the wrong status for
-longer."""
+"""The minimum interval between rewrites of a status that another controller keeps overwriting.
+
+The first rewrite is immediate. With a lower value, the two controllers overwrite each other faster. A higher one
+leaves the wrong status for longer.
+"""
 OVER_S: Final = 600.0
-"""After this long without a foreign status, the next one is a new conflict.
-It must exceed AGAIN_S, or a lasting conflict would count as new at every write."""
+"""A write conflict ends once no other controller has overwritten the Service's status for this long.
+
+It must exceed the rewrite interval AGAIN_S, or a lasting conflict would count as new at every write.
+"""
 REMIND_S: Final = 1800.0
 """The interval at which a lasting conflict's Event is repeated. The API server deletes an Event after an hour by default."""
 FREE_WIPES: Final = 5
@@ -35,7 +39,7 @@ NAMED: Final = 5
 @dataclass(slots=True)
 class _Contest:
     free: int
-    """The remaining writes without delay. Later ones are AGAIN_S apart."""
+    """How many more rewrites may happen immediately, before they are limited to one every AGAIN_S."""
     due: float
     seen: float
     others: frozenset[str] = frozenset()
@@ -60,11 +64,11 @@ class WriteConflicts:
         now: float,
         annotations: Sequence[str] = (),
     ) -> tuple[float, LogFact | None, EventFact | None]:
-        """Record that a status shows `others`, which may be empty, in place of `addresses`.
+        """Record that another controller replaced `addresses` in a Service's status with `others`, which may be empty.
 
-        With `annotations`, the status is right and these annotations were changed instead. Returns when to write again,
-        and the log line and the Event if they are due. A conflict is logged when it begins, and when it shows a new
-        address.
+        With `annotations`, the status is right and these annotations were changed instead. Returns when to write
+        again, and the log line and the Event if they are due. A conflict is logged when it begins, and whenever a new
+        foreign address appears.
         """
         known = self._annotations if annotations else self._statuses
         contest = known.get(key)
@@ -102,19 +106,19 @@ class WriteConflicts:
         }
 
     def remove(self, key: str) -> None:
-        """The service is gone, or was restored from a backup."""
+        """Forget the write conflicts of a Service that was deleted, or restored from a backup."""
         self._statuses.pop(key, None)
         self._annotations.pop(key, None)
 
 
 def _forget_old(known: dict[str, _Contest], now: float) -> None:
-    """`known` is in the order of `seen`."""
+    """Delete the conflicts that were last seen more than OVER_S ago. `known` must be ordered oldest first."""
     for key in list(takewhile(lambda key: now - known[key].seen > OVER_S, known)):
         del known[key]
 
 
 def _text(addresses: Sequence[str], others: str, annotations: Sequence[str]) -> str:
-    """The Event's message. `cluster.services.recall` reads the addresses from the one with "in place of"."""
+    """Build the Event message for a write conflict. `cluster.services.recall` parses its "in place of" phrase."""
     if annotations:
         return (
             f"another controller removes or changes the annotation {' and '.join(annotations)} of this Service again and again, "

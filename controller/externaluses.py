@@ -11,22 +11,28 @@ from cluster.services.uses import UsedAddress, Via
 from controller.pools import Terms
 
 EXAMINED: Final = 16
-"""How many users of one address are checked for a clash with its holders. It bounds the cost of a popular address."""
+"""How many Services that use one address, as in spec.externalIPs, are checked for a clash with its assignment.
+
+The limit bounds the cost of an address that many Services list.
+"""
 
 
 class ExternalUses:
-    """Automatic allocation gives these addresses to no other Service. An update costs one step for each address of the Service."""
+    """An index of the pool addresses that Services have in spec.externalIPs or from another load balancer.
+
+    Automatic allocation gives them to no other Service. An update is linear in the number of the Service's addresses.
+    """
 
     def __init__(self) -> None:
         self.by_address: dict[Address, dict[str, Via]] = {}
         self.terms: dict[str, Terms] = {}
-        """The terms of each Service that uses an address."""
+        """The ports and sharing keys of each Service in the index."""
         self._of: dict[str, tuple[UsedAddress, ...]] = {}
         self._of_other_class: dict[Address, int] = {}
         """For each address, the number of Services of another class whose status shows it."""
 
     def has(self, service: str, used: Sequence[UsedAddress], terms: Terms) -> bool:
-        """Whether `set` would change nothing."""
+        """Whether exactly these addresses and sharing terms are already recorded for the Service."""
         return self.of(service) == tuple(used) and (not used or self.terms[service] == terms)
 
     def set(self, service: str, used: Sequence[UsedAddress], terms: Terms) -> list[Address]:
@@ -53,15 +59,15 @@ class ExternalUses:
                 self._of_other_class[address] = count
 
     def users(self, address: Address) -> Mapping[str, Via]:
-        """The Services that use an address, the earliest first."""
+        """Return the Services that have the address in spec.externalIPs or from another load balancer, earliest first."""
         return self.by_address.get(address, {})
 
     def examined(self, address: Address) -> list[str]:
-        """The first EXAMINED of `users`."""
+        """Return the Services to check for a clash on this address: the first EXAMINED that use it."""
         return [*islice(self.users(address), EXAMINED)]
 
     def of(self, service: str) -> tuple[UsedAddress, ...]:
-        """The addresses that a Service uses."""
+        """Return the pool addresses that a Service has in spec.externalIPs or from another load balancer."""
         return self._of.get(service, ())
 
     def own(self, service: str) -> list[Address]:

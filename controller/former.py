@@ -1,4 +1,4 @@
-"""The addresses that a Service has lost with their pool, kept in its annotation FORMER. Pure."""
+"""Records in an annotation the addresses that a Service lost with their pool, to restore them later. Pure."""
 
 from __future__ import annotations
 
@@ -13,12 +13,18 @@ from controller.write import Write
 
 
 def former_addresses(service: Service, write: Write | None) -> tuple[Address, ...]:
-    """The addresses that a Service has lost with their pool. `write` is its open one."""
+    """Return the addresses that a Service lost when their pool was removed, from its FORMER annotation.
+
+    The annotation's value in `write`, the Service's unconfirmed status write, takes precedence.
+    """
     return listed_addresses(_annotation(service, write))
 
 
 def with_former(service: Service, write: Write | None, outcome: Outcome, lost: Sequence[Address]) -> Outcome:
-    """Add the annotation FORMER. An address stays there until the Service has one of that family again."""
+    """Return the outcome with the `lost` addresses recorded in the FORMER annotation, so that they can be restored.
+
+    An address stays recorded until the Service has one of that family again.
+    """
     present = _annotation(service, write)
     if present is None and not lost:
         return outcome

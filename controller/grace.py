@@ -1,8 +1,9 @@
-"""The grace period of a Service whose pool is deleted, in case a new pool replaces it (docs/decisions/039-grace-period.md).
+"""The grace period in which a Service keeps its address after its pool is deleted, in case a new pool follows.
 
-Every period starts again when the pools gain a range, because a Service's own pool may return last.
-It lasts at most twice its length, which is less than INFERRED_S of speaker/decide/grace.py.
-A Service that has lost its address already then gets a new period.
+Every period restarts when the pools gain a range, because a Service's own pool may be recreated last. A Service that
+has already lost its address then gets a new period. Restarts at most double a period, which keeps it shorter than
+INFERRED_S of speaker/decide/grace.py. See docs/decisions/039-grace-period.md.
+
 Pure; times are monotonic seconds.
 """
 
@@ -17,20 +18,27 @@ from controller.outcome import EventFact, LogFact, Outcome
 
 
 class Grace:
-    """The Services in their grace period. `waiting` has each one's reason, by key. A `period_s` of 0 turns it off."""
+    """Tracks the grace periods of Services whose address has lost its pool. A `period_s` of 0 disables them.
+
+    `waiting` maps the key of each such Service to the reason.
+    """
 
     def __init__(self, period_s: float) -> None:
         self.waiting: dict[str, str] = {}
         self._period_s = period_s
         self._until: dict[str, float] = {}
         self._latest: dict[str, float] = {}
-        """When each period ends, however often it starts again."""
+        """The hard deadline of each Service's grace period, which restarts of the period cannot extend."""
         self._over: set[str] = set()
         self._spent: set[str] = set()
-        """The Services whose period has ended since the pools last gained a range."""
+        """The Services whose grace period has expired since an address range was last added to the pools."""
 
     def outcome(self, service: Service, current: Sequence[Address], why: str) -> Outcome | None:
-        """The outcome that keeps a Service's addresses during its grace period; None outside it. An empty `why` ends the period."""
+        """Start or continue a Service's grace period, and return an outcome that keeps its `current` addresses.
+
+        `why` is the reason for waiting; an empty one ends the period. Returns None if the Service is not, or no
+        longer, waiting.
+        """
         key = service.metadata.key
         if key in self._over:
             self.forget(key)
@@ -57,7 +65,10 @@ class Grace:
         )
 
     def due(self, now: float, *, paused: bool) -> list[str]:
-        """The Services whose period has ended. A period starts at the first call that sees it, and again after `paused`."""
+        """Return the Services whose grace period has expired, and start the timers of new periods.
+
+        With `paused`, nothing expires and all timers are reset.
+        """
         if paused:
             self._until.clear()
             self._latest.clear()
@@ -71,7 +82,7 @@ class Grace:
         return ended
 
     def restart(self) -> None:
-        """The pools have gained a range, so every period starts again."""
+        """Restart every grace period. Call it when an address range is added to the pools."""
         self._spent.clear()
         self._until.clear()
         self._over.clear()

@@ -1,4 +1,4 @@
-"""Keeps the ConfigMap with the last valid pools and L2Advertisements up to date, for processes that start."""
+"""Saves the last valid pools and L2Advertisements in a ConfigMap, as a fallback for starting processes."""
 
 from __future__ import annotations
 
@@ -21,12 +21,18 @@ from controller.leaderelection import LeaderElection
 log = structlog.get_logger()
 
 AGAIN_S: Final = 5.0
-"""The longest time until the ConfigMap is repaired, if a user or another class's controller has deleted or changed it."""
+"""The longest delay before the ConfigMap with the last valid pools is repaired.
+
+A user, or the controller of another load balancer class, may have deleted or changed it.
+"""
 _APPLY: Final = "application/apply-patch+yaml"
 
 
 class LastValidWriter:
-    """Writes while this controller leads. It sends no request before it has valid objects, live or stored."""
+    """Keeps the ConfigMap with the last valid pools up to date while this controller is the leader.
+
+    It sends no request until it has been given valid objects, live or stored.
+    """
 
     def __init__(self, client: ApiClient, namespace: str, lease: LeaderElection, rng: random.Random) -> None:
         self._client = client
@@ -39,12 +45,15 @@ class LastValidWriter:
         self._backoff = Backoff(rng)
         self._wanted = self._written = self._error = ""
         self._live = False
-        """Whether the objects to store are those that the cluster has now."""
+        """Whether the snapshot to store matches the cluster's current pools and L2Advertisements."""
         self._repairs = Batches(AGAIN_S)
         self._news = anyio.Event()
 
     def want(self, valid: LastValid | None) -> None:
-        """Store these active objects. None means that the cluster's objects are invalid or inactive, so the stored ones stay."""
+        """Schedule this snapshot of the active pools and L2Advertisements to be stored.
+
+        Pass None while the cluster's objects are invalid or inactive. The stored snapshot is then kept.
+        """
         self._live = valid is not None
         if valid is None:
             return
@@ -52,14 +61,14 @@ class LastValidWriter:
         text = encoded(valid)
         if (size := len(text.encode())) > MAX_BYTES:
             log.warning("lastValidNotStored", error=f"{size} bytes, and at most {MAX_BYTES} fit a ConfigMap")
-            # An earlier copy must not stay.
+            # Store an empty snapshot instead, so that no process starts from an outdated one.
             text = encoded(NOTHING)
         if text != self._wanted:
             self._wanted = text
             self._news.set()
 
     def keep(self, copy: LastValid) -> None:
-        """This stored copy is the active configuration. It is written again only if somebody deletes it."""
+        """Adopt the stored snapshot that is now the active configuration. It is rewritten only if it gets deleted."""
         self._wanted = self._written = encoded(copy)
         self._news.set()
 
@@ -90,16 +99,23 @@ class LastValidWriter:
             tasks.cancel_scope.cancel()
 
     def _due(self) -> bool:
-        """Whether to write. While the cluster's objects are invalid, another controller's copy stays, because it may be newer."""
+        """Whether the ConfigMap must be written, because the snapshot is new or the stored one differs.
+
+        While the cluster's objects are invalid, another controller's snapshot is not overwritten, because it may be
+        newer.
+        """
         if self._wanted != self._written:
             return True
         present = text_in(self._present.store.get(self._key))
         return self._present.synced and present != self._wanted and (self._live or not present)
 
     async def _write(self) -> float:
-        """Write, and return the seconds until the next check. Server-side apply lets a Role limit even `create` to this name."""
+        """Write the ConfigMap, and return the seconds until the next check.
+
+        It uses server-side apply, with which a Role can restrict even `create` to one object name.
+        """
         text = self._wanted
-        # It has no labels and no owners, so that GitOps tools do not prune it.
+        # The ConfigMap has no labels and no owners, so that GitOps tools do not prune it.
         body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": NAME}, "data": {KEY: text}}
         try:
             with self._lease.guard():

@@ -48,31 +48,43 @@ from controller.workqueue import WorkQueue
 log = structlog.get_logger()
 
 WRITERS: Final = 4
-"""Statuses written at the same time.
-Fewer slow the assignment of many addresses, and more load the API server."""
+"""The number of workers that write Service statuses concurrently.
+
+Fewer slow down the assignment of many addresses, and more load the API server.
+"""
 STEPS_A_TURN: Final = 10
-"""How many Services are reconciled before the other tasks may run. One write needs dozens of such turns."""
+"""How many Services are reconciled before yielding to the event loop.
+
+It is small, because one status write needs dozens of loop iterations.
+"""
 PAGE: Final = 1000
-"""Services listed with one request. No address is given before the last page."""
+"""The page size for listing Services. No address is assigned before the last page has arrived."""
 FINISH_S: Final = 1.0
-"""How long the end of the process waits for the answers to its writes.
-A higher value delays the exit while the API server is slow."""
+"""How long shutdown waits for status writes in flight. A slow API server delays the exit by up to this time."""
 RECALL_S: Final = 10.0
-"""How long the first decision waits for Events of an earlier process.
-While they cannot be read, a higher value delays every new address."""
+"""How long a new leader tries to list the Events about earlier write conflicts before it starts allocating.
+
+While Events cannot be read, a higher value delays every new address.
+"""
 REMIND_S: Final = 3000.0
 """The interval at which lasting warnings are posted again. The API server deletes an Event after an hour by default."""
 TIMER_S: Final = 0.1
 """The interval at which grace periods are checked, while there are any. They can end this much too late."""
 OVERDUE_S: Final = 4.0
-"""A write that the watch has not shown after one to two such times is sent again.
-With a lower value, a lagging watch causes needless writes."""
+"""The interval of the check for status writes that the watch has not confirmed. The second check resends one.
+
+With a lower value, a lagging watch causes needless writes.
+"""
 LIST_S: Final = 2.0
-"""How long a decision waits at most for the rest of a list, or of a burst of changes.
-With a lower value, an address may be assigned before the list has shown its holder."""
+"""The longest time that reconciling waits for the rest of a Service list, or of a burst of watch events.
+
+With a lower value, an address may be assigned before the list has delivered the Service that already has it.
+"""
 STUCK_S: Final = 10.0
-"""A decision loop with work that takes no step for so long is stuck.
-With a lower value, a controller that only lacks CPU time counts as stuck too."""
+"""The health check fails if Services are queued and none has been reconciled for this long.
+
+With a lower value, a controller that only lacks CPU time counts as stuck too.
+"""
 
 _CONFIG_WARNINGS = {"configStale", "configUnused", "noConfig"}
 _SERVER_WIDE = {401, 429, 503, 504}
@@ -80,7 +92,10 @@ _SERVER_WIDE = {401, 429, 503, 504}
 
 
 class Leader:
-    """One term as the leader. It starts without state and lists everything, because another controller may have written."""
+    """Runs the watches, reconciliation and status writes for one leadership term.
+
+    It starts without state and lists everything, because another controller may have written since the last term.
+    """
 
     def __init__(
         self,
@@ -117,7 +132,7 @@ class Leader:
         self._services: Reflector[Service] | None = None
 
     def healthy(self) -> str | None:
-        """None while the decision loop makes progress; else the reason."""
+        """Return None while the reconcile loop makes progress, or else a message for the failing health check."""
         idle_s = time.monotonic() - self._last_step
         return (
             f"no step for {idle_s:.0f} s"
@@ -167,7 +182,7 @@ class Leader:
         return not self._finishing and self._lease.may_write()
 
     async def _note_expiries(self) -> Never:
-        """Have the resources' statuses compared again after the Lease has expired, because etcd may have been restored."""
+        """Trigger a recheck of the resources' statuses whenever the Lease expires, because etcd may have been restored."""
         while True:
             await self._lease.until(lambda: not self._lease.may_write())
             self._statuses.changed()
@@ -184,7 +199,8 @@ class Leader:
             page_limit=PAGE,
             read=read_service,
             on_trouble=self._service_trouble,
-            # Restored Services would lose their addresses if the pools from before the restore judged them.
+            # Refresh the configuration first: after an etcd restore, stale pools would revoke restored Services'
+            # addresses.
             before_relist=config.caught_up,
         )
         await reflector.run(partial(self._service, config))
@@ -196,7 +212,7 @@ class Leader:
             self._write_news.set()
 
     async def _watch_namespaces(self, client: ApiClient) -> Never:
-        """Watch Namespaces once a pool selects them by labels. Without the right to them the other pools go on working."""
+        """Watch Namespaces once a pool selects them by label. If RBAC forbids that, the other pools keep working."""
 
         def changed(change: Change[Namespace]) -> None:
             self._changes += 1
@@ -294,7 +310,7 @@ class Leader:
         """Reconcile all queued Services, then wait for a change."""
         while True:
             await self._rest_of_list()
-            # A decision is posted as an Event and logged at once, so it needs the Lease just as a write does.
+            # Reconciling posts Events and logs at once, so it requires the Lease just as a status write does.
             await self._may_act()
             self._statuses.changed()
             self.core.handle_timer(time.monotonic())
@@ -309,7 +325,10 @@ class Leader:
                 self._perform(step, events)
 
     async def _may_act(self) -> None:
-        """Wait for the Lease and, after an outage, for fresh Services. Stale ones would overwrite restored addresses."""
+        """Wait until this process holds the Lease and, after an API outage, its cached Services are current again.
+
+        Acting on stale Services would overwrite addresses that were restored from an etcd backup.
+        """
         await self._lease.until(self._may_write)
         while self._services is not None and self._services.in_doubt:
             self._last_step = time.monotonic()
@@ -318,9 +337,10 @@ class Leader:
             await self._lease.until(self._may_write)
 
     async def _rest_of_list(self) -> None:
-        """Let the other tasks run until they deliver no further change of a Service or a Namespace.
+        """Yield to the event loop until no more Service or Namespace changes arrive, for at most LIST_S.
 
-        A new list arrives in parts, and a later part may show or request the address that would be assigned now.
+        A relist arrives in parts, and a Service in a later part may have or request the address that would be assigned
+        now.
         """
         seen, deadline = -1, time.monotonic() + LIST_S
         while seen != self._changes and time.monotonic() < deadline:

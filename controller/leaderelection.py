@@ -26,7 +26,7 @@ log = structlog.get_logger()
 
 NAME: Final = "vipring-controller"
 ANSWER_S: Final = 4.5
-"""The timeout of one request. It leaves time for one more renewal after one that hangs."""
+"""The timeout of one leader election request. If a renewal hangs, there is still time for a second one."""
 GIVE_UP_S: Final = 1.0
 
 
@@ -49,12 +49,15 @@ class _Change(Object, frozen=True):
 
 
 def lease_name(lb_class: str) -> str:
-    """The name of the Lease. Each class has its own. The class is hashed, because it may have characters that a name must not."""
+    """Return the name of the Lease for a load balancer class.
+
+    The class is hashed, because it may contain characters that are invalid in an object name.
+    """
     return f"{NAME}-{zlib.crc32(lb_class.encode()):08x}" if lb_class else NAME
 
 
 class LeaderElection:
-    """Keeps `candidate` up to date while `run` runs."""
+    """Performs the API requests of the leader election, and feeds the results to the state machine `candidate`."""
 
     def __init__(self, options: ControllerOptions, on_trouble: Callable[[Trouble | Recovered], None]) -> None:
         pod = options.pod_name or socket.gethostname()
@@ -75,13 +78,13 @@ class LeaderElection:
             await self._news.wait()
 
     async def end_of_term(self) -> None:
-        """Wait until another controller may have written."""
+        """Wait until the current leadership term ends, after which another controller may have written."""
         term = self.candidate.term
         await self.until(lambda: self.candidate.term != term)
 
     @contextmanager
     def guard(self) -> Iterator[anyio.CancelScope]:
-        """A scope for a write, cancelled when the Lease expires. A request can wait long for a connection."""
+        """Return a cancel scope that aborts a write when the Lease expires. A request can wait long for a connection."""
         with anyio.CancelScope(deadline=self._deadline()) as scope:
             self._writes.add(scope)
             try:
@@ -114,7 +117,7 @@ class LeaderElection:
         if self.candidate.unguarded:
             return
         with anyio.move_on_after(GIVE_UP_S), suppress(ClusterError):
-            # Read it again, because a cancelled renewal may have changed its version.
+            # Read the Lease again, because a cancelled renewal may have changed its resourceVersion.
             record = await self._read(client)
             if record.holder == self.candidate.identity:
                 await self._write(client, "", record.version)
@@ -138,7 +141,8 @@ class LeaderElection:
                 if isinstance(request, Read):
                     core.receive_read(await self._read(client), time.monotonic())
                 elif self._name != self._of_class and (record := await self._read_of_class(client)):
-                    # The Role allows that name now, and a controller that starts would take it.
+                    # RBAC now allows this class's own Lease. Switch to it, because a newly started controller would use
+                    # it.
                     core.receive_read(record, time.monotonic())
                 else:
                     core.receive_claimed(await self._write(client, core.identity, request.version))
@@ -153,7 +157,10 @@ class LeaderElection:
                 self._on_trouble(Recovered())
 
     async def _watch(self, client: ApiClient, version: str) -> None:
-        """Follow the holder's renewals until anything else happens. The read that follows reports a lasting failure."""
+        """Watch the leader's Lease renewals until they stop or any other change occurs.
+
+        Errors are suppressed, because the GET that follows reports any lasting failure.
+        """
         params = {"fieldSelector": f"metadata.name={self._name}", "resourceVersion": version}
         rest = b""
         with anyio.move_on_after(QUIET_S) as patience, suppress(ClusterError):
@@ -175,7 +182,10 @@ class LeaderElection:
         return f"/apis/coordination.k8s.io/v1/namespaces/{self._namespace or client.namespace}/leases"
 
     async def _read(self, client: ApiClient) -> Record:
-        """The manifest's Role allows the Lease NAME alone, so a controller with a class falls back to that one."""
+        """Read the Lease of this load balancer class, or the default Lease if RBAC forbids that.
+
+        The Role in the manifests allows only the default Lease.
+        """
         if self._of_class != NAME and (record := await self._read_of_class(client)):
             return record
         record, self._name = await self._get(client, NAME), NAME

@@ -21,9 +21,12 @@ RENEW_S: Final = 2.0
 LOOK_S: Final = 1.0
 """The interval at which a standby controller reads the Lease, while no watch shows renewals."""
 QUIET_S: Final = RENEW_S + LOOK_S
-"""A watch that shows no renewal for this long ends. Only a read tells a dead holder from a dead API server."""
+"""A Lease watch is closed after this long without a renewal.
+
+A GET follows, because only that distinguishes a dead leader from a dead API server.
+"""
 UNWATCHED_S: Final = 300.0
-"""The pause after a watch that showed nothing. The Roles of 0.5.0 and earlier forbid it."""
+"""How long a standby only polls the Lease after a watch delivered no event. Roles up to 0.5.0 forbid the watch."""
 RETRY_S: Final = 0.25
 BARRED_S: Final = 30.0
 """The interval between reads for a controller whose Role forbids the Lease."""
@@ -39,14 +42,14 @@ class Record:
 
 @dataclass(frozen=True, slots=True)
 class Read:
-    """Get the Lease; the answer goes to `receive_read` or `request_failed`."""
+    """A request to GET the Lease. Pass the result to `receive_read` or `request_failed`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """Write our identity into the Lease if it still has this version, or create it if that is empty.
+    """A request to acquire or renew the Lease at resourceVersion `version`, or to create it if `version` is empty.
 
-    The answer goes to `receive_claimed` or `request_failed`.
+    Pass the result to `receive_claimed` or `request_failed`.
     """
 
     version: str
@@ -54,7 +57,10 @@ class Claim:
 
 @dataclass(frozen=True, slots=True)
 class Watch:
-    """Pass each change after this version to `receive_watched`. Call `watch_ended` after QUIET_S without one, or any failure."""
+    """A request to watch the Lease from resourceVersion `version`.
+
+    Pass each change to `receive_watched`. Call `watch_ended` after QUIET_S without a change, or after any failure.
+    """
 
     version: str
 
@@ -63,13 +69,13 @@ Request = Read | Claim | Watch
 
 
 class Candidate:
-    """One process in the election. It has at most one request in flight.
+    """The leader election state machine of one process. It has at most one request in flight.
 
-    `name` is its Pod, and `nonce` distinguishes it from an earlier process in that Pod. Unless the Lease is `required`,
-    a process without permission for it works without it.
+    `name` is its Pod, and `nonce` distinguishes it from an earlier process in that Pod. Unless the Lease is
+    `required`, a process that has no permission for the Lease acts as the leader anyway.
 
-    `term` numbers its periods as the leader, and is None between them. No other controller writes during a term, so the
-    leader's state stays valid. It may write until `write_until`.
+    `term` numbers its periods as the leader, and is None between them. No other controller writes during a term, so
+    the leader's state stays valid. It may write until `write_until`.
     """
 
     def __init__(self, name: str, nonce: str, *, required: bool) -> None:
@@ -86,7 +92,7 @@ class Candidate:
         self._sent_at = self._read_at = 0.0
         self._unchanged_s = 0.0
         self._longest_gap_s = 0.0
-        """How much of the time until the next read counts as observed."""
+        """The most time between two reads that counts towards the Lease's expiry. A longer gap may be an API outage."""
         self._watch_at = -math.inf
         self._failures = 0
 
@@ -97,7 +103,7 @@ class Candidate:
 
     @property
     def unguarded(self) -> bool:
-        """Whether it works without the Lease."""
+        """Whether this process acts as the leader without a Lease, because it cannot access one."""
         return self.write_until == math.inf
 
     @property
@@ -110,7 +116,7 @@ class Candidate:
         return self._due
 
     def handle_timer(self, now: float) -> None:
-        """The deadline has come; an early call does nothing."""
+        """Queue the next Lease request if it is due. An early call does nothing."""
         if self._due is not None and now >= self._due:
             self._due, self._sent_at = None, now
             self._outputs.append(self._next)
@@ -121,12 +127,12 @@ class Candidate:
         return outputs
 
     def receive_read(self, record: Record, now: float) -> None:
-        """The server has this record."""
+        """Process the result of reading the Lease, and schedule the next request: a read, a watch or an acquisition."""
         first = self.record == Record()
         if not record.version and self.standing_by:
-            # The holder of a deleted Lease still works, and creates it again.
+            # The Lease was deleted. Assume that its holder is still the leader, and will recreate it.
             record = Record(self.record.holder)
-        # An outage of the API server does not count: the holder could not renew then.
+        # An API server outage does not count towards the Lease's expiry, because the holder could not renew during it.
         watched_s = min(now - self._read_at, self._longest_gap_s)
         renewed = bool(record.version) and record != self.record
         self._unchanged_s = self._unchanged_s + watched_s if record == self.record else 0.0
@@ -134,7 +140,8 @@ class Candidate:
         if record.holder != self.identity and (record.version or now >= self.write_until):
             self.term, self.write_until = None, -math.inf
         if first and self.holder == self._name:
-            # The kubelet starts a container again only after the last one has ended.
+            # An earlier process of this Pod holds the Lease, so treat it as expired. The kubelet restarts a container
+            # only after the previous one has ended.
             self._unchanged_s = LEASE_S
         if self.standing_by and self._unchanged_s < LEASE_S:
             self._failures = 0
@@ -146,24 +153,24 @@ class Candidate:
             self._next, self._due = Claim(record.version), now
 
     def receive_watched(self, record: Record, now: float) -> bool:
-        """The watch shows this record. Returns whether it goes on: anything but a renewal needs a read."""
+        """Process a watch event for the Lease. Returns True for a renewal; otherwise the caller must end the watch."""
         self._watch_at = now
         if renewed := record.holder == self.record.holder:
             self.record, self._read_at = record, now
         return renewed
 
     def watch_ended(self, now: float) -> None:
-        """The watch is closed, for whatever reason."""
+        """Schedule an immediate read of the Lease, after its watch has ended for any reason."""
         self._next, self._due, self._longest_gap_s = Read(), now, QUIET_S
 
     def receive_claimed(self, version: str) -> None:
-        """The server took our claim, and the Lease has this version now."""
+        """Record that the Lease was acquired or renewed with this resourceVersion, and schedule the next renewal."""
         self.record, self._failures = Record(self.identity, version), 0
         self._work(self._sent_at + WRITE_S)
         self._next, self._due = Claim(version), self._sent_at + RENEW_S
 
     def request_failed(self, error: ClusterError, now: float) -> None:
-        """A request was refused, or got no answer."""
+        """Schedule a retry, with backoff, after a Lease request was refused or timed out."""
         status, wait_s = error.status, error.wait_s
         if status in (403, 404) and not self._required and self.record == Record():
             self._work(math.inf)

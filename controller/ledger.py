@@ -1,4 +1,4 @@
-"""Which Service holds, shows or uses which address, and whether another may have it too. Pure."""
+"""Records which addresses are taken by which Services, and checks whether another Service may share one. Pure."""
 
 from __future__ import annotations
 
@@ -42,15 +42,15 @@ class Ledger:
     def __init__(self) -> None:
         self._pools = Pools(())
         self._assignments: dict[Address, Assignment] = {}
-        """The held addresses."""
+        """The pool, Services and ports of each assigned address."""
         self._held: dict[str, tuple[Address, ...]] = {}
         """The addresses that each Service holds."""
         self._shared: dict[tuple[str, str], dict[Address, Assignment]] = {}
-        """The held addresses that may be shared, by `Terms.keys`."""
+        """The assigned addresses that may be shared, grouped by (sharing key, backend key)."""
         self._shared_ports: Counter[tuple[tuple[str, str], Port]] = Counter()
-        """For each port, the number of addresses with these keys on which it is taken."""
+        """For each (sharing key, backend key) and port, the number of shared addresses on which the port is in use."""
         self._shown: dict[Address, dict[str, Terms]] = {}
-        """The Services that show each address. `_shows` is the same by Service."""
+        """For each address, the Services that have it in their status. `_shows` is the reverse index."""
         self._shows: dict[str, frozenset[Address]] = {}
         self._deleted: dict[str, tuple[str, ...]] = {}
         """The finalizers of each Service that is being deleted."""
@@ -61,11 +61,11 @@ class Ledger:
 
     @property
     def used(self) -> ExternalUses:
-        """The released name of `external_uses`."""
+        """An alias of `external_uses`, kept for compatibility with earlier releases."""
         return self.external_uses
 
     def conflict(self, config: Config) -> Refusal | None:
-        """Why `set_pools` would refuse the pools of this configuration."""
+        """Return a Refusal if `config` is from a ConfigMap and has no pool for an assigned address, else None."""
         return refusal_for(
             config, {address: assignment.holders for address, assignment in self._assignments.items()}
         )
@@ -122,7 +122,10 @@ class Ledger:
             self._shows.pop(service, None)
 
     def use(self, service: str, used: Sequence[UsedAddress], terms: Terms) -> None:
-        """Set all addresses that a Service uses externally. It may also hold some of them."""
+        """Set the pool addresses that a Service has in spec.externalIPs or from another load balancer.
+
+        Some of them may also be assigned to it.
+        """
         # If another load balancer gives an address up, a Service that has it in spec.externalIPs may now get it.
         self.releases += any(use.via is Via.OTHER_CLASS for use in self.external_uses.of(service))
         ended = self.external_uses.set(service, used, terms)
@@ -153,7 +156,7 @@ class Ledger:
         return {} if assignment is None else assignment.holders
 
     def is_taken(self, address: Address) -> bool:
-        """Whether a Service holds, shows or uses the address."""
+        """Whether the address is assigned, is in a Service's status, or is in a Service's spec.externalIPs."""
         return address in self._taken
 
     def covers(self, address: Address) -> bool:
@@ -161,9 +164,10 @@ class Ledger:
         return self._pools.find(address) is not None
 
     def check(self, service: str, address: Address, terms: Terms) -> None:
-        """Raise AllocationError if a Service cannot have this address on these terms.
+        """Raise AllocationError if the address cannot be assigned to a Service with these ports and sharing keys.
 
-        The address may be in no pool, its holders may not share it, or only another Service's status may show it.
+        That is the case if it is in no pool, or if a Service that cannot share it has it, by assignment or only in its
+        status.
         """
         assignment = self._assignments.get(address)
         if assignment is not None and assignment.holders.get(service) == terms:
@@ -179,8 +183,8 @@ class Ledger:
             raise self._refusal(address, [other], shown_by(address, other))
 
     def _check_terms(self, assignment: Assignment, service: str, address: Address, terms: Terms) -> None:
-        """Raise AllocationError unless `service` may be on a held address on these terms."""
-        # All holders of an address have the same keys, so one comparison is enough.
+        """Raise AllocationError if the Service's sharing keys or ports conflict with other Services on the address."""
+        # All Services on one address have the same sharing and backend keys, so one comparison is enough.
         theirs = next((held for holder, held in assignment.holders.items() if holder != service), None)
         if theirs is not None and not terms.may_share(theirs):
             others = sorted(holder for holder in assignment.holders if holder != service)
@@ -191,13 +195,13 @@ class Ledger:
             raise self._refusal(address, [taken[1]], port_in_use(taken[0], address, taken[1]))
 
     def _refusal(self, address: Address, others: Sequence[str], why: str) -> AllocationError:
-        """If only services that are being deleted stand in the way, their finalizers are the cause."""
+        """Build the error for an address that `others` occupy. If all are terminating, it names finalizers, not `why`."""
         if all(other in self._deleted for other in others):
             why = held_while_deleted(address, others[0], self._deleted[others[0]])
         return AllocationError(why)
 
     def assign(self, service: str, address: Address, terms: Terms) -> None:
-        """The same as `hold`, for one address."""
+        """Replace a Service's addresses with this single one. Raises AllocationError if the Service cannot have it."""
         self.hold(service, (address,), terms)
 
     def hold(self, service: str, addresses: Sequence[Address], terms: Terms) -> None:
@@ -254,7 +258,8 @@ class Ledger:
         if terms.sharing_key:
             self._shared.setdefault(terms.keys, {})[address] = assignment
             self._shared_ports.update((terms.keys, port) for port in terms.ports)
-            # An external use kept other Services from sharing the address. Now that its user holds it, they may.
+            # An address in this Service's spec.externalIPs becomes sharable once assigned to it, so retry pending
+            # Services.
             self.releases += service in self.external_uses.users(address)
 
     def _drop(self, service: str, address: Address) -> None:
@@ -307,7 +312,10 @@ class Ledger:
         return None if state is None else state.pool.name
 
     def usage(self) -> list[PoolUsage]:
-        """The size and usage of each pool, in the order of the configuration. Shown and externally used addresses count."""
+        """Return the size and usage of each pool, in the order of the configuration.
+
+        An unassigned address also counts as used if it is in a Service's status or spec.externalIPs.
+        """
         unheld = Counter(
             (state.pool.name, address.version)
             for address in self._shown.keys() | self.external_uses.by_address.keys()
@@ -316,7 +324,7 @@ class Ledger:
         return [usage_of(state, unheld) for state in self._pools.states.values()]
 
     def _bar(self, service: str, address: Address, terms: Terms) -> str | None:
-        """Another Service that blocks the address: it shows it without holding it, and cannot share it on these terms."""
+        """Return another Service that has the address in its status without an assignment, and cannot share it."""
         for other, theirs in self._shown.get(address, {}).items():
             if other == service or address in self._held.get(other, ()):
                 continue
@@ -329,7 +337,7 @@ class Ledger:
         return Taken(self._assignments, self._shown, self.external_uses.by_address)
 
     def _give_back(self, address: Address) -> None:
-        """Return an address to its pool, unless a Service still holds, shows or uses it."""
+        """Mark an address as free in its pool, unless it is still taken, for example by a status or spec.externalIPs."""
         if address in self._taken:
             return
         if (state := self._pools.find(address)) is not None:

@@ -34,11 +34,15 @@ from controller.status import controller_status
 log = structlog.get_logger()
 
 MOST_EVENTS: Final = 20_000
-"""Events of one reason that may wait to be posted: one for each Service of a large cluster.
-With fewer, a change of all Services loses Events."""
+"""The queue limit for Events with the same `reason`. It allows one for each Service of a large cluster.
+
+With a lower limit, a change that affects all Services loses Events.
+"""
 FLUSH_S: Final = 1.0
-"""How long the end of the process waits for Events to be posted.
-A lower value loses the last Events, and a higher one delays the exit."""
+"""How long shutdown waits for queued Events to be posted.
+
+A lower value loses the last Events, and a higher one delays the exit.
+"""
 
 
 class Controller:
@@ -55,7 +59,7 @@ class Controller:
         self._troubles = ApiTroubles()
         self._blocked = ""
 
-    # For vipring/daemon/server.py
+    # The metrics, health checks and status that the HTTP server (vipring/daemon/server.py) serves
 
     def registry(self) -> CollectorRegistry:
         """The metrics of this process."""
@@ -71,11 +75,14 @@ class Controller:
         )
 
     def _standing_by(self) -> bool:
-        """Whether it waits for another controller. It then counts as ready, or a rolling update would never end the old Pod."""
+        """Whether this process is a standby, or waits for an older controller Pod to end.
+
+        It then reports ready, because a rolling update would otherwise never terminate the old Pod.
+        """
         return self._lease.candidate.standing_by or bool(self._blocked)
 
     def ready(self) -> str | None:
-        """None once Services and configuration are read, or while another controller leads; else what is missing."""
+        """Return why the controller is not ready, or None if it is a standby or has read Services and configuration."""
         core, errors = self._term.core, self._troubles.errors
         if self._standing_by():
             return None
@@ -89,11 +96,11 @@ class Controller:
         return f"the ConfigMap is not read yet: {errors.get('configmaps', why)}"
 
     def healthy(self) -> str | None:
-        """None while the decision loop makes progress; else the reason."""
+        """Return None while the reconcile loop makes progress, or else a message for the failing health check."""
         return self._term.healthy()
 
     async def status(self, _params: Mapping[str, str]) -> bytes:
-        """The body of /status. The parameter's name is released."""
+        """Return the JSON body of /status. `_params` has the query parameters; its name is kept for compatibility."""
         if _params.get("view") == VIEW:
             return msgspec.json.encode(await self._inventory())
         return msgspec.json.encode(
@@ -121,12 +128,12 @@ class Controller:
     # Start and stop
 
     def stop(self) -> None:
-        """End `run`. Nothing is lost: what was not written is found again at the next start."""
+        """Make `run` return. Unwritten statuses are not lost, because the next leader reconciles all Services."""
         self._stop.set()
 
     async def run(self) -> None:
         """Run until `stop`. Raises ClusterError for unusable credentials. An unreachable API server is retried."""
-        # The Lease has a client of its own, so that a renewal never waits for its turn behind writes.
+        # The Lease has its own client, so that a renewal is never queued behind status writes.
         async with (
             self._client() as client,
             self._client() as lease_client,
@@ -168,7 +175,10 @@ class Controller:
         await self._lease.run(client)
 
     async def _list_predecessors(self, client: ApiClient, namespace: str) -> list[str]:
-        """Empty without the right to list Pods, which the roles of earlier versions lack."""
+        """List the older controller Pods that may assign addresses without the Lease.
+
+        The result is empty if RBAC forbids listing Pods, as the Roles of earlier versions do.
+        """
         path = f"/api/v1/namespaces/{namespace}/pods"
         with anyio.move_on_after(ANSWER_S):
             try:

@@ -17,7 +17,7 @@ from controller.usage import FamilyUsage, PoolUsage
 
 @dataclass(slots=True)
 class Counts:
-    """The shell's counters: processed changes, failed updates and written statuses."""
+    """The controller's counters for metrics: processed changes, failed updates and written statuses."""
 
     updates: int = 0
     update_errors: int = 0
@@ -26,7 +26,10 @@ class Counts:
 
 @dataclass(frozen=True, slots=True)
 class Duty:
-    """The process's role: `at_work` as the leader, or `standing_by` with an empty `core`. `holder` is the Pod with the Lease."""
+    """The process's reconciler (`core`) and its role in the leader election, for metrics and /status.
+
+    `at_work` is true for the leader. A standby's reconciler is empty. `holder` is the Pod that holds the Lease.
+    """
 
     core: Reconciler
     at_work: bool = True
@@ -35,7 +38,7 @@ class Duty:
 
 
 class EventCounts(msgspec.Struct, frozen=True):
-    """Kubernetes Events of this process: posted, waiting for their turn, and lost."""
+    """The numbers of Kubernetes Events that this process has posted, still has queued, and has dropped."""
 
     posted: int = 0
     pending: int = 0
@@ -52,7 +55,7 @@ class ControllerCollector(Collector):
 
     @override
     def collect(self) -> Iterator[Metric]:
-        """All samples."""
+        """Yield the controller's metrics for one scrape."""
         duty = self._duty()
         yield GaugeMetricFamily(
             "vipring_controller_at_work",
@@ -60,7 +63,7 @@ class ControllerCollector(Collector):
             value=int(duty.at_work),
         )
         yield from self._counted()
-        # A standby controller loads no configuration, so its zeros would fire alerts.
+        # A standby omits the pool and configuration metrics. It loads no configuration, and zeros would fire alerts.
         if not duty.standing_by:
             yield from self._decided(duty.core)
 

@@ -12,23 +12,33 @@ from controller.outcome import EventFact, Outcome, Pending
 
 
 class Notices:
-    """`pending` has the Services without an address, and `lacking` the dual-stack ones with only one, by key with the reason."""
+    """Tracks each Service's current problems, so that the same Event is not posted at every reconciliation.
+
+    `pending` has the Services without an address, and `lacking` the dual-stack Services with only one. Both map keys
+    to reasons.
+    """
 
     def __init__(self, allocator: Allocator) -> None:
         self._allocator = allocator
         self.pending: dict[str, Pending] = {}
         self.lacking: dict[str, str] = {}
         self._said: dict[str, frozenset[EventFact]] = {}
-        """The lasting Events of each Service's last reconciliation. Failed allocations are in `pending` instead."""
+        """The Events about persistent problems from each Service's last reconciliation, to suppress repeats.
+
+        Failed allocations are tracked in `pending` instead.
+        """
         self._hopeful: dict[str, None] = {}
-        """The services in `lacking` whose pool has the other family."""
+        """The dual-stack Services with one address that may still get a second, because their pool has both families."""
 
     def waiting(self) -> dict[str, None]:
-        """The Services that may get an address after a release."""
+        """Return the keys of the Services to retry when an address becomes free."""
         return dict.fromkeys(self.pending) | self._hopeful
 
     def news(self, service: Service, outcome: Outcome, stale: str) -> tuple[bool, tuple[EventFact, ...]]:
-        """Whether to log the outcome, and those of its Events that are new. `stale` is appended to an allocation's error."""
+        """Record a Service's outcome. Returns whether to log it, and those of its Events that were not posted before.
+
+        `stale` is a note about a refused configuration, which is appended to allocation errors.
+        """
         key = service.metadata.key
         lasting = frozenset(event for event in outcome.events if event.lasting)
         said = self._said.pop(key, frozenset())
@@ -52,13 +62,13 @@ class Notices:
         return () if self._repeats(Pending(service, why)) else (_failed(service.metadata.key, why),)
 
     def forget(self, key: str) -> None:
-        """The service is gone."""
+        """Drop the recorded problems of a deleted Service."""
         for known in (self.pending, self.lacking, self._hopeful, self._said):
             known.pop(key, None)
 
     @property
     def warnings(self) -> dict[str, list[str]]:
-        """The warnings about Services that are not pending, by key."""
+        """The current warning messages by Service key, except for Services that are still waiting for an address."""
         return {
             key: warnings
             for key, said in sorted(self._said.items())

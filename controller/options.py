@@ -1,4 +1,4 @@
-"""What a controller is started with."""
+"""The controller's start-up options."""
 
 from __future__ import annotations
 
@@ -8,14 +8,15 @@ from ipaddress import IPv4Network, IPv6Network
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ControllerOptions:
-    """Everything `vipring controller` was told by flags.
+    """The values of the flags of `vipring controller`.
 
-    `config_name` is the ConfigMap's name; its `namespace` is the pod's own (or the kubeconfig context's) if None.
-    `kubeconfig` is a file, None for the service account or the usual places.
-    `status_from` are the networks that may read /status beside the node itself; None means all.
+    `config_name` is the ConfigMap's name. If `namespace` is None, that of the Pod or of the kubeconfig context is
+    used.
+    `kubeconfig` is a file path. None selects the service account or the default locations.
+    `status_from` are the networks that may read /status besides the node itself. None allows all.
     `lb_class` is the loadBalancerClass of the Services to serve, empty for those without one.
-    `pod_name` is the name of this pod; if it is empty, the host name stands for it.
-    `require_lease`: never work without the Lease, not even where the right to it is missing.
+    `pod_name` is the name of this Pod, and defaults to the host name.
+    With `require_lease`, the controller never allocates without the Lease, even if RBAC forbids access to it.
     """
 
     config_name: str = "config"

@@ -23,13 +23,13 @@ class EventFact:
 
     @property
     def lasting(self) -> bool:
-        """Whether it reports a state that every reconciliation finds again, until somebody corrects it."""
+        """Whether the Event reports a persistent problem, which every reconciliation finds again until it is fixed."""
         return self.type == "Warning" or self.reason in ("AdditionalAssignFailed", "WaitingForPool")
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class LogFact:
-    """A log line. `name` is the log event; with `op`, it is the message about that failed operation.
+    """A log line to emit. `name` is the log event, or the error message if `op` names a failed operation.
 
     A line about the configuration may have an `event` to post on the ConfigMap, or on the first pool.
     """
@@ -65,7 +65,7 @@ class Outcome:
 
     @property
     def addresses(self) -> tuple[Address, ...]:
-        """None, one or two."""
+        """The addresses that the Service should have: none, one, or one of each IP family."""
         return tuple(address for address in (self.address, self.second) if address is not None)
 
     @property
@@ -111,12 +111,12 @@ class Pending:
 
 
 def ingress_of(addresses: Iterable[Address]) -> list[LoadBalancerIngress]:
-    """How a status shows these addresses."""
+    """Build the status.loadBalancer.ingress entries for these addresses."""
     return [LoadBalancerIngress(ip=str(address)) for address in addresses]
 
 
 class Findings:
-    """Collects the Events and log lines about one Service during `converge`."""
+    """Collects the Events and log lines about one Service while its addresses are decided."""
 
     def __init__(self, key: str, source: Source) -> None:
         self._source = source
@@ -130,18 +130,18 @@ class Findings:
         self.invalid = False
 
     def invalid_request(self, error: str) -> None:
-        """The request for an address is invalid. The Service keeps its present addresses."""
+        """Record, once, a warning that the Service's address request is invalid. It keeps its present addresses."""
         if not self.invalid:
             self.invalid = True
             text = f"invalid requested loadbalancer IPs: {error}"
             self._events.append(EventFact("Warning", "LoadBalancerFailed", text))
 
     def too_few_cluster_ips(self, error: str) -> None:
-        """The service requires both families, and has a clusterIP of one."""
+        """Record a warning that the Service requires dual stack, but has a clusterIP of only one family."""
         self._events.append(EventFact("Warning", "not enough clusterips", error))
 
     def lost(self, address: Address, reason: str, why: str) -> None:
-        """The Service cannot keep one of its addresses."""
+        """Record that the Service loses an address. `reason` is a code, and `why` the explanation for users."""
         self._lost.append(why)
         self._facts.append(cleared(self._key, str(address), reason, why))
         if reason in {"notAllowedByConfig", "inUseByAnother"}:
@@ -151,7 +151,7 @@ class Findings:
             self._events.append(EventFact("Normal", "ClearAssignment", f'Released IP "{address}": {why}'))
 
     def failed(self, error: str, code: PendingCode = PendingCode.OTHER) -> None:
-        """There is no address for the service."""
+        """Record the error, log line and warning Event for a failed allocation."""
         self._error, self._error_code = error, code
         self._facts.append(
             LogFact("allocation failed", {"service": self._key, "error": error}, op="allocateIP")
@@ -160,7 +160,7 @@ class Findings:
         self._events.append(EventFact("Warning", "AllocationFailed", text))
 
     def assigned(self, addresses: Sequence[Address], pool: str | None, *, additional: bool = False) -> None:
-        """The Service was assigned these addresses. With `additional`, it had one already."""
+        """Record the log lines and the Event for newly assigned addresses. `additional` marks a Service's second one."""
         for address in addresses:
             self._facts.append(
                 LogFact("ipAllocated", {"service": self._key, "ip": str(address), "pool": pool or ""})
@@ -173,7 +173,7 @@ class Findings:
         self._events.append(EventFact("Normal", "IPAllocated", text))
 
     def one_only(self, kept: Address, error: str, *, needs_both: bool) -> None:
-        """A dual-stack Service keeps one address, and gets none of the other family."""
+        """Record that a dual-stack Service keeps one address, but gets none of the other family."""
         self._lacks = error
         if needs_both:
             text = f'Failed to allocate IP for "{self._key}": {error}; it keeps "{kept}"'
@@ -183,7 +183,7 @@ class Findings:
             self._events.append(EventFact("Normal", "AdditionalAssignFailed", text))
 
     def outcome(self, addresses: Sequence[Address], pool: str | None) -> Outcome:
-        """The outcome with these addresses, and everything that was collected."""
+        """Build the Outcome from these addresses and the collected errors, Events and log lines."""
         first, second = (*addresses, None, None)[:2]
         return Outcome(
             first,

@@ -1,4 +1,4 @@
-"""The allocator's data: the active pools, their assigned addresses, and the terms of sharing. Pure."""
+"""The allocator's data: the active pools, their assigned addresses, and the conditions for sharing one. Pure."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class Terms:
     port_bits: bytes = b""
 
     def common_port(self, other: Terms) -> Port | None:
-        """A port that both have."""
+        """Return a port that both Services use, or None."""
         if self.port_bits and other.port_bits:
             return port_in_both(self.port_bits, other.port_bits)
         few, bits = (other.ports, self.port_bits) if self.port_bits else (self.ports, other.port_bits)
@@ -40,12 +40,12 @@ class Terms:
         )
 
     def may_share(self, other: Terms) -> bool:
-        """Whether the keys allow two Services on one address. It ignores ports."""
+        """Whether two Services have the same non-empty sharing key and the same backend key. Ports are not checked."""
         return bool(self.sharing_key) and self.keys == other.keys
 
     @property
     def keys(self) -> tuple[str, str]:
-        """The two keys, which are equal for all Services on one address."""
+        """The sharing key and the backend key, which must be equal for all Services on one address."""
         return self.sharing_key, self.backend_key
 
 
@@ -60,7 +60,7 @@ class PoolState:
         """The number of held addresses, by IP version."""
         self.services = 0
         self.external_uses: dict[int, dict[Address, None]] = {4: {}, 6: {}}
-        """The addresses that Services use externally, by IP version."""
+        """The pool's addresses that Services have in spec.externalIPs or from another load balancer, by IP version."""
         self.spaces = {
             version: Space(
                 (network for network in pool.networks if network.version == version),
@@ -71,7 +71,10 @@ class PoolState:
 
 
 class Assignment:
-    """One held address: its pool, its holders with their terms, and each port's holder. `large` are the holders with `port_bits`."""
+    """The record of one assigned address: its pool, the Services on it, and the Service that uses each port.
+
+    `large` names the Services with so many ports that these are stored as a bitmap (`Terms.port_bits`).
+    """
 
     __slots__ = ("holders", "large", "ports", "state")
 
@@ -82,7 +85,7 @@ class Assignment:
         self.large: tuple[str, ...] = ()
 
     def clash(self, service: str, terms: Terms) -> tuple[Port, str] | None:
-        """A port of these terms that another holder has already, and that holder."""
+        """Return a port in `terms` that another Service on this address already uses, and that Service; else None."""
         taken = (port for port in terms.ports if self.ports.get(port, service) != service)
         if (port := min(taken, default=None)) is not None:
             return port, self.ports[port]
@@ -93,7 +96,7 @@ class Assignment:
 
 
 class Taken:
-    """The addresses that are not free: held, shown in a status, or used externally."""
+    """A union view of the addresses that are not free: assigned, in a Service's status, or in spec.externalIPs."""
 
     __slots__ = ("_external", "_held", "_shown")
 
@@ -114,7 +117,7 @@ class Pools:
     def __init__(self, pools: Sequence[Pool]) -> None:
         self.states = {pool.name: PoolState(pool) for pool in pools}
         self.full: dict[int, set[str]] = {4: set(), 6: set()}
-        """The pools that the last search found full, by IP version. A returned address removes its pool."""
+        """The names of the pools known to be exhausted, by IP version. A pool is removed when an address is freed."""
         self.refusals: dict[object, tuple[str, PendingCode]] = {}
         """A cache of the error for each request that found no address, because computing it reads all pools."""
         self._homes = Lookup(

@@ -17,7 +17,10 @@ from controller.request import requested_addresses
 
 
 class Request(NamedTuple):
-    """What a Service waits for: `former` addresses, `new` ones, or else any address of one pool."""
+    """A Service's unmet request for specific addresses or, if both sets are empty, for any address of a named pool.
+
+    `former` are addresses that it lost when their pool was removed. `new` are other addresses that it requests.
+    """
 
     age: tuple[bool, str]
     key: str
@@ -26,12 +29,15 @@ class Request(NamedTuple):
 
     @property
     def addresses(self) -> frozenset[Address]:
-        """Both kinds."""
+        """All addresses that the Service waits for, both former and newly requested ones."""
         return self.former | self.new
 
 
 def request_of(service: Service, former: Iterable[Address], allocator: Allocator) -> Request | None:
-    """None if the Service has what it asks for, or accepts any address. Its own request replaces a `former` address."""
+    """Return the Service's unmet request for specific addresses or a pool, or None if it has no such request.
+
+    Its `former` addresses count as requested, unless it explicitly requests another address of the same family.
+    """
     key = service.metadata.key
     held = allocator.addresses_of(key)
     try:
@@ -49,7 +55,11 @@ def request_of(service: Service, former: Iterable[Address], allocator: Allocator
 
 
 def _in_order(requests: Collection[Request]) -> list[Request]:
-    """Former addresses, new ones, another Service's former ones, and pools. Within each, the oldest Service is first."""
+    """Sort requests by priority, and within one priority by the Service's age, oldest first.
+
+    Requests for a Service's own former addresses are first. Then follow those for new addresses, those for another
+    Service's former addresses, and those for a pool.
+    """
     former = frozenset[Address]().union(*(each.former for each in requests))
     return sorted(
         requests,
@@ -58,7 +68,10 @@ def _in_order(requests: Collection[Request]) -> list[Request]:
 
 
 class Rounds:
-    """Orders the queue. A round serves its requests first, and what is queued meanwhile waits for the next round."""
+    """Orders the reconcile queue, so that Services that request a specific address or pool are served first.
+
+    A round is one pass over the queue. Services that are queued during a round wait for the next one.
+    """
 
     def __init__(self, allocator: Allocator, request_of: Callable[[str], Request | None]) -> None:
         self._allocator = allocator
@@ -66,15 +79,18 @@ class Rounds:
         self.restart()
 
     def restart(self) -> None:
-        """Drop the rest of this round."""
+        """Abandon the current pass over the queue, so that `next` sorts the queue again."""
         self._requests: deque[Request] = deque()
         self._others: deque[str] = deque()
         self._blocked: list[Request] = []
-        """The requests that had their turn while an address was taken. They get another if it becomes free in this round."""
+        """The requests that were tried while their address was taken. They are retried if it is freed during this pass."""
         self._releases = self._allocator.releases
 
     def next(self, queue: Collection[str]) -> str:
-        """The key whose turn it is. It may have left the queue since the round began. The queue must not be empty."""
+        """Return the key of the next Service to reconcile. `queue` must not be empty.
+
+        The key may have left the queue since the order was computed.
+        """
         if not (self._requests or self._others):
             self._begin(queue)
         elif self._releases != self._allocator.releases:
@@ -94,7 +110,8 @@ class Rounds:
         requests = {key: each for key in queue if (each := self._request_of(key))}
         self._requests += _in_order(requests.values())
         self._others += (key for key in queue if key not in requests)
-        # A dual-stack Service that requests one address takes any of the other family.
+        # Protect the requested addresses: a dual-stack Service that requests one address picks its second
+        # automatically.
         self._allocator.spare(address for each in self._requests for address in each.addresses)
 
     def _is_blocked(self, request: Request) -> bool:

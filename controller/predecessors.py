@@ -31,12 +31,12 @@ class OwnedPod(Object, frozen=True):
 
     @property
     def replica_set(self) -> str:
-        """The name of its Deployment, a dash and the hash of its template; empty if it has no ReplicaSet."""
+        """The name of the Pod's ReplicaSet, which is `<deployment>-<template hash>`, or empty if it has none."""
         return next((each.name for each in self.metadata.owner_references if each.kind == "ReplicaSet"), "")
 
     @property
     def requires_lease(self) -> bool:
-        """Whether it never works without the Lease."""
+        """Whether the Pod runs with --require-lease, and so never assigns addresses without holding the Lease."""
         return any(is_on(each.flags, "require-lease") for each in self.spec.containers)
 
 
@@ -57,7 +57,7 @@ def predecessors(pods: Sequence[OwnedPod], name: str) -> list[str]:
 
 
 def why_waiting(names: Sequence[str], namespace: str) -> str:
-    """The reason and the remedy, for the log and /status."""
+    """Return the message, for the log and /status, that the controller waits for these old Pods, with the remedy."""
     pods = " ".join(names)
     return (
         f"waiting for the end of Pod {pods}, which may assign addresses without the Lease; "

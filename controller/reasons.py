@@ -25,7 +25,10 @@ def listed(addresses: Sequence[object], source: Source) -> str:
 def in_use(
     service: str, others: Sequence[str], keys: tuple[str, str], theirs: tuple[str, str], source: Source
 ) -> str:
-    """`others` hold the address and do not share it. `keys` and `theirs` are each side's sharing key and backend key."""
+    """Return the error for an address that is assigned to `others`, with which `service` cannot share it.
+
+    `keys` and `theirs` are each side's sharing key and backend key.
+    """
     names = ",".join(others[:MOST]) + (f" and {len(others) - MOST} more" if len(others) > MOST else "")
     why = _unshared(others[0], keys, theirs, f"{_DOMAIN[source]}/allow-shared-ip")
     return f'can\'t change sharing key for "{service}", address also in use by {names}: {why}'
@@ -34,13 +37,16 @@ def in_use(
 def not_shared(
     address: Address, other: str, keys: tuple[str, str], theirs: tuple[str, str], source: Source
 ) -> str:
-    """Why a service that finds no free address cannot join `other` on this one."""
+    """Return the message on why a Service that found no free address cannot share `address` with `other`."""
     why = _unshared(other, keys, theirs, f"{_DOMAIN[source]}/allow-shared-ip")
     return f'it cannot share "{address}" with {other}: {why}'
 
 
 def _unshared(other: str, keys: tuple[str, str], theirs: tuple[str, str], annotation: str) -> str:
-    """Why two Services cannot share. It never shows the other's sharing key, which would let the reader join that address."""
+    """Explain why two Services cannot share an address.
+
+    The other Service's sharing key is never quoted, because it would let the reader join that address.
+    """
     (key, backend), (their_key, their_backend) = keys, theirs
     if not key and not their_key:
         return f"neither has the annotation {annotation}"
@@ -56,30 +62,30 @@ def _unshared(other: str, keys: tuple[str, str], theirs: tuple[str, str], annota
 
 
 def port_in_use(port: tuple[str, int], address: Address, holder: str) -> str:
-    """Another service on the address has the port."""
+    """Return the error for a port that the Service `holder` already uses on a shared address."""
     return f'port {port[0]}/{port[1]} is already in use on "{address}" by {holder}'
 
 
 def shown_by(address: Address, other: str) -> str:
-    """The status of another service shows the address."""
+    """Return the error for an address that is taken because it is in the status of the Service `other`."""
     return f'"{address}" is taken: the status of {other} shows it'
 
 
 def used_by(address: Address, user: str, via: Via) -> str:
-    """A service uses the address without holding it."""
+    """Return the message that Service `user` has the address in spec.externalIPs or from another load balancer."""
     if via is Via.EXTERNAL_IPS:
         return f'"{address}" is in spec.externalIPs of {user}'
     return f'"{address}" is in the status of {user}, which has another loadBalancerClass'
 
 
 def held_while_deleted(address: Address, holder: str, finalizers: Sequence[str]) -> str:
-    """The service with the address was deleted, but Kubernetes keeps it."""
+    """Return the error for an address whose Service is terminating, but still waits for finalizers."""
     plural = "s" if len(finalizers) > 1 else ""
     return f'"{address}" is still held by {holder}, which is being deleted and waits for the finalizer{plural} {few(finalizers)}'
 
 
 def unknown_pool(asked: str, pools: Sequence[str]) -> str:
-    """A service asks for a pool that is not there."""
+    """Return the error for a requested pool that does not exist. It lists the existing pools."""
     if not pools:
         return f'unknown pool "{shown(asked)}": the configuration has no address pools'
     names = ", ".join(pools[:MOST]) + (f" and {len(pools) - MOST} more" if len(pools) > MOST else "")
@@ -93,9 +99,9 @@ def nothing_left(
     gone: Sequence[tuple[str, int]],
     source: Source,
 ) -> str:
-    """No pool has an address of each of these families for the Service. `asked` is the pool that it requests.
+    """Return the "no available IPs" error, with its cause, for a Service that needs these IP versions.
 
-    `gone` are the pools to name as exhausted, each with the IP version.
+    `asked` is the requested pool, if any. `gone` are the pools to name as exhausted, each with the IP version.
     """
     why = why_none_fits(pools, versions, asked, source) or _used_up(versions, asked, gone)
     name = asked if source == "resources" else f'"{asked}"'
@@ -103,7 +109,10 @@ def nothing_left(
 
 
 def why_none_fits(pools: Sequence[Pool], versions: Sequence[int], asked: str | None, source: Source) -> str:
-    """Why no pool would have such addresses even if all were free. Empty if one would, so that the pools are exhausted."""
+    """Explain why no pool could provide these IP versions even if all its addresses were free.
+
+    Returns an empty string if one could, which means that the pools are merely exhausted.
+    """
     if not pools:
         return "the configuration has no address pools"
     usable = [pool for pool in pools if (pool.name == asked if asked else pool.auto_assign)]
@@ -136,7 +145,7 @@ def kept_for_others(pools: Sequence[str]) -> str:
 
 
 def nothing_beside(pool: Pool, version: int, source: Source) -> str:
-    """The pool of a Service's address has no address of the other family left."""
+    """Return the error for a dual-stack Service whose pool cannot provide its second address."""
     gone = [(pool.name, version)] if has_family(pool, version) else []
     return nothing_left([pool], [version], pool.name, gone, source)
 

@@ -1,8 +1,8 @@
 """The controller's decisions: it turns Kubernetes objects into statuses, Events and log lines. Pure.
 
-The shell passes in each change, and calls `step` to reconcile one Service at a time. Nothing is decided before the
-first full list of Services and a configuration have arrived. The addresses in all statuses are then held first,
-so that a restart keeps every address.
+The caller passes in each change, and calls `step` to reconcile one Service at a time. Nothing is decided before the
+first full list of Services and a configuration have arrived. The addresses in all statuses are then registered before
+any new one is assigned, so that a restart keeps every address.
 """
 
 from __future__ import annotations
@@ -52,18 +52,18 @@ _MANY = 100
 
 
 class Reconciler:
-    """Holds all Services, the active configuration, the allocator, and the queue of Services to reconcile. One task owns it.
+    """Holds all Services, the active configuration, the allocator and the reconcile queue. One task owns it.
 
     A Service is queued when it or the configuration changes. A pending Service is also queued when an address is
     released. `pending` has the Services without an address, and `lacking` the dual-stack Services with only one, each
     with the reason.
 
-    A status that shows only addresses outside all pools was written by another controller. Such a Service keeps its
-    last pool address. Messages call the ConfigMap `config_name`; `no_pool` replaces them where the cluster uses
-    resources.
+    A status with only addresses outside all pools was written by another controller. Such a Service keeps its last
+    pool address. A Service whose IPAddressPool is deleted keeps its address for `grace_s` seconds, which needs regular
+    calls of `handle_timer`.
 
-    A Service whose IPAddressPool is deleted keeps its address for `grace_s` seconds. That needs regular calls of
-    `handle_timer`.
+    `config_name` is the ConfigMap's name in messages. `no_pool` is the message for a missing configuration in a
+    cluster that uses resources.
     """
 
     def __init__(self, lb_class: str = "", grace_s: float = 0.0) -> None:
@@ -96,12 +96,12 @@ class Reconciler:
 
     @property
     def refusal(self) -> Refusal | None:
-        """Why the configuration that is written is not in force, or not all of it."""
+        """Why the latest configuration is not, or not fully, active. None if nothing is refused."""
         return self._gate.refusal
 
     @property
     def config_error(self) -> str | None:
-        """The text of `refusal`."""
+        """The error message of the refused configuration, or None if nothing is refused."""
         return None if self.refusal is None else self.refusal.error
 
     @property
@@ -110,7 +110,7 @@ class Reconciler:
         return self.services_synced and self.config_seen and bool(self._queue)
 
     def set_service(self, service: Service) -> list[LogFact]:
-        """A Service was added or changed. A new uid under a known key replaces the earlier Service."""
+        """Store an added or changed Service, and queue it. A new UID under a known key replaces the earlier Service."""
         key = service.metadata.key
         known = self._services.get(key)
         facts = []
@@ -141,7 +141,7 @@ class Reconciler:
         return [*facts, *self._after_release(before)]
 
     def remove_service(self, key: str) -> list[LogFact]:
-        """A service is gone: its address is free for others."""
+        """Forget a deleted Service, and free its addresses for other Services."""
         if self._services.pop(key, None) is None:
             return []
         self._queue_neighbours(key)
@@ -160,7 +160,7 @@ class Reconciler:
         return [LogFact("serviceDeleted", {"service": key}), *self._after_release(before)]
 
     def set_namespace(self, namespace: Namespace) -> None:
-        """A Namespace appeared or changed: its labels may open a pool to its services, or close it."""
+        """Store a Namespace's labels, and queue the Services that may have gained or lost access to a pool."""
         changed = self.allocator.reservations.set_labels(namespace.metadata.name, namespace.metadata.labels)
         before = self.allocator.releases
         for key, each in self._services.items() if changed else ():
@@ -171,11 +171,14 @@ class Reconciler:
             self._queue.update(self._notices.waiting())
 
     def remove_namespace(self, name: str) -> None:
-        """A Namespace was deleted. Kubernetes has deleted its Services before."""
+        """Forget a deleted Namespace's labels. Kubernetes has already deleted its Services."""
         self.allocator.reservations.forget(name)
 
     def expect_namespaces(self, expected: bool) -> None:
-        """Set whether Namespaces are watched. If so, a Service waits for its Namespace, whose labels may select its pool."""
+        """Set whether the Namespace watch is expected to deliver labels.
+
+        If so, and a pool selects Namespaces by label, a Service is not reconciled until its Namespace has arrived.
+        """
         before, self._expects_namespaces = self._expects_namespaces, expected
         if before != expected:
             self._queue_all()
@@ -194,22 +197,28 @@ class Reconciler:
         self._statuses.recalled = dict(addresses)
 
     def set_synced(self) -> list[LogFact]:
-        """The first full list of services has been handed over."""
+        """Record that the initial list of Services is complete, and queue all of them."""
         self.services_synced = True
         self._queue_all()
         return [LogFact("stateSynced", {})]
 
     def set_config(self, config_map: ConfigMap | None) -> list[LogFact]:
-        """The ConfigMap was read; None if there is none. See `take_config`."""
+        """Parse the ConfigMap, which is None if it does not exist, and pass the result to `take_config`."""
         return self.take_config(read_config(config_map))
 
     def take_config(self, found: Config | Refusal) -> list[LogFact]:
-        """The configuration was read, from either source. One refused for an address in use is tried again at each release."""
+        """Apply a newly read configuration, or record its refusal. Returns the lines to log.
+
+        A configuration that is refused for lacking an address in use is retried whenever an address is released.
+        """
         self.config_seen = True
         return self._take(found, post=True)
 
     def handle_timer(self, now: float) -> None:
-        """Queue the Services whose grace period has ended. No period ends while the pools are refused: they may have the address."""
+        """Queue the Services whose grace period has expired.
+
+        No period expires while the latest pools are refused, because those pools may contain the Service's address.
+        """
         paused = self.refusal is not None and not self.refusal.bgp_only
         self._queue.update(dict.fromkeys(self.grace.due(now, paused=paused)))
 
@@ -270,7 +279,11 @@ class Reconciler:
         return Step(service, step.outcome, events + step.events, facts, step.write, step.others, step.undone)
 
     def _decide(self, service: Service, current: tuple[Address, ...]) -> Outcome:
-        """Only an address that came from an IPAddressPool has a grace period and is remembered, not one that another load balancer wrote."""
+        """Decide a Service's addresses: keep them during a grace period, or else run the normal allocation.
+
+        Only an address from an IPAddressPool gets a grace period and is remembered when lost. Another load balancer's
+        does not.
+        """
         key = service.metadata.key
         held = self.allocator.source == "resources" and (
             key in self._writes.open or self._writes.stood.get(key) == current
@@ -288,7 +301,7 @@ class Reconciler:
         return with_former(service, write, outcome, current if why else ())
 
     def _awaited(self, service: Service, former: tuple[Address, ...]) -> str:
-        """Why a Service without an address takes none from the present pools yet; empty if it may."""
+        """Return why a Service without an address should wait for the pool of its `former` ones to return, or empty."""
         if (
             not former
             or self.config is None
@@ -302,7 +315,7 @@ class Reconciler:
         return awaited_pool(service, former, self.allocator)
 
     def _wait(self, service: Service) -> Step:
-        """The step for a pending Service while there is no configuration: an Event says so."""
+        """Mark a Service as pending because there is no configuration, and return a Step with any new warning Event."""
         events = self._notices.without_config(
             service, no_config(self.refusal, self.config_name, self.no_pool)
         )
@@ -322,7 +335,7 @@ class Reconciler:
         return service, write.outcome.ingress
 
     def annotations(self, key: str) -> dict[str, str | None]:
-        """The annotations to write together with what `wanted` has just returned; None removes one."""
+        """Return the annotations to send with the Service's pending status write. The value None removes one."""
         return annotations_for(self._writes.open[key].outcome, self.allocator)
 
     def written(
@@ -332,9 +345,9 @@ class Reconciler:
         annotations: Mapping[str, str | None] | None = None,
         stored: Service | None = None,
     ) -> list[LogFact]:
-        """The API server has accepted this status for `service`, which frees the addresses of its earlier status.
+        """Record that the API server accepted this status write, and free the addresses of the previous status.
 
-        `stored` is the server's answer. The call does nothing if another Service has taken the name meanwhile.
+        `stored` is the server's response. The call does nothing if the Service has been recreated meanwhile.
         """
         key = service.metadata.key
         write = self._writes.open.get(key)
@@ -365,11 +378,14 @@ class Reconciler:
 
     @property
     def writing(self) -> bool:
-        """Whether the watch has yet to show some write."""
+        """Whether any status write is still unsent, or not yet confirmed by the watch."""
         return bool(self._writes.open)
 
     def overdue(self) -> list[str]:
-        """Call it every few seconds while `writing`. The services to write again, because the watch does not show their last write."""
+        """Return the Services whose status must be written again, because the watch has not confirmed the last write.
+
+        Call it every few seconds while `writing` is true.
+        """
         return self._writes.overdue()
 
     @property
@@ -378,16 +394,16 @@ class Reconciler:
         return len(self._services)
 
     def all_services(self) -> list[Service]:
-        """The services as the watch has shown them."""
+        """Return the latest watched version of every Service."""
         return [*self._services.values()]
 
     def with_status(self) -> list[Service]:
-        """The services whose status shows something. Only these can have been overwritten by another controller."""
+        """Return the Services with a non-empty ingress status. Only these can have another controller's addresses."""
         return [each for each in self._services.values() if each.status.load_balancer.ingress]
 
     @property
     def warnings(self) -> dict[str, list[str]]:
-        """The warnings about Services that are not pending, by key."""
+        """The current warning messages by Service key, except for Services that are still waiting for an address."""
         return self._notices.warnings
 
     def reminders(self) -> Iterator[tuple[Service | None, EventFact]]:
@@ -402,7 +418,7 @@ class Reconciler:
         yield from ((self._services[key], event) for key, event in self._notices.reminders())
 
     def _take(self, found: Config | Refusal, *, post: bool) -> list[LogFact]:
-        """Apply what the gate accepts, and log a new refusal. With `post`, that also gets an Event."""
+        """Apply a configuration if it is acceptable, or log a new refusal. With `post`, a refusal also gets an Event."""
         before, facts = self.config_error, []
         config = self._gate.take(found, self.allocator.conflict, loaded=self.config is not None)
         refusal = self.refusal
@@ -431,7 +447,11 @@ class Reconciler:
         return LogFact("configLoaded", {"pools": ",".join(pool.name for pool in config.pools)}, event=event)
 
     def _queue_all(self) -> None:
-        """Queue every Service, those with an address first. Their addresses are held at once, the oldest Service's first."""
+        """Queue every Service, those with an address first.
+
+        Existing addresses are registered with the allocator at once, oldest Service first, so that the oldest wins a
+        conflict.
+        """
         self._rounds.restart()
         if not self.ready:
             self._queue = dict.fromkeys(self._services)
@@ -446,14 +466,20 @@ class Reconciler:
         self._queue = dict.fromkeys(order)
 
     def _after_release(self, before: int) -> list[LogFact]:
-        """If `Allocator.releases` has grown since `before`, queue the pending Services and retry a refused configuration."""
+        """Queue the pending Services and retry a refused configuration, if an address or port may have become free.
+
+        `before` is the earlier value of the counter `Allocator.releases`.
+        """
         if self.allocator.releases == before:
             return []
         self._queue.update(self._notices.waiting())
         return self._take(self._gate.waiting, post=False) if self._gate.waiting is not None else []
 
     def _note_uses(self, service: Service) -> None:
-        """Tell the allocator a Service's external uses. They include addresses that it holds, because it may lose those."""
+        """Register the pool addresses that a Service has in spec.externalIPs or from another load balancer.
+
+        Those that are also assigned to it are included, because it may lose the assignment.
+        """
         if self._use_reader is None:
             return
         key, used = (
@@ -473,5 +499,5 @@ def _ranges(config: Config) -> set[object]:
 
 
 def _wants_address(service: Service) -> bool:
-    """Whether a service waits for an address, whatever the configuration says."""
+    """Whether the Service is a LoadBalancer with an empty ingress status."""
     return service.spec.type == "LoadBalancer" and not service.status.load_balancer.ingress

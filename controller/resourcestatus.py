@@ -23,7 +23,7 @@ from cluster.statusobjects import Failures, Report, StatusObjects, status_patch
 from controller.usage import FamilyUsage, PoolUsage
 
 LOOK_S: Final = 0.25
-"""The interval of the writer's batches."""
+"""The interval at which changes are batched before the resources' statuses are updated."""
 COUNT_S: Final = 2.0
 """The shortest interval at which the pools' usage is written. Each new status of a pool is sent to every speaker."""
 _MOST: Final = 2**63 - 1
@@ -55,7 +55,7 @@ def statuses(
                 message,
                 observed_generation=resource.metadata.generation,
             )
-            # Only the allocator's pools have usage figures.
+            # Only active IPAddressPools have usage figures, because the allocator knows no others.
             counted = usage.get(name) if kind is POOL and not unused else None
             yield kind, resource, Checked((valid,)) if counted is None else _pool_status(valid, counted)
 
@@ -79,9 +79,10 @@ def _pool_status(valid: Condition, usage: PoolUsage) -> PoolStatus:
 
 
 class ResourceStatusWriter:
-    """Writes each status that has changed, while `may_write` holds. It sends no request in a cluster without resources.
+    """Writes the changed statuses of the `metallb.io` resources, while `may_write` returns True.
 
-    `refusal` returns why the controller has refused the active source of configuration, or None.
+    It sends no request in a cluster without resources. `refusal` returns why the controller has refused the active
+    source of configuration, or None.
     """
 
     def __init__(
@@ -107,10 +108,13 @@ class ResourceStatusWriter:
             client, STATE, namespace=watch.namespace, labels=labels, rng=rng, may_write=may_write
         )
         self._written: dict[str, Checked] = {}
-        """The last written status, by uid. MetalLB's own CRDs drop conditions, so the stored object does not show it."""
+        """The last status written to each resource, by UID. It cannot be read back, as MetalLB's CRDs drop conditions."""
 
     async def run(self, batches: Batches) -> Never:
-        """Run until cancelled. `batches` must hear of each change of the resources, the usage, the refusal and `may_write`."""
+        """Keep the resources' statuses up to date until cancelled.
+
+        Call `batches.changed` whenever the resources, the pool usage, the configuration error or `may_write` change.
+        """
         watch, last, count_at = self._watch, None, 0.0
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._state.run)
@@ -134,7 +138,7 @@ class ResourceStatusWriter:
         raise AssertionError("the loop ends by cancellation alone")
 
     async def _write_all(self, verdict: Verdict, unused: str) -> bool:
-        """Returns whether nothing is left to write."""
+        """Write every resource status that has changed. Returns False if some remain, so that the caller must retry."""
         refusal = self._refusal()
         errors = [each.line for each in verdict.errors] or ([refusal] if refusal else [])
         state = state_of("poolReconcilerValid", errors)

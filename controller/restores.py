@@ -23,7 +23,10 @@ class Restores:
         self, services: Mapping[str, Service], allocator: Allocator, writes: Writes, statuses: Statuses
     ) -> None:
         self.listed: set[str] = set()
-        """Services with a status that appeared, or went back to an earlier version, after the start. Reconciling removes them."""
+        """The Services that may come from an etcd restore, and have not been reconciled since.
+
+        Each appeared with a status, or reverted to an earlier resourceVersion, while the controller was running.
+        """
         self._services = services
         self._allocator = allocator
         self._writes = writes
@@ -53,7 +56,7 @@ class Restores:
         return affected
 
     def _comes_first(self, service: Service, holder: Service, address: Address) -> bool:
-        """Whether a Service that shows an address wins against its holder: it had the address earlier, or is older."""
+        """Whether `service`, with the address in its status, wins it from `holder`: it had it earlier, or is older."""
         if service.metadata.key not in self.listed:
             return address not in self._statuses.current(holder)
         if address not in status_addresses(holder):

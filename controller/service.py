@@ -30,7 +30,7 @@ from controller.reasons import listed
 from controller.request import choices_of, requested_addresses
 
 _remembered = lru_cache(maxsize=2**15)(parsed)
-"""A cache of `parsed` for clusterIPs and statuses. Without it, parsing takes a quarter of the start-up time."""
+"""A cached address parser for clusterIPs and statuses. Uncached parsing takes a quarter of the start-up time."""
 
 
 def forget_parsed() -> None:
@@ -44,7 +44,7 @@ def is_ours(service: Service, lb_class: str = "") -> bool:
 
 
 def status_addresses(service: Service) -> list[Address | None]:
-    """What each ingress entry of the status shows; None for one that is no IP address."""
+    """Return the IP address of each ingress entry in the status, with None for an entry without a valid one."""
     return [_remembered(entry.ip) for entry in service.status.load_balancer.ingress]
 
 
@@ -70,7 +70,7 @@ def terms_of(service: Service) -> Terms:
 
 
 def reassert(service: Service, current: Iterable[Address], allocator: Allocator) -> None:
-    """Let a Service hold those of its current addresses that the allocator allows, before any new address is assigned."""
+    """Register a Service's `current` addresses with the allocator, where allowed, before new ones are assigned."""
     if obstacle_of(service):
         return
     key, terms, held = service.metadata.key, terms_of(service), []
@@ -84,7 +84,7 @@ def reassert(service: Service, current: Iterable[Address], allocator: Allocator)
 
 
 def settled(service: Service, current: tuple[Address, ...], allocator: Allocator) -> bool:
-    """Whether `converge` would neither give nor take an address, after `reassert`."""
+    """Whether reconciling would leave the Service's addresses unchanged. Call `reassert` for it first."""
     if obstacle_of(service):
         return not current
     key = service.metadata.key
@@ -163,7 +163,7 @@ def converge(
         else:
             if added is not None:
                 found.assigned((added,), allocator.pool_of(key), additional=True)
-    # A status that stays keeps its order, so that taking over from MetalLB rewrites none.
+    # Sort the addresses only if one was added, so that taking over from MetalLB rewrites no status just for its order.
     if len(now := allocator.addresses_of(key)) > len(kept):
         allocator.hold(key, _in_order(service, now), terms)
     return found.outcome(allocator.addresses_of(key), allocator.pool_of(key))
@@ -175,7 +175,7 @@ def _in_order(service: Service, addresses: Iterable[Address]) -> list[Address]:
 
 
 def unclear_status(service: Service, outcome: Outcome) -> tuple[LogFact, ...]:
-    """The log line for replacing a status that `current_addresses` cannot interpret."""
+    """Return the log line for replacing an ambiguous status, such as one with several addresses of one family."""
     lost = displaced(service, outcome.ingress)
     if not lost or outcome.obstacle:
         return ()
@@ -203,9 +203,9 @@ def with_reservation(service: Service, outcome: Outcome, *, contested: bool) -> 
 
 
 def awaited_pool(service: Service, current: Sequence[Address], allocator: Allocator) -> str:
-    """Why the Service would lose an address that a new pool could let it keep; empty if it needs no grace period.
+    """Return the reason for a grace period: the Service would lose an address that a new pool could let it keep.
 
-    A Service that asks for another address, or for another existing pool, has no reason to wait.
+    The result is empty otherwise, and also if the Service requests another address or another existing pool.
     """
     asked = first_annotation(service, POOL_ANNOTATIONS)[1] if allocator.source == "resources" else ""
     astray = {each: where for each in current if (where := _misplaced(service, each, asked, allocator))}
@@ -220,7 +220,7 @@ def awaited_pool(service: Service, current: Sequence[Address], allocator: Alloca
 
 
 def keep_requested(service: Service, allocator: Allocator) -> None:
-    """Keep the addresses that a Service needs after its grace period, if it requests them or their pool."""
+    """Set aside the addresses that a Service will need after its grace period, if it requests them or their pool."""
     try:
         requested = requested_addresses(service)
     except AllocationError:
@@ -248,7 +248,10 @@ def _misplaced(service: Service, address: Address, asked: str, allocator: Alloca
 
 
 def change_warnings(service: Service, allocator: Allocator) -> Iterator[EventFact]:
-    """The warnings that are posted only with a write of the status, and only if resources are the configuration."""
+    """Yield warnings about deprecated annotations, and about a status with several addresses of one family.
+
+    They are posted only along with a status write, and only if the configuration comes from `metallb.io` resources.
+    """
     if allocator.source != "resources":
         return
     ips = [shown(entry.ip) for entry in service.status.load_balancer.ingress if entry.ip]
@@ -261,7 +264,7 @@ def change_warnings(service: Service, allocator: Allocator) -> Iterator[EventFac
 
 
 def obstacle_of(service: Service) -> str:
-    """Why the service must not have any address, in MetalLB's words; empty if it may."""
+    """Return MetalLB's reason code if the Service must not have any address, or else an empty string."""
     if service.spec.type != "LoadBalancer":
         return "notLoadBalancer"
     return "" if _remembered(service.spec.cluster_ip) else "noClusterIP"
@@ -270,7 +273,7 @@ def obstacle_of(service: Service) -> str:
 def _keep(
     service: Service, current: Sequence[Address], terms: Terms, allocator: Allocator, found: Findings
 ) -> list[Address]:
-    """Those of its addresses that the service can keep."""
+    """Return the `current` addresses that the Service can keep, and record the loss of the others in `found`."""
     kept = []
     for address in current:
         try:
@@ -291,7 +294,7 @@ def _keep(
 def _regainable(
     service: Service, former: Sequence[Address], terms: Terms, allocator: Allocator
 ) -> list[Address]:
-    """Those of its former addresses that the Service could keep, if it had them."""
+    """Return the Service's `former` addresses that could be assigned to it again."""
     try:
         return [each for each in former if _unfit(service, each, terms, allocator) is None]
     except RequestError:
@@ -299,7 +302,10 @@ def _regainable(
 
 
 def _pool_to_follow(service: Service, kept: Address, terms: Terms, allocator: Allocator) -> str | None:
-    """The other pool from which a service asks for its second address, if it can have both there."""
+    """Return the pool to which a dual-stack Service must move, giving up the address `kept`, or None.
+
+    It moves if it requests its other address from a different pool, and that pool can provide both families.
+    """
     try:
         requested = requested_addresses(service)
         pool = next((allocator.pool_at(each) for each in requested if each.version != kept.version), None)

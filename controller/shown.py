@@ -1,4 +1,4 @@
-"""Which addresses a Service has, although its status may be outdated or overwritten. Pure."""
+"""Determines a Service's actual addresses, even if its watched status is outdated or was overwritten. Pure."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from controller.write import Writes
 
 
 class Statuses:
-    """Reads each status together with the open writes, and keeps the allocator informed."""
+    """Derives each Service's addresses from its status and unconfirmed writes, and reports them to the allocator."""
 
     def __init__(self, allocator: Allocator, writes: Writes, lb_class: str) -> None:
         self.recalled: dict[str, tuple[Address, ...]] = {}
-        """The addresses that another controller overwrote before this one started, by uid."""
+        """By Service UID, the addresses that another controller overwrote in a status before this leader started."""
         self._allocator = allocator
         self._writes = writes
         self._lb_class = lb_class
@@ -38,7 +38,7 @@ class Statuses:
         return held if held and self._overwritten(service) else current_addresses(service)
 
     def reassert(self, service: Service, addresses: tuple[Address, ...]) -> None:
-        """Let a Service hold its `current` addresses, before any new address is assigned."""
+        """Register a Service's existing addresses with the allocator. Call it before any new address is assigned."""
         if addresses and service.is_of_class(self._lb_class):
             reassert(service, addresses, self._allocator)
             if self._reserved(service) == addresses:
@@ -46,7 +46,7 @@ class Statuses:
             self.recalled.pop(service.metadata.uid, None)
 
     def note(self, service: Service) -> None:
-        """Tell the allocator which addresses a Service's status may show, according to the watch and to open writes."""
+        """Report to the allocator every address that may be in a Service's status, including unconfirmed writes."""
         key = service.metadata.key
         write = self._writes.open.get(key)
         addresses = write.sent if write is not None else frozenset()
@@ -59,6 +59,6 @@ class Statuses:
         return reserved_addresses(service) or self.recalled.get(service.metadata.uid, ())
 
     def _overwritten(self, service: Service) -> bool:
-        """Whether the status shows something, but nothing from any pool."""
+        """Whether the status is not empty but has no address of any pool, which means that another controller wrote it."""
         shown = status_addresses(service)
         return bool(shown) and not any(each is not None and self._allocator.covers(each) for each in shown)

@@ -16,10 +16,10 @@ SATURATED = 2**63 - 1
 
 
 class Space:
-    """A pool's addresses of one family: its networks in the listed order, each from its first address to its last.
+    """A pool's addresses of one family in allocation order: its networks as listed, each in ascending order.
 
-    A cursor makes the search cheap. Every address before the cursor is taken, barred, or in a heap of returned
-    addresses. `avoid_buggy` bars the IPv4 addresses that end in 0 or 255.
+    A cursor makes the search for a free address cheap. Every address before it is taken, excluded, or in a heap of
+    freed addresses. `avoid_buggy` excludes the IPv4 addresses that end in 0 or 255.
     """
 
     def __init__(self, networks: Iterable[Network], *, avoid_buggy: bool) -> None:
@@ -34,13 +34,13 @@ class Space:
             (network, start - int(network.network_address))
             for network, start in zip(self._networks, self._starts, strict=True)
         )
-        """For each network, an address's position minus its numerical value."""
+        """For each network, the offset that converts an address's integer value to its index in allocation order."""
         self._cursor = 0
         self._returned: list[int] = []
         self._noted: set[int] = set()
 
     def position(self, address: Address) -> int | None:
-        """The position of an address in the order; None if it is outside this space."""
+        """Return the index of an address in allocation order, or None if it is outside the networks or excluded."""
         shift = self._shifts.find(address)
         return None if shift is None or (self._avoid_buggy and is_buggy(address)) else int(address) + shift
 

@@ -29,12 +29,15 @@ class ConfigStatus(msgspec.Struct, frozen=True):
     bgp_only: bool = False
     ignored: tuple[str, ...] = ()
     missing: bool | None = None
-    """The error only says that there is no configuration. Null before 0.3.0."""
+    """Whether `error` only means that no configuration exists. Null from controllers before 0.3.0."""
     host_bits: tuple[str, ...] = ()
 
 
 class PoolStatus(msgspec.Struct, frozen=True):
-    """One pool's capacity, addresses in use, and Services that hold one. `families` has the first two for each family."""
+    """One pool's capacity, number of addresses in use, and number of Services.
+
+    `families` has the capacity and the addresses in use for each IP family.
+    """
 
     name: str
     capacity: int
@@ -44,15 +47,15 @@ class PoolStatus(msgspec.Struct, frozen=True):
 
 
 class ControllerStatus(msgspec.Struct, frozen=True):
-    """The whole document.
+    """The JSON document that a controller serves at /status.
 
-    These fields are by Service: `pending` says why it has no address, and `lacking` why a dual-stack Service has only
-    one. `waiting` says why it is in its grace period. `contested` has what another controller writes into its status,
-    and `warnings` all other problems.
+    These fields are keyed by Service: `pending` is why it has no address, and `lacking` why a dual-stack Service has
+    only one. `waiting` is why it is in its grace period. `contested` has what another controller writes into its
+    status, and `warnings` all other problems.
 
-    `events` counts this process's Kubernetes Events. `holder` is the Pod with the Lease. A standby controller is not
-    `at_work`, and knows no pools or Services. `blocked` says why it has not joined the leader election yet, with the
-    remedy.
+    `events` counts this process's Kubernetes Events. `holder` is the Pod with the Lease. `at_work` is true for the
+    leader; a standby knows no pools or Services. `blocked` is why the process has not joined the leader election yet,
+    with the remedy.
     """
 
     version: str
@@ -72,7 +75,7 @@ class ControllerStatus(msgspec.Struct, frozen=True):
     waiting: dict[str, str] = {}
     blocked: str = ""
     pending_codes: dict[str, str] = {}
-    """For each Service in `pending`: a `PendingCode`."""
+    """The machine-readable reason (a `PendingCode`) for each Service that has no address."""
 
 
 def controller_status(
@@ -86,7 +89,7 @@ def controller_status(
     events: EventCounts,
     blocked: str = "",
 ) -> ControllerStatus:
-    """The document as of now. `api_errors` are the present failures by kind of object."""
+    """Build the controller's /status document. `api_errors` has the current API failures by kind of object."""
     core = duty.core
     return ControllerStatus(
         version=version,

@@ -33,7 +33,10 @@ class PoolUsage:
 
 
 def usage_of(state: PoolState, unheld: Mapping[tuple[str, Version], int]) -> PoolUsage:
-    """`unheld` counts the addresses that are not free although no service holds them, by pool and family."""
+    """Compute a pool's capacity and usage.
+
+    `unheld` counts, by pool and IP version, the addresses that are unassigned but not free, such as externalIPs.
+    """
     pool, families = state.pool, {}
     for version in (4, 6):
         networks = [network for network in pool.networks if network.version == version]

@@ -1,7 +1,7 @@
-"""Keys to work on, each retried with a growing delay; pure, with time handed in.
+"""A work queue of keys, with exponential backoff for retries. Pure; the caller passes in the time.
 
-A failure of one key delays that key. A failure of the server behind all keys pauses the whole queue, so that
-thousands of waiting keys make no more noise than one.
+A failure of one key delays only that key. A server-wide failure pauses the whole queue, so that thousands of waiting
+keys cause no more retries than one.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ class WorkQueue:
             heapq.heappush(self._delayed, (due, key))
 
     def take(self, now: float) -> str | None:
-        """The next key that is due; it stays out until `done` or `failed`."""
+        """Dequeue the next due key, or return None. No other worker gets that key until `done` or `failed` is called."""
         if now < self._paused_until:
             return None
         while self._delayed and self._delayed[0][0] <= now:
@@ -67,7 +67,7 @@ class WorkQueue:
         return key
 
     def done(self, key: str) -> None:
-        """Work on a key is finished: its delays and the pause are forgotten."""
+        """Mark a key as processed, reset its backoff, and end any pause of the whole queue."""
         self._busy.discard(key)
         self._backoffs.pop(key, None)
         self._pause.reset()
@@ -77,9 +77,9 @@ class WorkQueue:
             self._ready[key] = None
 
     def failed(self, key: str, now: float, *, everything: bool, retry_after_s: float = 0.0) -> float:
-        """Work on a key failed; try again after a while, and return the delay in seconds.
+        """Schedule the retry of a failed key, and return the delay in seconds.
 
-        `everything`: no other key would do better; the queue is paused, and the key goes to its end.
+        `everything` marks a server-wide failure: the whole queue pauses, and the key moves to its end.
         """
         self._busy.discard(key)
         self._again.discard(key)
@@ -98,7 +98,7 @@ class WorkQueue:
         return due - now
 
     def server_returned(self) -> None:
-        """The server answers again, so the pause of the whole queue ends, unless the server asked for it."""
+        """End the pause of the whole queue because the server is reachable again, but still honour its Retry-After."""
         self._paused_until = min(self._paused_until, self._not_before)
 
     def next_deadline(self) -> float | None:

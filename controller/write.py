@@ -11,7 +11,7 @@ from cluster.services.status import displaced, shows
 from controller.outcome import Outcome, ingress_of
 
 _DOUBTS_APART: Final = 20
-"""The number of calls of `overdue` between two repetitions of one write."""
+"""A status write that the watch never confirms is resent once in this many calls of `Writes.overdue`."""
 
 _Content: TypeAlias = tuple[tuple[Address, ...], str | None]
 """The addresses and the pool, which determine everything that is written to a Service."""
@@ -19,11 +19,12 @@ _Content: TypeAlias = tuple[tuple[Address, ...], str | None]
 
 @dataclass(slots=True)
 class Write:
-    """A status that is still to be written, or that the API server has accepted and the watch has not shown yet.
+    """A status write that is still to be sent, or that the API server has accepted and the watch has not confirmed.
 
-    `sent` are the addresses that the server may have stored. `echoes` are all statuses sent since the watch was last up
-    to date. `written_for` is the version of the Service on which the last write was based, and `stored` is the server's
-    answer. `doubts` counts the calls of `Writes.overdue` since then. A `doubted` write is sent again.
+    `sent` are the addresses that the server may have stored. `echoes` are all statuses sent since the watch was last
+    up to date. `written_for` is the version of the Service on which the last write was based, and `stored` is the
+    server's response. `doubts` counts the calls of `Writes.overdue` since then. `doubted` marks an overdue write,
+    which is sent again.
     """
 
     outcome: Outcome
@@ -34,7 +35,7 @@ class Write:
     doubts: int = 0
     doubted: bool = False
     stripped: bool = False
-    """The server accepted the request, but stored another status."""
+    """Whether the API server accepted the write but stored a different status, as a mutating webhook can cause."""
 
     def send(self) -> None:
         """Record that a request with this status is being sent."""
@@ -42,39 +43,50 @@ class Write:
         self.echoes |= {self.outcome.addresses}
 
     def is_shown(self, service: Service) -> bool:
-        """Whether the watch shows this write. After several writes, equal addresses may still be those of an older version."""
+        """Whether this watched version of the Service confirms the write.
+
+        After several writes, an older version may have equal addresses, so the Service must also equal the server's
+        response.
+        """
         if self.written_for is None or not shows(service, self.outcome.ingress):
             return False
         return len(self.echoes) < 2 or self.stored in (None, service)
 
     def is_echo(self, service: Service) -> bool:
-        """Whether the watch shows a status that this controller sent."""
+        """Whether the Service's status is one that this controller recently sent, and not another controller's."""
         return any(shows(service, ingress_of(each)) for each in self.echoes)
 
 
 class Writes:
-    """The open writes by key, and the results of the finished ones."""
+    """Tracks the unconfirmed status writes (`open`) and the results of confirmed ones, by Service key."""
 
     def __init__(self) -> None:
         self.open: dict[str, Write] = {}
         self.stood: dict[str, tuple[Address, ...]] = {}
-        """The last addresses of a service that the watch has shown in its status."""
+        """For each Service, the last assigned addresses that the watch confirmed in its status, to detect overwrites."""
         self.last: dict[str, _Content] = {}
-        """The content of the last finished write, until another decision replaces it."""
+        """The addresses and pool of each Service's last finished write, kept until its desired state changes."""
 
     def begin(self, key: str, outcome: Outcome) -> None:
-        """Open a write for this outcome. It replaces an open one, and keeps the record of what was sent."""
+        """Start tracking a status write for this outcome.
+
+        It replaces the Service's unconfirmed write, but keeps the record of the statuses already sent.
+        """
         known = self.open.get(key)
         self.open[key] = Write(outcome, known.sent, known.echoes) if known else Write(outcome)
 
     def repeats(self, key: str, outcome: Outcome) -> bool:
-        """Whether the last write had the same content, so that a further one means it was undone. Call it at each reconciliation."""
+        """Whether the Service's last finished write had this outcome's addresses and pool.
+
+        If so, needing another write means that the last one was undone. Call it at each reconciliation, to drop an
+        outdated record.
+        """
         if self.last.get(key) != (outcome.addresses, outcome.pool):
             self.last.pop(key, None)
         return key in self.last
 
     def confirm(self, service: Service) -> None:
-        """Finish the open write, if this version of the service shows it."""
+        """Mark the Service's pending status write as finished, if this watched version contains it."""
         key = service.metadata.key
         write = self.open.get(key)
         if write is not None and write.is_shown(service):
@@ -82,13 +94,16 @@ class Writes:
             self.last[key] = write.outcome.addresses, write.outcome.pool
 
     def note_stripped(self, key: str) -> None:
-        """The server's answer lacks the status, as after a mutating webhook. The write counts as undone, and is wanted again."""
+        """Mark a write as undone and due again, because the server stored another status, as after a mutating webhook."""
         write = self.open[key]
         write.written_for, write.stripped = None, True
         self.last[key] = write.outcome.addresses, write.outcome.pool
 
     def overdue(self) -> list[str]:
-        """Mark the writes to send again, because the watch has not shown them in time. A restore of etcd may have lost them."""
+        """Mark the writes that the watch has not confirmed in time for resending, and return their Service keys.
+
+        A restore of etcd may have lost them.
+        """
         found = []
         for key, write in self.open.items():
             if write.written_for is not None:
@@ -99,7 +114,10 @@ class Writes:
         return found
 
     def overwritten_by(self, service: Service, outcome: Outcome) -> tuple[str, ...] | None:
-        """What another controller wrote in place of the service's addresses, which the watch had shown before."""
+        """Return the IPs or hostnames with which another controller replaced the Service's confirmed addresses.
+
+        The tuple is empty if it only removed addresses. None means that the status was not overwritten.
+        """
         stood = self.stood.get(service.metadata.key)
         if outcome.address is None or stood is None or shows(service, outcome.ingress):
             return None

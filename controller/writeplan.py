@@ -11,7 +11,10 @@ from controller.write import Write, Writes
 
 
 def plan_write(service: Service, outcome: Outcome, writes: Writes, allocator: Allocator) -> Step:
-    """The step for an outcome, which names what another controller has overwritten. It opens a needed write in `writes`."""
+    """Decide whether the outcome needs a status write, and register the write in `writes` if so.
+
+    The returned Step also reports a status or annotations that another controller has overwritten.
+    """
     key = service.metadata.key
     known = writes.open.get(key)
     shown = shows(service, outcome.ingress) and not (known and known.stripped)
