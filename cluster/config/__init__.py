@@ -1,1 +1,4 @@
-"""What an operator configures: one Config (`model`), the ways to write it (`configmap`), and the one to read it (`reading`)."""
+"""Parses and validates the operator's configuration.
+
+`model` defines the result, `configmap` and `resources` parse the two formats, and `sources` selects the active one.
+"""

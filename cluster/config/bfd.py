@@ -1,6 +1,7 @@
-"""The BFD profiles of a configuration.
+"""Parses the BFD profiles of the ConfigMap.
 
-A value out of its bounds is no error: earlier versions read the profiles and used none, so that a ConfigMap may hold any number.
+An out-of-range value is clamped, not refused. Earlier versions ignored the profiles, so an existing ConfigMap may
+contain any number.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ _BOUNDS: Final = {
 
 
 def profiles_of(raw: Iterable[RawBfdProfile], remarks: list[str]) -> dict[str, BfdProfile]:
-    """The profiles by name. What is put right goes to `remarks`."""
+    """Return the BFD profiles by name. Appends a warning to `remarks` for each clamped or ineffective value."""
     return {
         str(profile.name or ""): _profile(profile, f"bfd-profiles[{number}]", remarks)
         for number, profile in enumerate(raw)

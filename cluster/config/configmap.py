@@ -40,10 +40,12 @@ DATA_KEY: Final = "config"
 
 
 def config_of(config_map: ConfigMap, last_good: Config | None = None) -> Config:
-    """The configuration in a ConfigMap's `config` key; empty, or a ConfigMap without any key, is the empty configuration.
+    """Parse the configuration in a ConfigMap's `config` key, and apply the ConfigMap's annotations.
 
-    Raises ConfigError, also where there are other keys only: after a slip of the pen no address may be taken back.
-    Bad next hops count as those of `last_good`.
+    An empty text, or a ConfigMap without keys, gives the empty configuration. If the next-hops annotation is invalid,
+    the next hops of `last_good` are used.
+
+    Raises ConfigError, also if the ConfigMap has only other keys: a misspelt key must not withdraw all addresses.
     """
     data = config_map.data or {}
     if config_map.binary_data and DATA_KEY not in data:
@@ -83,7 +85,7 @@ def config_of(config_map: ConfigMap, last_good: Config | None = None) -> Config:
 
 
 def parse_config(text: str) -> Config:
-    """The configuration that a v0.9 document describes. Raises ConfigError, and nothing else, for any text."""
+    """Parse the YAML text of a MetalLB ConfigMap. Invalid text raises ConfigError, and never another exception."""
     try:
         file = decode(text)
     except ConfigError as error:
@@ -132,7 +134,7 @@ def parse_config(text: str) -> Config:
 
 
 def _pool(raw: RawPool, path: str, communities: dict[str, int], prefixes: list[Prefix]) -> Pool:
-    """One pool; its networks are also added to `prefixes`."""
+    """Validate one entry of address-pools and return its Pool. Appends the pool's networks to `prefixes`."""
     if not raw.name:
         raise ConfigError(f"{path}.name: missing pool name: must be a non-empty text")
     name = str(raw.name)

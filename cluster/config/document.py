@@ -1,9 +1,9 @@
-"""YAML text to a tree of mappings, lists and scalars that keep their spelling; duplicate keys are errors.
+"""Parses YAML into a tree of mappings, lists and scalars that keep their spelling. Duplicate keys are errors.
 
-An error says where a mistake is, never what stands there: it may be a password that lacks its quotes.
+An error gives the position of a mistake but never quotes the text, which may be an unquoted password.
 
-PyYAML's own constructors are not used: they read `64512:10` as a base-60 number, keep the last of two equal
-keys, and follow aliases without bound. Here the C parser's events are consumed one by one, within the bounds of
+PyYAML's own constructors are not used: they read `64512:10` as a base-60 number, keep the last of two equal keys, and
+follow aliases without bound. This module consumes the C parser's events one by one, within the limits of
 `cluster.yamlbounds`. Merge keys (`<<`) and aliases work as in YAML 1.1.
 """
 
@@ -22,7 +22,7 @@ from cluster.yamlerrors import NEEDS_QUOTES, PLAIN_KEY, yaml_problem
 
 # The API server takes no ConfigMap above 1 MiB.
 MAX_TEXT_BYTES: Final = 2**20
-# Counted after aliases are followed; a pool of 10,000 single addresses needs a tenth.
+# The limit on YAML nodes, counted after aliases are expanded. A pool of 10,000 single addresses needs a tenth of it.
 MAX_NODES: Final = 100_000
 MAX_DEPTH: Final = 20
 MAX_KEY: Final = 1024
@@ -37,10 +37,9 @@ Tree: TypeAlias = "dict[str, Tree] | list[Tree] | Scalar | None"
 
 
 def load_document(text: str, named: Callable[[str], str] = shown) -> Tree:
-    """The one document in the text, None when it is empty.
+    """Parse the single YAML document in `text`. Returns None if the text is empty.
 
-    Raises ConfigError with the line of the mistake, whatever the text is. `named` makes of the path of a key what an
-    error may show of it.
+    Any invalid text raises ConfigError, with the line number. `named` redacts a key's path for the error message.
     """
     if len(text) > MAX_TEXT_BYTES or len(text.encode("utf-8", "replace")) > MAX_TEXT_BYTES:
         raise ConfigError(f"is larger than {MAX_TEXT_BYTES} bytes")
@@ -65,7 +64,7 @@ class _Builder:
                 start = event
             elif isinstance(event, yaml.NodeEvent):
                 roots.append(self._node(event, path=""))
-                # A `---` at the end begins a document without anything in it.
+                # A trailing `---` starts an empty document, which is allowed.
                 if len(roots) > 1 and roots[-1] is not None:
                     raise _error(start or event, "holds a second document, must hold one")
         return roots[0] if roots else None

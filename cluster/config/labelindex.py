@@ -1,6 +1,6 @@
-"""Label selectors against many objects, without trying every pair. Pure.
+"""Indexes that match many label selectors against many objects without testing every pair. Pure.
 
-Both indexes only narrow down what is tried. `Selector.matches` decides.
+The indexes only narrow down the candidates. `Selector.matches` makes the final decision.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from cluster.config.selectors import Selector
 T = TypeVar("T")
 Labels: TypeAlias = Mapping[str, str]
 _Label: TypeAlias = tuple[str, str | None]
-"""Key and value. None stands for any value."""
+"""A label's key and value. The value None matches any value."""
 
 
 def _needs(selector: Selector) -> list[list[_Label]]:
-    """The labels that a selector needs: an object that matches has one of each list."""
+    """Return the labels that a selector requires. A matching object has at least one label from each inner list."""
     found: list[list[_Label]] = [[label] for label in selector.match_labels]
     for each in selector.match_expressions:
         if each.operator == "In":
@@ -33,7 +33,7 @@ def _has(labels: Labels) -> list[_Label]:
 
 
 class SelectorIndex(Generic[T]):
-    """Items with selectors, looked up by labels. An item without selectors selects everything."""
+    """An index that finds the items whose selectors match given labels. An item without selectors always matches."""
 
     def __init__(self, items: Iterable[tuple[T, Collection[Selector]]]) -> None:
         self._items = list(items)
@@ -58,7 +58,7 @@ class SelectorIndex(Generic[T]):
 
 
 class LabelIndex:
-    """Objects with labels, by name, looked up by selectors."""
+    """An index that finds the names of the objects whose labels match a given selector."""
 
     def __init__(self, objects: Iterable[tuple[str, Labels]]) -> None:
         self._labels = dict(objects)

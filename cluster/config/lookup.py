@@ -1,4 +1,4 @@
-"""Which of many networks holds an address: one binary search, whatever their number."""
+"""Finds the network that contains an address, by binary search."""
 
 from __future__ import annotations
 
@@ -10,11 +10,14 @@ from cluster.address import Address, Network, by_number
 
 T = TypeVar("T")
 Bound: TypeAlias = tuple[int, int]
-"""The first or the last address of a network, as `by_number` has it."""
+"""The first or last address of a network, as (IP version, integer value)."""
 
 
 class Lookup(Generic[T]):
-    """Finds what belongs to the network of an address. The networks must not overlap; the parser refuses pools that do."""
+    """Maps an address to the value stored for its network.
+
+    The networks must not overlap. The configuration parser refuses pools that do.
+    """
 
     def __init__(self, entries: Iterable[tuple[Network, T]]) -> None:
         found = sorted(((*bounds(network), value) for network, value in entries), key=lambda each: each[0])
@@ -23,7 +26,7 @@ class Lookup(Generic[T]):
         self._values = [value for _, _, value in found]
 
     def find(self, address: Address) -> T | None:
-        """What was given with the network that holds the address; None if there is no such network."""
+        """Return the value of the network that contains the address, or None if no network does."""
         at = place(address, self._first, self._last)
         return None if at is None else self._values[at]
 
@@ -34,7 +37,10 @@ def bounds(network: Network) -> tuple[Bound, Bound]:
 
 
 def place(address: Address, first: Sequence[Bound], last: Sequence[Bound]) -> int | None:
-    """The place of the network that holds the address, given the bounds of all networks in ascending order."""
+    """Return the index of the network that contains the address, or None.
+
+    `first` and `last` list the first and last address of every network, in ascending order.
+    """
     number = by_number(address)
     at = bisect_right(first, number) - 1
     return at if at >= 0 and number <= last[at] else None

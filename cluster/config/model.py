@@ -1,4 +1,4 @@
-"""What a configuration says, after validation: immutable values without any trace of their spelling."""
+"""The validated configuration as immutable values, independent of the format in which it was written."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ PoolProtocol: TypeAlias = Literal["layer2", "bgp"]
 Source: TypeAlias = Literal["configmap", "resources"]
 """How a configuration is written: as the ConfigMap of MetalLB up to v0.12, or as the `metallb.io` resources of later ones."""
 LargeCommunity: TypeAlias = tuple[int, int, int]
-"""Three numbers of 32 bits (RFC 8092)."""
+"""A BGP large community: three 32-bit numbers (RFC 8092)."""
 
 
 def selected(selectors: Collection[Selector], labels: Mapping[str, str]) -> bool:
@@ -30,7 +30,10 @@ def selected(selectors: Collection[Selector], labels: Mapping[str, str]) -> bool
 
 @dataclass(frozen=True, slots=True)
 class Preference:
-    """Nodes that rank before others: the weights of all preferences that match a node are added up."""
+    """A weighted node selector that makes matching nodes preferred owners of layer 2 addresses.
+
+    A node's score is the sum of the weights of all preferences that match it.
+    """
 
     weight: int
     selector: Selector
@@ -38,9 +41,10 @@ class Preference:
 
 @dataclass(frozen=True, slots=True)
 class Layer2Advertisement:
-    """One node answers for each address of the pool by ARP or NDP.
+    """The settings for announcing a pool on layer 2, where one node answers ARP or NDP for each address.
 
-    The selectors say which nodes may, and for which Services. Without `interfaces` it answers on all.
+    The selectors limit the eligible nodes and the Services. If `interfaces` is empty, the node answers on all
+    interfaces.
     """
 
     protocol: ClassVar[PoolProtocol] = "layer2"
@@ -73,11 +77,11 @@ class BgpAdvertisement:
 
     @property
     def preference(self) -> tuple[int, int]:
-        """The values by which routers rank the route. A route can have only one of each."""
+        """The local preference and AS path prepend count, by which routers rank a route. A route has one of each."""
         return self.localpref, self.as_path_prepend
 
     def goes_to(self, peer: Peer) -> bool:
-        """Whether this router gets the routes."""
+        """Whether this advertisement's routes are sent to the peer."""
         return not self.peers or peer.name in self.peers
 
     def length(self, version: int) -> int:
@@ -85,7 +89,7 @@ class BgpAdvertisement:
         return self.aggregation_length if version == 4 else self.aggregation_length_v6
 
     def contradicts(self, other: BgpAdvertisement, version: int) -> bool:
-        """Whether a node that follows both would give a router two preferences for one route."""
+        """Whether the two advertisements would send one router the same route with different `preference` values."""
         apart = self.peers and other.peers and self.peers.isdisjoint(other.peers)
         return (
             self.preference != other.preference
@@ -99,7 +103,7 @@ Advertisement: TypeAlias = Layer2Advertisement | BgpAdvertisement
 
 @dataclass(frozen=True, slots=True)
 class Reservation:
-    """The Services that a pool is kept for: MetalLB's `serviceAllocation`. One that names nothing admits all."""
+    """The Services that a pool is reserved for: MetalLB's `serviceAllocation`. An empty one admits all Services."""
 
     namespaces: frozenset[str] = frozenset()
     namespace_selectors: tuple[Selector, ...] = ()
@@ -108,15 +112,16 @@ class Reservation:
 
 @dataclass(frozen=True, slots=True)
 class Pool:
-    """One named set of addresses, in the order in which they are handed out, and how they are advertised.
+    """A named set of addresses in allocation order, with the advertisements that announce them.
 
-    `priority` is 32 bits, signed: a pool of a lower one is preferred, and 0 comes last (MetalLB's
-    `serviceAllocation.priority`). `ping`: the owner of an address on layer 2 answers echo requests to it.
-    `spread`: its Services are spread, unless they say otherwise.
+    `priority` is MetalLB's `serviceAllocation.priority`, a signed 32-bit number: lower values are preferred, and 0 is
+    last. With `ping`, the node that owns a layer 2 address answers ICMP echo requests to it. With `spread`, new
+    connections are spread over several nodes, unless the Service opts out.
 
-    `advertisements` say everything about the announcing; a pool without any is allocated from, and not announced. For programs
-    that know one protocol a pool, `protocol` is layer2 if one of them is, else bgp or empty, and `bgp_advertisements` are those
-    by BGP. Where these two are given and say something else, they count: the pool gets the advertisements that they stand for.
+    A pool without `advertisements` is allocated from, but not announced. `protocol` and `bgp_advertisements` summarise
+    them for callers that assume one protocol per pool: `protocol` is layer2 if any advertisement is, else bgp or
+    empty. If a caller passes these two fields and they contradict `advertisements`, the advertisements are rebuilt
+    from them.
     """
 
     name: str
@@ -136,7 +141,7 @@ class Pool:
     _by_service: SelectorIndex[Advertisement] | None = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
-        """Fill `protocol` and `bgp_advertisements` from `advertisements` or the other way, and sort the bounds for `contains`."""
+        """Make `protocol` and `bgp_advertisements` consistent with `advertisements`, and build the lookup indexes."""
         advertisements = self.advertisements
         protocol, by_bgp = _summary(advertisements)
         if self.protocol not in ("", protocol) or self.bgp_advertisements not in ((), by_bgp):
@@ -161,13 +166,13 @@ class Pool:
         return self._protocols
 
     def advertisements_for(self, labels: Mapping[str, str]) -> list[Advertisement]:
-        """The advertisements that select a Service with these labels. Those for other Services cost nothing."""
+        """Return the advertisements that select a Service with these labels. An index avoids testing all of them."""
         return list(self.advertisements) if self._by_service is None else self._by_service.selecting(labels)
 
     def contains(self, address: Address) -> bool:
-        """Whether the address lies in one of the networks; `avoid_buggy_ips` is not looked at.
+        """Whether the address is in one of the pool's networks, regardless of `avoid_buggy_ips`.
 
-        The cost grows with the logarithm of the number of networks.
+        The cost is logarithmic in the number of networks.
         """
         return place(address, self._first, self._last) is not None
 
@@ -176,11 +181,11 @@ class Pool:
         return self.avoid_buggy_ips and is_buggy(address)
 
     def allows(self, address: Address) -> bool:
-        """Whether the pool may hand the address out: it contains it, and does not bar it."""
+        """Whether the pool may assign the address: it contains it, and `avoid_buggy_ips` does not exclude it."""
         return self.contains(address) and not self.bars(address)
 
     def ranges(self) -> list[str]:
-        """The networks as people write them: those that follow each other as one range, a whole network as it is."""
+        """Format the networks for display: adjacent ones as one `first-last` range, and a lone one as a CIDR."""
         found: list[list[Network]] = []
         for network in self.networks:
             last = found[-1][-1] if found else None
@@ -194,7 +199,7 @@ class Pool:
 def _summary(
     advertisements: tuple[Advertisement, ...],
 ) -> tuple[PoolProtocol | Literal[""], tuple[BgpAdvertisement, ...]]:
-    """`Pool.protocol` and `Pool.bgp_advertisements`."""
+    """Derive the values of `Pool.protocol` and `Pool.bgp_advertisements` from a pool's advertisements."""
     by_bgp = tuple(each for each in advertisements if isinstance(each, BgpAdvertisement))
     return "layer2" if len(by_bgp) < len(advertisements) else "bgp" if by_bgp else "", by_bgp
 
@@ -202,7 +207,10 @@ def _summary(
 def advertised_by(
     protocol: str, bgp_advertisements: tuple[BgpAdvertisement, ...] = ()
 ) -> tuple[Advertisement, ...]:
-    """The advertisements of a pool with one protocol, as the ConfigMap has it; by BGP each address is a route if nothing else is said."""
+    """Return the advertisements of a ConfigMap-style pool, which has a single protocol.
+
+    A BGP pool without `bgp_advertisements` gets the default: one host route for each address.
+    """
     match protocol:
         case "layer2":
             return (Layer2Advertisement(), *bgp_advertisements)
@@ -213,15 +221,16 @@ def advertised_by(
 
 
 def is_buggy(address: Address) -> bool:
-    """Whether old home routers take the address for that of a network or a broadcast (x.x.x.0, x.x.x.255)."""
+    """Whether the address ends in .0 or .255, which old home routers mistake for a network or broadcast address."""
     return isinstance(address, IPv4Address) and int(address) & 0xFF in {0, 255}
 
 
 @dataclass(frozen=True, slots=True)
 class BfdProfile:
-    """How quickly a lost way to a router is noticed (RFC 5880); intervals in milliseconds.
+    """The BFD settings (RFC 5880) that determine how fast a broken path to a router is detected.
 
-    `minimum_ttl` is for routers more than one hop away. The default accepts any TTL: RFC 5883 prescribes none, and BIRD sends 64.
+    Intervals are in milliseconds. `minimum_ttl` applies to multihop routers. Its default accepts any TTL, because RFC
+    5883 prescribes none and BIRD sends 64.
     """
 
     receive_interval_ms: int = 300
@@ -235,7 +244,7 @@ class BfdProfile:
 
 @dataclass(frozen=True, slots=True)
 class NextHops:
-    """Free addresses on the segment that routers and nodes share, for the routes' next hops (docs/bgp.md)."""
+    """Spare addresses that serve as BGP next hops, in a subnet that routers and nodes share (docs/bgp.md)."""
 
     network: Network
     addresses: tuple[Address, ...]
@@ -243,12 +252,13 @@ class NextHops:
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """A BGP router.
+    """A BGP router, and the settings of the sessions with it.
 
-    `hold_time_s` is 0 or 3 to 65535 seconds (RFC 4271 section 4.2), `password` the key of TCP MD5 (RFC 2385). `source_address` is
-    where sessions come from, None for the address that leads to the router; `keepalive_time_s` None is a third of the hold time.
-    `multihop`: the router may be more than one hop away. `name` is what advertisements call it, empty in a ConfigMap. `next_hops` are
-    those that its routes may have, None for the nodes' own addresses alone.
+    `hold_time_s` is 0 or 3 to 65535 (RFC 4271 section 4.2). If `keepalive_time_s` is None, it is a third of the hold
+    time. `password` is the TCP MD5 key (RFC 2385). If `source_address` is None, the route to the router determines it.
+    With `multihop`, the router may be more than one hop away. Advertisements refer to the peer by `name`, which is
+    empty in a ConfigMap. `next_hops` are the floating next hops for its routes; with None, only the nodes' own
+    addresses are used.
     """
 
     my_asn: int
@@ -267,21 +277,21 @@ class Peer:
     name: str = ""
     next_hops: NextHops | None = None
     dynamic_asn: Literal["", "internal", "external"] = ""
-    """In place of `peer_asn`, which is 0 then: the router's AS is our own, or any other."""
+    """If set, `peer_asn` is 0, and the router must be in our own AS ("internal") or in any other ("external")."""
     local_asn: int | None = None
-    """The AS that this router is shown in place of `my_asn`."""
+    """The local AS number that is presented to this router instead of `my_asn`."""
     interface: str = ""
-    """In place of `peer_address`: the router is the one at the other end of this link (unnumbered peering)."""
+    """For unnumbered peering, the interface that leads to the router. It replaces `peer_address`."""
     vrf: str = ""
     connect_time_s: int | None = None
     """The longest pause between two attempts to connect."""
     graceful_restart: bool = True
     both_families: bool = True
-    """The router gets routes of both IP families, and not only those of its session's."""
+    """Whether the router gets both IPv4 and IPv6 routes, and not only those of the session's IP family."""
 
     @property
     def shown_asn(self) -> int:
-        """The AS that the router sees, in the session and in the routes' paths."""
+        """The local AS number as the router sees it, in the session and in AS paths."""
         return self.local_asn or self.my_asn
 
     @property
@@ -300,11 +310,11 @@ class Peer:
 
 @dataclass(frozen=True, slots=True)
 class Config:
-    """A whole configuration. The empty one is valid: no pools, no peers.
+    """A complete configuration. The empty one, without pools and peers, is valid.
 
-    `communities` are the named aliases, 32-bit values. The networks of the pools must not overlap. `remarks` say in a sentence each
-    what is in force though it is not what was written. `ignored` are those of them that name a bad value of an annotation,
-    and `host_bits` those on a pool's CIDR that covers other addresses than it seems to.
+    `communities` maps aliases to 32-bit BGP communities. The networks of the pools must not overlap. `remarks` are
+    warnings about settings that were adjusted or have no effect. Two subsets of them are also kept separately:
+    `ignored` for invalid annotation values, and `host_bits` for pool CIDRs that have host bits set.
     """
 
     pools: tuple[Pool, ...] = ()
@@ -327,7 +337,7 @@ class Config:
 
     @property
     def pinged(self) -> Iterator[Network]:
-        """The networks whose addresses answer ping, while a node answers for them on layer 2."""
+        """The networks of all layer 2 pools that have ping enabled."""
         return (
             network
             for pool in self.pools

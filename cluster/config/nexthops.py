@@ -1,4 +1,7 @@
-"""The next hops that routers are given, from an annotation: MetalLB refuses a ConfigMap with a key that it does not know."""
+"""Parses the annotation that lists floating BGP next hops, and assigns them to peers.
+
+The setting is an annotation because MetalLB refuses a ConfigMap with an unknown key.
+"""
 
 from __future__ import annotations
 
@@ -22,9 +25,9 @@ _PATH: Final = f"metadata.annotations.{ANNOTATION}"
 
 
 def next_hops_of(text: str) -> list[NextHops]:
-    """What the annotation says, one entry a network: addresses or ranges with their network's length, and commas between them.
+    """Parse the next-hops annotation into one entry for each network. Raises ConfigError.
 
-    Raises ConfigError.
+    The text is a comma-separated list of addresses or ranges, each with its network's prefix length.
     """
     found: dict[Network, dict[Address, None]] = {}
     for part in filter(None, (part.strip() for part in text.split(","))):
@@ -41,7 +44,7 @@ def next_hops_of(text: str) -> list[NextHops]:
 def given(
     peers: Iterable[Peer], next_hops: Iterable[NextHops], remarks: list[str]
 ) -> Mapping[Peer, NextHops]:
-    """The next hops of each peer that has some: those of its own network. What goes to no peer is told in `remarks`."""
+    """Map each peer to the next hops in its own network. Appends warnings about unused next hops to `remarks`."""
     found: dict[Peer, NextHops] = {}
     every = list(peers)
     routers = {peer.peer_address for peer in every}

@@ -1,7 +1,8 @@
-"""Would a configuration orphan an address, that is, leave one in use without a pool? Pure.
+"""Detects orphans: addresses in use that a new configuration would leave without a pool. Pure.
 
-Controller, speakers, `vipring plan` and the choice between two sources all ask here. A ConfigMap that would is refused.
-Resources are applied, and the address has a grace period (docs/decisions/039-grace-period.md).
+The controller, the speakers, `vipring plan` and `cluster.config.sources` share this check. A ConfigMap that creates an
+orphan is refused. Resources are applied anyway, and the orphan gets a grace period
+(docs/decisions/039-grace-period.md).
 """
 
 from __future__ import annotations
@@ -14,15 +15,21 @@ from cluster.config.model import Config
 from cluster.config.reading import Refusal, without_room
 
 GRACE_S: Final = 10.0
-"""How long an address waits for a pool or an advertisement: the objects of one commit arrive seconds apart."""
+"""How long an address stays in use after it has lost its pool or advertisement.
+
+A replacement may follow, because the objects of one GitOps commit are applied seconds apart.
+"""
 
 
 def orphans(config: Config, in_use: Iterable[Address]) -> list[Address]:
-    """Those of these addresses that no pool may hand out, in numerical order."""
+    """Return the addresses of `in_use` that no pool may assign, in numerical order."""
     return sorted((address for address in in_use if not config.allows(address)), key=by_number)
 
 
 def refusal_for(config: Config, users: Mapping[Address, Collection[str]]) -> Refusal | None:
-    """Why a running process refuses a configuration, None if it does not. `users` are the keys of the Services on each address."""
+    """Return a Refusal if `config` is from a ConfigMap and has no pool for an address in use, else None.
+
+    `users` maps each address in use to the keys of its Services.
+    """
     found = orphans(config, users) if config.source == "configmap" else []
     return without_room(found[0], users[found[0]]) if found else None

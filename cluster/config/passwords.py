@@ -1,4 +1,4 @@
-"""From a BGP password as it is written to the key of TCP MD5 (docs/decisions/041-passwords-and-line-breaks.md)."""
+"""Derives the TCP MD5 key from a configured BGP password (docs/decisions/041-passwords-and-line-breaks.md)."""
 
 from __future__ import annotations
 
@@ -10,18 +10,18 @@ _WHITE_SPACE: Final = " \t\r\n"
 
 
 def key_of(password: str) -> str:
-    """The password without the white space at its ends, if a line break is among that. Spaces alone are part of the key."""
+    """Return the TCP MD5 key for a password. Surrounding white space is stripped only if it includes a line break."""
     bare = password.strip(_WHITE_SPACE)
     return password if password.strip(" \t") == bare else bare
 
 
 def differs_in_frr(key: str) -> bool:
-    """Whether MetalLB's FRR modes used another key for this one: FRR drops the spaces around a word."""
+    """Whether the key has surrounding white space, which MetalLB's FRR modes strip and vipring keeps."""
     return key != key.strip(_WHITE_SPACE)
 
 
 def password_remark(password: str) -> str | None:
-    """What to tell of a password whose ends the router may not have. Never shows a part of it."""
+    """Return a warning if the password begins or ends with white space. The warning never quotes the password."""
     if key_of(password) != password:
         return "the line break at its start or end is not part of the key"
     if differs_in_frr(password):

@@ -1,6 +1,6 @@
-"""The BGP routers of a configuration.
+"""Parses the BGP peers of the ConfigMap.
 
-No message here shows a value: a password whose line lacks a blank or a quote is read as part of another field.
+Error messages never quote a value: if a password's line lacks a space or a quote, YAML makes it part of another field.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from cluster.text import unseen
 
 
 def peer_of(raw: RawPeer, index: int, profiles: Mapping[str, BfdProfile], remarks: list[str]) -> Peer:
-    """The router that entry number `index` describes. What is put right goes to `remarks`. Raises ConfigError."""
+    """Validate entry `index` of `peers` and return its Peer. Appends warnings to `remarks`. Raises ConfigError."""
     path = f"peers[{index}]"
     try:
         peer = _checked(raw, path)
@@ -31,7 +31,7 @@ def peer_of(raw: RawPeer, index: int, profiles: Mapping[str, BfdProfile], remark
         return peer
     profile = profiles.get(raw.bfd_profile)
     if profile is None:
-        # Earlier versions took any name.
+        # An unknown profile is only a warning, because earlier versions accepted any name.
         remarks.append(
             f"{path}.bfd-profile: no profile of this name is in bfd-profiles, so its session runs without BFD"
         )
@@ -85,7 +85,7 @@ def _checked(raw: RawPeer, path: str) -> Peer:
 
 
 def _hold_time(text: str, path: str) -> int:
-    """Whole seconds that a hold time may have (RFC 4271 section 4.2)."""
+    """Parse a BGP hold time into whole seconds. Raises ConfigError unless RFC 4271 section 4.2 allows the value."""
     seconds = duration(text)
     if seconds is None or (seconds != 0 and not 3 <= seconds <= 65535):
         raise ConfigError(

@@ -1,4 +1,7 @@
-"""The pools whose addresses answer ping, from an annotation: MetalLB refuses a ConfigMap with a key that it does not know."""
+"""Applies the ConfigMap's annotation that lists the pools whose addresses answer ping.
+
+The setting is an annotation because MetalLB refuses a ConfigMap with an unknown key.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,10 @@ ANNOTATION: Final = "vipring.io/ping"
 
 
 def pinged(pools: Iterable[Pool], text: str, config_map: str) -> tuple[tuple[Pool, ...], list[str]]:
-    """The pools, those that the annotation names with `ping`; and remarks on the names that have no effect."""
+    """Enable `ping` on the pools that the annotation value `text` lists.
+
+    Returns all pools, and warnings about listed names that have no effect.
+    """
     names = {pool.name: pool for pool in pools}
     where = f"annotation {ANNOTATION} of ConfigMap {config_map}"
     wanted, every, remarks = named_pools(names, text, where)

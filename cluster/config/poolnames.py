@@ -1,4 +1,4 @@
-"""The pools that an annotation of the ConfigMap names."""
+"""Parses ConfigMap annotations whose value is a list of pool names."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ _QUOTES: Final = "\"'"
 
 
 def named_pools(names: Collection[str], text: str, where: str) -> tuple[set[str], bool, list[str]]:
-    """The pools that an annotation names, whether it says `*`, and a remark if it has unknown names.
+    """Resolve the comma-separated pool names in `text` against the existing `names`. `*` selects every pool.
 
-    Names stand between commas, and `*` stands for every pool. A name in another letter case counts where it can mean one pool only.
+    Returns the selected names, whether `*` was used, and a warning about any unknown names. Letter case is ignored if
+    the match is unambiguous.
     """
     alike: dict[str, list[str]] = {}
     for name in names:

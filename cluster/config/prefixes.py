@@ -12,7 +12,7 @@ from typing import Final
 from cluster.address import Address, Network
 from cluster.errors import ConfigError
 
-# A range of 2**128 addresses is at most 254 CIDRs; the cap keeps a hostile list of such ranges small.
+# The limit on CIDRs in all pools together. One IPv6 range can expand to 254 CIDRs, so a hostile list needs a cap.
 MAX_PREFIXES: Final = 10_000
 ZONE: Final = "[-A-Za-z0-9_.+@]{1,15}"
 PEER_ADDRESS: Final = (
@@ -24,7 +24,7 @@ _ALLOWED = "must be a CIDR such as 192.168.1.0/24 or a range such as 192.168.1.2
 
 @dataclass(frozen=True, slots=True)
 class Prefix:
-    """A network of a pool, with the path of the entry it comes from."""
+    """One network of a pool, with the field path of its `addresses` entry for error messages."""
 
     network: Network
     pool: str
@@ -32,7 +32,7 @@ class Prefix:
 
 
 def parse_address(text: str) -> Address | None:
-    """An address without zone, IPv4-mapped form or leading zeros; None for anything else."""
+    """Parse an IP address. Returns None if it is malformed, is IPv4-mapped, or has a zone or zero-padded octets."""
     if "%" in text:
         return None
     try:
@@ -45,7 +45,10 @@ def parse_address(text: str) -> Address | None:
 
 
 def parse_peer_address(text: str) -> Address | None:
-    """The same, but a link-local IPv6 address may have an interface name as its zone (RFC 4007 section 11)."""
+    """Parse a BGP peer's IP address, or return None if it is invalid.
+
+    A link-local IPv6 address may have an interface name as its zone (RFC 4007 section 11).
+    """
     head, percent, zone = text.partition("%")
     address = parse_address(head)
     if not percent:
@@ -54,14 +57,18 @@ def parse_peer_address(text: str) -> Address | None:
 
 
 def is_on_link(address: Address | None) -> bool:
-    """Whether it is a link-local IPv6 address. Providers route those of IPv4 to their BGP routers."""
+    """Whether the address is IPv6 link-local, and therefore exactly one hop away.
+
+    IPv4 link-local addresses do not count, because hosting providers route them to their BGP routers.
+    """
     return isinstance(address, IPv6Address) and address.is_link_local
 
 
 def parse_prefixes(text: str) -> list[Network]:
-    """The networks of one entry: a CIDR, its host bits masked off, or the fewest that make up a range.
+    """Parse one entry of a pool's `addresses` into networks.
 
-    Raises ValueError saying what is wrong and what is allowed.
+    A CIDR has its host bits masked off, and a range becomes the fewest CIDRs that cover it exactly. Raises ValueError
+    with a message on what is allowed.
     """
     if "-" in text:
         return _range(text)
@@ -75,7 +82,7 @@ def parse_prefixes(text: str) -> list[Network]:
 
 
 def host_bits(entries: Iterable[str], path: str) -> Iterator[str]:
-    """A remark on each CIDR whose address is not the first of its network. The entries at `path` must be valid."""
+    """Yield a warning for each CIDR that has host bits set. `entries` must be valid; `path` is their field path."""
     for number, text in enumerate(entries):
         written = parse_address(text.strip().partition("/")[0])
         if written is not None and written != (network := parse_prefixes(text)[0])[0]:
@@ -99,17 +106,20 @@ def _range(text: str) -> list[Network]:
 
 
 def find_overlap(prefixes: Iterable[Prefix]) -> tuple[Prefix, Prefix] | None:
-    """Two prefixes that share an address, the one defined first in front; None when there are none."""
+    """Return two overlapping prefixes in the order of their definition, or None if none overlap."""
     return next(overlaps(prefixes), None)
 
 
 def overlaps(prefixes: Iterable[Prefix]) -> Iterator[tuple[Prefix, Prefix]]:
-    """Such pairs, in one pass. The pool of each second prefix is left out from then on, and the others do not overlap."""
+    """Yield pairs of overlapping prefixes in one pass, each pair in the order of definition.
+
+    After each pair, the pool of its second prefix is skipped. The pools that are never skipped do not overlap.
+    """
     indexed = sorted(
         enumerate(prefixes),
         key=lambda item: (item[1].network.version, int(item[1].network[0]), item[1].network.prefixlen),
     )
-    # CIDRs either nest or are apart, so the one with the highest end so far meets every overlap.
+    # CIDRs are either nested or disjoint, so it suffices to compare each with the one that ends highest so far.
     reach: tuple[int, Prefix] | None = None
     left_out: set[str] = set()
     for index, prefix in indexed:
@@ -126,7 +136,10 @@ def overlaps(prefixes: Iterable[Prefix]) -> Iterator[tuple[Prefix, Prefix]]:
 
 
 def largest_blocks(entries: Iterable[Sequence[Network]]) -> list[list[Network]]:
-    """A few entries that `check_aggregation` judges as it does all: of their largest blocks, the first of each family and length."""
+    """Reduce a pool's address entries to a short list for which `check_aggregation` gives the same result.
+
+    It takes the largest network of each entry, and keeps the first for each IP family and prefix length.
+    """
     blocks: dict[tuple[int, int], Network] = {}
     for found in entries:
         largest = min(found, key=lambda network: network.prefixlen)
@@ -135,7 +148,10 @@ def largest_blocks(entries: Iterable[Sequence[Network]]) -> list[list[Network]]:
 
 
 def check_aggregation(entries: Sequence[Sequence[Network]], version: int, length: int, path: str) -> None:
-    """Raise ConfigError unless the largest block of each entry of `addresses` fits, as v0.12 has it. Its smaller ones need not."""
+    """Raise ConfigError if the BGP aggregation `length` is too short for an entry of a pool's `addresses`.
+
+    As in MetalLB v0.12, it is compared only with the prefix length of each entry's largest network.
+    """
     for found in entries:
         largest = min(found, key=lambda network: network.prefixlen)
         if largest.version == version and largest.prefixlen > length:

@@ -1,4 +1,7 @@
-"""From Kubernetes objects to a configuration, or to why there is none. Controller, speakers and `vipring plan` all read it here."""
+"""Turns Kubernetes objects into a Config, or into a Refusal with the reason.
+
+The controller, the speakers and `vipring plan` share this code.
+"""
 
 from __future__ import annotations
 
@@ -16,12 +19,14 @@ from cluster.text import shown
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """Why a configuration is not taken: one line for logs, statuses and Events.
+    """The reason why a configuration is refused, and the part of it that is still usable.
 
-    `rest` is what a speaker without a last good configuration can still announce: resources without the faulty ones, say.
-    With `bgp_only` nothing but BGP objects is invalid, and every process applies `rest`.
-    With `stored` it has the stored last valid pools, and is applied too. Only a process without a valid configuration gets that.
-    `orphan` is the address in use for which the configuration has no pool.
+    `error` is one line for logs, statuses and Events. `rest` is the usable part, such as the resources without the
+    invalid ones. A speaker announces it if it has no earlier valid configuration.
+
+    With `bgp_only`, only BGP objects are invalid, and every process applies `rest`. With `stored`, `rest` has the last
+    valid pools that the controller saved, and is applied too. That happens only in a process that has had no valid
+    configuration. `orphan` is an address in use for which the configuration has no pool.
     """
 
     error: str
@@ -34,23 +39,23 @@ class Refusal:
 
 MISSING: Final = Refusal("the ConfigMap is missing")
 
-"""There is no configuration. Users of resources are shown `no_pool` instead of this text."""
+"""The refusal for a cluster without any configuration. Users of `metallb.io` resources see `no_pool` instead."""
 
 
 def no_pool(namespace: str) -> str:
-    """What users of resources are told where there is no configuration."""
+    """Return the message for a missing configuration in a cluster that uses `metallb.io` resources."""
     return f"There is no IPAddressPool in {shown(namespace)}"
 
 
 def applicable(found: Config | Refusal) -> Config | None:
-    """What every process applies of a configuration; None where it keeps the last good one."""
+    """Return the Config to apply, which may be the usable part of a refused one. None means keep the active one."""
     if isinstance(found, Config):
         return found
     return found.rest if found.bgp_only or found.stored else None
 
 
 def read_config(config_map: ConfigMap | None, last_good: Config | None = None) -> Config | Refusal:
-    """The configuration that the objects describe. `config_map` is None where there is none; that is MISSING."""
+    """Parse a ConfigMap into a Config, or a Refusal if it is invalid. Returns MISSING if `config_map` is None."""
     if config_map is None:
         return MISSING
     try:
@@ -60,7 +65,7 @@ def read_config(config_map: ConfigMap | None, last_good: Config | None = None) -
 
 
 def without_room(address: Address, services: Collection[str]) -> Refusal:
-    """The refusal of a configuration that does not allow an address in use. `services` are the keys of those that use it."""
+    """Build the Refusal of a configuration that has no pool for `address`, which these Services still use."""
     user = f'service "{min(services)}"' if services else "a deleted service"
     error = f'new config not compatible with assigned IPs: {user} cannot own "{address}" under new config'
     return Refusal(error, orphan=address)
@@ -68,10 +73,11 @@ def without_room(address: Address, services: Collection[str]) -> Refusal:
 
 @dataclass(slots=True)
 class ConfigGate:
-    """Accepts or refuses each configuration of a controller or speaker. After a refusal, the last good one stays active.
+    """Accepts or refuses each new configuration of a process. After a refusal, the last good one stays active.
 
-    `refusal` is why the written configuration is not active, or not all of it. `waiting` is that configuration if only an
-    address in use stands against it. The process passes it to `take` again when the address may be free.
+    `refusal` is why the latest configuration is not, or not fully, active. `waiting` holds that configuration if its
+    only fault is that it has no pool for an address in use. The process passes it to `take` again when the address may
+    be free.
     """
 
     refusal: Refusal | None = None
@@ -80,7 +86,11 @@ class ConfigGate:
     def take(
         self, found: Config | Refusal, conflict: Callable[[Config], Refusal | None], *, loaded: bool
     ) -> Config | None:
-        """What to apply, if anything. `conflict` judges by the addresses in use. MISSING is no error until one is `loaded`."""
+        """Accept or refuse a newly read configuration. Returns the Config to apply, or None to change nothing.
+
+        `conflict` checks a Config against the addresses in use. A missing configuration is an error only if one is
+        already `loaded`.
+        """
         if isinstance(found, Config):
             self.refusal = conflict(found)
             self.waiting = found if self.refusal else None

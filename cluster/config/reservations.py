@@ -1,4 +1,4 @@
-"""Which pools are open to a service, and in which order: an IPAddressPool's `serviceAllocation`. Pure."""
+"""Evaluates the pools' `serviceAllocation`: which pools a Service may use, and in which order. Pure."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from cluster.objects import Service
 
 
 class Reservations:
-    """The pools that are kept for certain services, and the labels of the Namespaces."""
+    """Decides which reserved pools a Service may use, from its labels, its Namespace and the Namespace's labels."""
 
     def __init__(self) -> None:
         self._labels: dict[str, Mapping[str, str]] = {}
@@ -22,7 +22,7 @@ class Reservations:
         """The reserved pools with auto-assign, each with its place in the order of priority."""
         self._by_name: dict[str, list[str]] = {}
         self._by_namespace = self._by_service = SelectorIndex[str](())
-        """Reserved pools by what may open them, so that a Service does not try all."""
+        """Indexes of the reserved pools by Namespace selector and Service selector, to avoid testing every pool."""
         self._common: list[str] = []
 
     @property
@@ -31,11 +31,11 @@ class Reservations:
         return bool(self._matching)
 
     def lacks_labels(self, namespace: str) -> bool:
-        """Whether the labels of a Namespace count, and are not known."""
+        """Whether some pool selects Namespaces by label, and this Namespace's labels are still unknown."""
         return self.needs_labels and namespace not in self._labels
 
     def set_pools(self, pools: Sequence[Pool]) -> None:
-        """These pools are in force."""
+        """Replace the active pools, and rebuild the indexes of their reservations."""
         self._reserved = {pool.name: pool.reservation for pool in pools if pool.reservation is not None}
         reserved = self._reserved.items()
         self._matching = {pool: set() for pool, kept in reserved if kept.namespace_selectors}
@@ -62,24 +62,28 @@ class Reservations:
         }
 
     def set_labels(self, namespace: str, labels: Mapping[str, str]) -> set[str]:
-        """A Namespace has these labels. Returns the Namespaces for whose services the answers may differ now."""
+        """Store a Namespace's labels. Returns the Namespaces whose Services may have gained or lost access to a pool."""
         changed = {namespace} if self.lacks_labels(namespace) else set()
         self._labels[namespace] = labels
         for pool, matching in self._matching.items():
             if selected(self._reserved[pool].namespace_selectors, labels) != (namespace in matching):
-                # The first match ends the exception in `bar` for all others.
+                # While a pool selects no Namespace, any Service may keep an address from it (see `bar`). So the pool's
+                # first match affects all Namespaces.
                 changed.update([namespace] if matching else self._labels)
                 matching.symmetric_difference_update([namespace])
         return changed
 
     def forget(self, namespace: str) -> None:
-        """A Namespace is gone."""
+        """Drop the labels and pool matches of a deleted Namespace."""
         self._labels.pop(namespace, None)
         for matching in self._matching.values():
             matching.discard(namespace)
 
     def rounds(self, service: Service) -> list[list[str]]:
-        """The pools for a service that asks for none: first those kept for it, by priority, then those for everybody."""
+        """Return the two groups of auto-assign pools to search for a Service that requests no pool.
+
+        The first has the pools reserved for the Service, by priority. The second has the unreserved pools.
+        """
         if not self._preferred:
             return [[], self._common]
         meta = service.metadata
@@ -92,10 +96,11 @@ class Reservations:
         return [sorted(kept, key=self._preferred.__getitem__), self._common]
 
     def bar(self, pool: str | None, service: Service, *, holds: bool = False) -> str:
-        """Why a pool is closed to a service; empty if it is open.
+        """Return why the pool's `serviceAllocation` excludes the Service, or an empty string if it does not.
 
-        A service that `holds` an address keeps it while its own or its Namespace's labels are unknown. It also keeps it while
-        the pool selects no Namespace at all, because MetalLB hands out addresses of such a pool.
+        `holds` means that the Service already has an address from the pool. It then keeps it while its own or its
+        Namespace's labels are unknown. It also keeps it while the pool selects no Namespace at all, because MetalLB
+        assigns from such a pool.
         """
         if pool is None or (kept := self._reserved.get(pool)) is None:
             return ""

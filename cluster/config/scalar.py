@@ -1,11 +1,11 @@
-"""A leaf of the tree that document.py builds. It stands apart, so that its users need not load the YAML library."""
+"""The leaf type of the YAML tree in document.py. It is separate, so that importing it does not load PyYAML."""
 
 from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
 class Scalar:
-    """A scalar as written; `plain` means without quotes."""
+    """A YAML scalar in its original spelling. `plain` is true if it is unquoted."""
 
     text: str
     plain: bool

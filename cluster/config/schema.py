@@ -1,6 +1,6 @@
-"""The shape of the ConfigMap's text: which fields there are and what kind of value each takes, but not which values.
+"""The fields and types of the ConfigMap's YAML. Their values are validated elsewhere.
 
-The names are those of MetalLB v0.9 to v0.12; `priority` of a pool is ours.
+The names are those of MetalLB v0.9 to v0.12. A pool's `priority` is vipring's addition.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from cluster.text import shown
 
 
 class Text(str):
-    """Any scalar, as written."""
+    """A YAML scalar of any type, kept as a string in its original spelling."""
 
     __slots__ = ()
 
@@ -52,7 +52,7 @@ class RawSelector(_Strict, frozen=True):
 
 
 class RawPeer(_Strict, frozen=True):
-    """One entry of peers."""
+    """One unvalidated entry of the ConfigMap's `peers` list."""
 
     my_asn: Number | None = None
     peer_asn: Number | None = None
@@ -78,7 +78,7 @@ class RawAdvertisement(_Strict, frozen=True):
 
 
 class RawPool(_Strict, frozen=True):
-    """One entry of address-pools."""
+    """One unvalidated entry of the ConfigMap's `address-pools` list."""
 
     name: Text | None = None
     protocol: Text | None = None
@@ -90,7 +90,7 @@ class RawPool(_Strict, frozen=True):
 
 
 class RawBfdProfile(_Strict, frozen=True):
-    """One entry of bfd-profiles."""
+    """One unvalidated entry of the ConfigMap's `bfd-profiles` list."""
 
     name: Text | None = None
     receive_interval: Number | None = None
@@ -103,7 +103,7 @@ class RawBfdProfile(_Strict, frozen=True):
 
 
 class RawConfig(_Strict, frozen=True):
-    """The whole text."""
+    """The ConfigMap's whole YAML document, before its values are validated."""
 
     peers: list[RawPeer] | None = None
     bgp_communities: dict[str, Text] | None = None
@@ -121,13 +121,16 @@ _STRUCT_AT: Final = {
     "bfd-profiles[]": RawBfdProfile,
 }
 FIELDS: Final = frozenset(RawConfig.__struct_encode_fields__)
-"""What may stand at the top of the text."""
+"""The top-level keys that the ConfigMap's YAML may have."""
 
 
 def decode(text: str) -> RawConfig:
-    """The text in its shape. Raises ConfigError, which names the field and never shows a word from inside `peers`."""
+    """Decode the ConfigMap's YAML, and check its field names and types.
+
+    Raises ConfigError, which names the field. It never quotes a value from `peers`, which might be a password.
+    """
     secret = "password" in text
-    # A cluster that is configured by resources never needs the YAML library (decision 095).
+    # Imported late, because a cluster that is configured by resources never needs the YAML library (decision 095).
     from cluster.config.document import load_document
 
     tree = load_document(text, partial(_named, secret=secret))
@@ -150,7 +153,8 @@ def decode(text: str) -> RawConfig:
         raise ConfigError(_explained(str(error))) from None
 
 
-# A password that lacks quotes or a blank after its colon turns into names and values of other fields.
+# The field names under `peers` that errors may quote. Any other name may be part of a password that lacks its quotes,
+# or the space after its colon.
 _PEER_FIELDS: Final = frozenset(
     field for struct in (RawPeer, RawSelector, RawExpression) for field in struct.__struct_encode_fields__
 )
@@ -160,15 +164,18 @@ _WORD: Final = re.compile(r"[A-Z]?[a-z]+|[A-Z]+|.", re.DOTALL)
 
 
 def _may_be_named(field: str, *, secret: bool) -> bool:
-    """Whether a field at the top of the text may be in a message. `secret`: the text holds a password, and a part of one that is
-    broken over two lines becomes such a field."""
+    """Whether an error message may quote this top-level key.
+
+    `secret` means that the document contains a password. If that is broken over two lines, part of it can become a
+    top-level key.
+    """
     if secret:
         return field in FIELDS or resembles(field[:100].lower(), FIELDS, cutoff=0.7)
     return _NAME.fullmatch(field) is not None
 
 
 def _named(path: str, *, secret: bool = True) -> str:
-    """The path of a key for a message: without names that may be a part of a password."""
+    """Return a key's path for an error message, with any name that may be part of a password redacted."""
     if not re.match(r"peers\b", path):
         return shown(path) if _may_be_named(re.split(r"[.\[]", path)[0], secret=secret) else "…"
     known: list[str] = []
@@ -180,7 +187,7 @@ def _named(path: str, *, secret: bool = True) -> str:
 
 
 def _is_slip(field: str) -> bool:
-    """Whether an unknown field of a peer is made of the words of its fields, roughly spelt, and so no part of a password."""
+    """Whether a peer's unknown field looks like a typo of known fields, and not like part of a password."""
     words = [word.lower() for word in _WORD.findall(field[:100]) if word not in "-_"]
     if any(word.startswith("password") and word != "password" for word in words):
         return False
@@ -188,16 +195,16 @@ def _is_slip(field: str) -> bool:
 
 
 _MARK: Final = "\0"
-"""Between what is wrong with a value and the value: the field decides whether that may be shown."""
+"""Separates an error's text from the offending value, so that the value can be dropped if it may be a password."""
 _DECIMAL: Final = re.compile(r"[-+]?[0-9]{1,20}", re.ASCII)
 _FLOAT: Final = re.compile(r"[-+]?[0-9]{1,20}(?:\.[0-9]{0,20})?(?:[eE][-+]?[0-9]{1,2})?", re.ASCII)
-"""Helm prints a number of a million or more as 4.2e+09."""
+"""Matches float notation, which integer fields accept because Helm prints a million or more like 4.2e+09."""
 _TRUE: Final = frozenset({"y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON"})
 _FALSE: Final = frozenset({"n", "N", "no", "No", "NO", "false", "False", "FALSE", "off", "Off", "OFF"})
 
 
 def _scalar(kind: type, value: object) -> object:
-    """msgspec's hook for the three kinds of scalar; a ValueError becomes a ValidationError with the path."""
+    """Convert a Scalar to Text, Number or Flag, as msgspec's `dec_hook`. msgspec adds the path to a ValueError."""
     if not isinstance(value, Scalar):
         what = "a mapping" if isinstance(value, dict) else "a list" if isinstance(value, list) else "empty"
         raise ValueError(f"must be a single value, is {what}")  # noqa: TRY004 - msgspec adds the path to this one
@@ -231,12 +238,12 @@ _WORDS: Final = {
 
 
 def _explained(error: str) -> str:
-    """A msgspec message in the terms of the file: path first, then what is allowed."""
+    """Rewrite a msgspec error for the ConfigMap's author: the field path first, then what is allowed."""
     problem, _, path = error.rpartition(" - at `$")
     path = path.removesuffix("`").removeprefix(".")
     place = re.sub(r"\[\d+\]", "[]", path)
     if not problem or (_UNKNOWN.fullmatch(problem) and place not in _STRUCT_AT):
-        # No path follows in the document itself; the name of an unknown field may look like one.
+        # A top-level error has no path suffix. Anything that looked like one is part of the unknown field's name.
         problem, path, place = error, "", ""
     if found := _UNKNOWN.fullmatch(problem):
         return _unknown(found[1], path, place)

@@ -14,7 +14,7 @@ class LabelRequirement:
     values: frozenset[str] = frozenset()
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        """Whether the labels satisfy it. NotIn also holds where the label is absent, as in Kubernetes."""
+        """Whether the labels satisfy this requirement. As in Kubernetes, NotIn also matches an absent label."""
         match self.operator:
             case "Exists":
                 return self.key in labels
@@ -41,4 +41,4 @@ class NodeSelector:
 
 
 Selector: TypeAlias = NodeSelector
-"""The same for the labels of Services, Namespaces and pools."""
+"""A label selector for any kind of object, such as Services, Namespaces and pools."""

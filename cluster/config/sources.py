@@ -1,6 +1,6 @@
-"""Which configuration is in force where a cluster has a ConfigMap, resources, or both (docs/decisions/032-two-sources.md). Pure.
+"""Selects the active configuration source: the ConfigMap or the `metallb.io` resources. Pure.
 
-Controller, speakers and `vipring plan` all ask here.
+The controller, the speakers and `vipring plan` share this choice (docs/decisions/032-two-sources.md).
 """
 
 from __future__ import annotations
@@ -37,11 +37,14 @@ from cluster.text import few, shown
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """What the source in force says. `unused` is a sentence on the other one, empty where there is none.
+    """The result of reading the active configuration source, which is the ConfigMap or the resources.
 
-    `about` is the object for Events on the configuration: the ConfigMap where there is one, else the first pool.
-    Where `found` is MISSING, `source` is the one that the user is taken to write. `advertisements`: see `Verdict`.
-    `valid` is what the controller stores, if the live pools and L2Advertisements are in force. `copy` is the stored one, if that is.
+    If `found` is MISSING, `source` is the one that the user presumably intends. `unused` is a warning about the
+    inactive source, if both exist. `about` is the object that gets Events about the configuration: the ConfigMap, or
+    else the first pool. `advertisements` has all valid advertisement resources.
+
+    While the live pools and L2Advertisements are active, `valid` is their snapshot for the controller to store. While
+    a stored snapshot is active instead, `copy` is that snapshot.
     """
 
     found: Config | Refusal
@@ -54,10 +57,11 @@ class Reading:
 
 
 class Sources:
-    """The objects that configure vipring in its namespace, and the addresses that Services show.
+    """Tracks the ConfigMap, the resources and the Services' addresses, to select the active configuration.
 
-    Every input tells whether `reading` may be another one now. A Service costs one look-up, and only where there are both sources.
-    Services of another class than `lb_class` do not count: another load balancer gave their addresses.
+    Each `set_*` method returns whether the result of `reading` may have changed. A Service update costs one lookup,
+    and only if both sources exist. Services of a class other than `lb_class` are ignored, because another load
+    balancer assigned their addresses.
     """
 
     def __init__(self, lb_class: str = "") -> None:
@@ -67,28 +71,31 @@ class Sources:
         self._config_map: ConfigMap | None = None
         self._of_config_map: Config | Refusal = MISSING
         self._last_good = Config()
-        """Of the ConfigMap: a slip of the pen there must not put the resources in force."""
+        """The ConfigMap's last valid configuration. It is kept so that a typo there does not activate the resources."""
         self._verdict: Verdict | None = None
         self._last_good_bgp = LastGood()
         self._nodes: dict[str, Mapping[str, str]] = {}
         self._had_config_map = False
         self.has_crds = False
-        """The API server knows IPAddressPools."""
+        """Whether the IPAddressPool CRD is installed."""
         self._all_pools: Pool | None = None
-        """The networks of all IPAddressPools; None while `_needed` is out of date."""
+        """One Pool with the networks of all IPAddressPools. None means that it and `_needed` must be recomputed."""
         self._shown: dict[str, Service] = {}
         self._needed: dict[Source | None, set[str]] = {"configmap": set(), "resources": set(), None: set()}
-        """The Services with an address that this source alone holds; None for those that neither does."""
+        """For each configuration source, the Services with an address that only its pools contain.
+
+        The key None has the Services with an address in neither source.
+        """
         self.barred = False
-        """The roles do not allow to list pools, so there may be some."""
+        """Whether RBAC forbids listing IPAddressPools, so that some may exist unseen."""
         self._last: Source = "configmap"
         self._had_valid = False
         self.stored = lastvalid.NOTHING
         self.stored_error = ""
-        """Why the stored pools cannot be read."""
+        """The error from decoding the stored snapshot of the last valid pools, or empty."""
 
     def set_stored(self, config_map: ConfigMap | None) -> bool:
-        """The ConfigMap with the last valid pools came or changed; None: it is gone."""
+        """Decode the ConfigMap that stores the last valid pools; None means it was deleted. Always returns True."""
         self.stored, self.stored_error = lastvalid.NOTHING, ""
         try:
             if config_map is not None:
@@ -98,7 +105,7 @@ class Sources:
         return True
 
     def set_config_map(self, config_map: ConfigMap | None) -> bool:
-        """The ConfigMap came or changed; None: it is gone."""
+        """Parse the added or changed configuration ConfigMap; None means it was deleted. Always returns True."""
         self._config_map, self._of_config_map = config_map, read_config(config_map, self._last_good)
         self._had_config_map |= config_map is not None
         if isinstance(self._of_config_map, Config):
@@ -107,7 +114,7 @@ class Sources:
         return True
 
     def set_resource(self, kind: Kind, name: str, resource: Resource | None) -> bool:
-        """A resource came or changed; None: it is gone. A new status changes nothing."""
+        """Store a resource, or remove it if None. Returns whether its spec, labels or annotations changed."""
         before = self.resources[kind].pop(name, None)
         if resource is not None:
             self.resources[kind][name] = resource
@@ -119,7 +126,7 @@ class Sources:
         return True
 
     def set_secret(self, name: str, secret: Secret | None) -> bool:
-        """A Secret came or changed; None: it is gone."""
+        """Store a Secret, or remove it if None. Always returns True, as the configuration may have changed."""
         self._secrets.pop(name, None)
         if secret is not None:
             self._secrets[name] = secret
@@ -127,7 +134,10 @@ class Sources:
         return True
 
     def set_node(self, name: str, node: Node | None) -> bool:
-        """A Node came or changed; None: it is gone. Only its labels count, and only where `Verdict.needs_nodes`."""
+        """Store a Node's labels, or remove them if `node` is None. Returns whether they changed.
+
+        The labels matter only for conflicts between BGP objects (`Verdict.needs_nodes`).
+        """
         before = self._nodes.pop(name, None)
         if node is not None:
             self._nodes[name] = node.metadata.labels
@@ -137,7 +147,7 @@ class Sources:
         return True
 
     def set_service(self, key: str, service: Service | None) -> bool:
-        """A Service came or changed; None: it is gone."""
+        """Track a Service's addresses, or drop them if None. Returns whether the active configuration may change."""
         known = self._shown.pop(key, None)
         if (
             service is not None
@@ -153,7 +163,7 @@ class Sources:
 
     @property
     def both(self) -> bool:
-        """Whether there are two sources, so that the Services decide."""
+        """Whether both a ConfigMap configuration and IPAddressPools exist. The addresses in use then select one."""
         return bool(self.resources[POOL]) and (self._config_map is not None or bool(self._last_good.pools))
 
     @property
@@ -163,14 +173,17 @@ class Sources:
 
     @property
     def needs_stored(self) -> bool:
-        """Whether the live pools or L2Advertisements are invalid, and no reading has had a valid configuration."""
+        """Whether the stored snapshot of the last valid pools is needed.
+
+        It is if the live pools or L2Advertisements are invalid, and this process has never read a valid configuration.
+        """
         return (
             not self._had_valid and self.source() == "resources" and applicable(self.verdict().found) is None
         )
 
     @property
     def needs_nodes(self) -> bool:
-        """Whether the labels of the Nodes decide about a conflict, among the live objects or with the stored pools."""
+        """Whether Node labels are needed to check BGP objects for conflicts, with the live or the stored pools."""
         if self.verdict().needs_nodes:
             return True
         return (
@@ -179,7 +192,7 @@ class Sources:
         )
 
     def source(self) -> Source:
-        """The source whose pools hold all addresses in use; the ConfigMap where both or neither do."""
+        """Select the configuration source whose pools contain all addresses in use. The ConfigMap wins a tie."""
         if not self.resources[POOL]:
             return self._last if self._config_map is None else "configmap"
         if not self.both:
@@ -197,7 +210,7 @@ class Sources:
         return "resources" if holds_all or self._config_map is None or empty else "configmap"
 
     def verdict(self) -> Verdict:
-        """What the resources say, in force or not."""
+        """Return the cached result of validating the resources, whether or not they are the active source."""
         if self._verdict is None:
             self._verdict = read_resources(
                 self.resources, self._secrets, self._nodes.values(), self._last_good_bgp
@@ -206,7 +219,7 @@ class Sources:
         return self._verdict
 
     def reading(self) -> Reading:
-        """What is in force from now on."""
+        """Select the active source, and return its configuration or the reason why it is refused."""
         reading = self._reading()
         config = applicable(reading.found)
         self._had_valid |= config is not None
@@ -222,7 +235,11 @@ class Sources:
         return read_resources(resources, self._secrets, self._nodes.values(), self._last_good_bgp)
 
     def _with_stored(self, reading: Reading) -> Reading:
-        """The refusal with the stored pools. If running speakers must have others, these are a fallback at most."""
+        """Add the stored last valid pools to a refused reading, so that a starting process can apply them.
+
+        If running speakers evidently use other pools, the stored ones are not marked as active. They then replace the
+        fallback `Refusal.rest` only if they announce more of the addresses in use.
+        """
         refusal, left = reading.found, lastvalid.surviving(self.stored, self.resources)
         if not left.pools or not isinstance(refusal, Refusal) or refusal.rest is None:
             return reading
@@ -277,7 +294,10 @@ class Sources:
         )
 
     def _guarded(self, found: Config | Refusal) -> Config | Refusal:
-        """The ConfigMap, unless it would take an address that came from an IPAddressPool. Not even a controller that starts may."""
+        """Return the ConfigMap's configuration, or a Refusal if it would revoke an address from an IPAddressPool.
+
+        This also applies to a controller that has just started.
+        """
         if isinstance(found, Refusal):
             return found
         rest = found
@@ -296,7 +316,7 @@ class Sources:
         return Refusal(f"the ConfigMap has no pool for {why}", rest)
 
     def _advertised(self, config: Config) -> int:
-        """How many of the addresses in use a configuration has announced."""
+        """Count the addresses in use that this configuration would announce."""
         return sum(_is_advertised(config, one) for each in self._shown.values() for one in _addresses(each))
 
     def _unused(self, source: Source, config_map: str) -> str:
@@ -332,9 +352,10 @@ def _is_advertised(config: Config, address: Address) -> bool:
 
 
 def _bound_to(service: Service) -> str:
-    """The IPAddressPool that a Service has its address from and asks for by name, else empty. A pool of another name would not do.
+    """Return the pool name if the Service requests, by name, the pool that its address came from; else empty.
 
-    With a ConfigMap, a requested address overrules the name.
+    Such a Service cannot keep its address in a pool of another name. The result is also empty if it requests a
+    specific address, which overrides the pool name under a ConfigMap.
     """
     asked = first_annotation(service, POOL_ANNOTATIONS)[1]
     requests = service.spec.load_balancer_ip or first_annotation(service, ADDRESS_ANNOTATIONS)[1]

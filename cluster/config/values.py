@@ -1,4 +1,4 @@
-"""Checks that several parts of a configuration share."""
+"""Parsers and validators for common configuration values: numbers, BGP communities, durations and labels."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from cluster.text import quoted
 
 
 def bounded(value: int | None, path: str, low: int, high: int) -> int | None:
-    """The number, if it is in its bounds. Raises ConfigError, which names the path and not the number."""
+    """Return `value` if it is None or within `low` to `high`. Otherwise raise ConfigError, without quoting it."""
     if value is not None and not low <= value <= high:
         raise ConfigError(f"could not parse config: {path}: must be {low} to {high}")
     return None if value is None else int(value)
@@ -21,8 +21,10 @@ _FIRST: Final = re.compile(r"\s*[^\s]*(?:\s+-\s*[^\s]+|(?<=-)\s+[^\s]+)?\s*")
 
 
 def one_word(text: str) -> str:
-    """A value that is one word or a range, in quotes. What follows is not shown: YAML joins the next lines to a value where their
-    indentation is wrong, and one of them may hold a password."""
+    """Quote only the first word or address range of a value, for an error message.
+
+    The rest is hidden, because YAML joins wrongly indented lines to a value, and one of them may contain a password.
+    """
     found = _FIRST.match(text)
     first = found[0] if found is not None else ""
     if len(first) == len(text):
@@ -31,7 +33,7 @@ def one_word(text: str) -> str:
 
 
 def community(text: str) -> int:
-    """`asn:value` as 32 bits (RFC 1997). Raises ConfigError."""
+    """Parse the BGP community `asn:value` into its 32-bit number (RFC 1997). Raises ConfigError."""
     halves = text.split(":")
     if len(halves) != 2:
         raise ConfigError(
@@ -48,7 +50,7 @@ def community(text: str) -> int:
 
 
 def community_text(value: int) -> str:
-    """32 bits as `asn:value`: what `community` reads."""
+    """Format a 32-bit BGP community as `asn:value`."""
     return f"{value >> 16}:{value & 0xFFFF}"
 
 
@@ -68,7 +70,7 @@ def exact_duration(text: str) -> Decimal | None:
 
 
 def duration(text: str) -> int | None:
-    """The same with fractions cut off."""
+    """Parse a Go duration such as `1m30s` into whole seconds, rounded down. Returns None for any other text."""
     seconds = exact_duration(text)
     return None if seconds is None else int(seconds)
 
@@ -78,7 +80,7 @@ _SUBDOMAIN = re.compile(r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-
 
 
 def is_subdomain(text: str) -> bool:
-    """Whether Kubernetes takes it for the name of an object, or the prefix of a label (RFC 1123)."""
+    """Whether the text is an RFC 1123 subdomain, as Kubernetes requires of object names and label prefixes."""
     return len(text) <= 253 and _SUBDOMAIN.fullmatch(text) is not None
 
 

@@ -1,4 +1,4 @@
-"""One L2Advertisement, BGPAdvertisement or Community. All raise ConfigError."""
+"""Parses single L2Advertisement, BGPAdvertisement and Community objects. An invalid one raises ConfigError."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _LARGE: Final = re.compile(r"large:([0-9]+):([0-9]+):([0-9]+)")
 
 
 class Attached(NamedTuple, Generic[A_co]):
-    """An advertisement, the pools that it selects, and the names that it lists, whether such pools exist or not."""
+    """An advertisement with the `pools` that it selects. `named` is its spec.ipAddressPools, as written."""
 
     advertisement: A_co
     pools: frozenset[str]
@@ -38,14 +38,14 @@ class Attached(NamedTuple, Generic[A_co]):
 
 
 def pool_labels(pools: Mapping[str, WrittenPool]) -> LabelIndex:
-    """The `labelled` of `layer2_of` and `bgp_of`. A caller with many advertisements makes it once."""
+    """Index the pools by their labels. Build the index once, and pass it to each `layer2_of` and `bgp_of` call."""
     return LabelIndex((name, pool.labels) for name, pool in pools.items())
 
 
 def layer2_of(
     resource: Resource, pools: Mapping[str, WrittenPool], labelled: LabelIndex | None = None
 ) -> Attached[Layer2Advertisement]:
-    """What an L2Advertisement says."""
+    """Parse an L2Advertisement, and resolve the pools that it selects."""
     spec = spec_of(resource, L2Spec)
     made = Layer2Advertisement(
         node_selectors=selectors(spec.node_selectors, "spec.nodeSelectors"),
@@ -67,7 +67,7 @@ def bgp_of(
     aliases: Mapping[str, int | LargeCommunity],
     labelled: LabelIndex | None = None,
 ) -> Attached[BgpAdvertisement]:
-    """What a BGPAdvertisement says."""
+    """Parse a BGPAdvertisement, and resolve its community aliases and the pools that it selects."""
     spec = spec_of(resource, BgpSpec)
     if spec.service_selectors and (spec.aggregation_length, spec.aggregation_length_v6) != (32, 128):
         raise ConfigError(f"spec: {AGGREGATED}")
@@ -102,7 +102,7 @@ def bgp_of(
 
 
 def aliases_of(resource: Resource) -> dict[str, int | LargeCommunity]:
-    """What a Community says."""
+    """Parse a Community resource into a mapping from alias to BGP community value."""
     entries = spec_of(resource, CommunitySpec).communities
     unique((each.name for each in entries), "spec.communities")
     return {

@@ -1,4 +1,7 @@
-"""Checks that several kinds share: a spec's fields, lists without repeats, label selectors. All raise ConfigError."""
+"""Validation that several resource kinds share: spec fields, duplicates in lists, and label selectors.
+
+A failed check raises ConfigError.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,7 @@ _PEER_FIELDS: Final = [each.lower() for each in (*PeerSpec.__struct_encode_field
 
 
 def spec_of(resource: Resource, model: type[T]) -> T:
-    """The object's `spec`, if it has the fields and bounds of the Struct."""
+    """Convert the resource's `spec` to the Struct `model`. Raises ConfigError for an unknown or invalid field."""
     try:
         return msgspec.convert(resource.spec, model)
     except msgspec.ValidationError as error:
@@ -38,7 +41,10 @@ def spec_of(resource: Resource, model: type[T]) -> T:
 
 
 def check_nulls(spec: object, model: object) -> None:
-    """Refuse an unknown field without a value. `{password:x}` is one, and client-side apply would silently drop it."""
+    """Raise ConfigError for an unknown field with a null value, which client-side apply would silently drop.
+
+    YAML reads the typo `{password:x}` as such a field.
+    """
 
     def walk(value: object, known: inspect.Type, path: str) -> None:
         match known, value:
@@ -67,7 +73,10 @@ _described: Final = cache(inspect.type_info)
 
 
 def unknown_field(name: str, model: object) -> str:
-    """The words for an unknown field of an object with this `spec`. A BGPPeer's is shown only if it resembles a known one."""
+    """Return the error text for the unknown field `name` in a resource whose spec has the type `model`.
+
+    For a BGPPeer, the name may contain a password. It is therefore quoted only if it resembles a known field.
+    """
     word = name[:100].lower()
     slip = word.isalpha() and not word.startswith("password") and resembles(word, _PEER_FIELDS, cutoff=0.8)
     if PeerSpec not in (model, *get_args(model)) or slip or word in _PEER_FIELDS:
@@ -80,7 +89,7 @@ def _unknown(name: str, path: str, model: object) -> ConfigError:
 
 
 def unique(entries: Iterable[H], path: str) -> tuple[H, ...]:
-    """The entries of a list, if none comes twice."""
+    """Return the entries as a tuple. Raises ConfigError if one is a duplicate."""
     seen: dict[H, int] = {}
     for number, entry in enumerate(entries):
         if seen.setdefault(entry, number) != number:
@@ -89,7 +98,11 @@ def unique(entries: Iterable[H], path: str) -> tuple[H, ...]:
 
 
 def selectors(raw: Iterable[LabelSelector], path: str) -> tuple[Selector, ...]:
-    """A list of selectors. As in MetalLB, two with the same conditions in another order are no duplicates; they count once."""
+    """Validate and convert a list of label selectors. A duplicate raises ConfigError.
+
+    As in MetalLB, two selectors that differ only in the order of their expressions are accepted. They are returned
+    once.
+    """
     found = [
         (
             selector(each, f"{path}[{number}]"),
@@ -101,7 +114,7 @@ def selectors(raw: Iterable[LabelSelector], path: str) -> tuple[Selector, ...]:
 
 
 def selector(raw: LabelSelector, path: str) -> Selector:
-    """One selector. Two that say the same in another order are equal."""
+    """Validate and convert a label selector, sorting its conditions so that order does not affect equality."""
     for key, value in raw.match_labels.items():
         _label(key, [value], f"{path}.matchLabels")
     found = (

@@ -16,7 +16,10 @@ K = TypeVar("K", bound=Hashable)
 
 
 class Claim(NamedTuple):
-    """Two objects conflict if they give one of the `subjects` another `value`, for a common peer. No `peers` means all."""
+    """What a BGP object configures, for conflict detection: it sets `subjects` (sessions or routes) to `value`.
+
+    Two objects conflict if they set one subject to different values for a common peer. Empty `peers` means all peers.
+    """
 
     subjects: Collection[Hashable]
     value: Hashable
@@ -24,14 +27,18 @@ class Claim(NamedTuple):
 
 
 def session_claim(peer: Peer) -> Claim:
-    """A session belongs to one BGPPeer."""
+    """Describe a BGPPeer for conflict detection: no two BGPPeers may define the same session."""
     return Claim(
         [(peer.peer_address, peer.interface, peer.peer_port, peer.vrf, peer.source_address)], peer.name
     )
 
 
 def preference_claim(versions: Iterable[int], advertisement: BgpAdvertisement) -> Claim:
-    """A route has one preference, as in `BgpAdvertisement.contradicts`. Speakers find what depends on a Service's labels."""
+    """Describe a BGPAdvertisement for conflict detection: a route has only one localPref and one asPathPrepend.
+
+    The rule is that of `BgpAdvertisement.contradicts`. Advertisements with Service selectors never conflict here,
+    because the speakers check them for each Service.
+    """
     lengths = [(version, advertisement.length(version)) for version in versions]
     return Claim(
         () if advertisement.service_selectors else lengths, advertisement.preference, advertisement.peers
@@ -39,12 +46,12 @@ def preference_claim(versions: Iterable[int], advertisement: BgpAdvertisement) -
 
 
 def for_all_nodes(selectors: Iterable[Selector]) -> bool:
-    """Whether a list of selectors matches whatever the labels are."""
+    """Whether the selectors match every node: the list is empty, or contains an empty selector."""
     return Selector() in (tuple(selectors) or (Selector(),))
 
 
 class Nodes:
-    """The labels of the Nodes. `needed`: they have decided whether two objects conflict."""
+    """An index of the Nodes' labels. `needed` becomes true once a conflict check has depended on these labels."""
 
     def __init__(self, labels: Iterable[Mapping[str, str]]) -> None:
         self._index = LabelIndex((str(number), each) for number, each in enumerate(labels))
@@ -52,17 +59,19 @@ class Nodes:
         self.needed = False
 
     def match(self, selector: Selector) -> bool:
-        """Whether there is such a Node. While none is known, there may be."""
+        """Whether any Node matches the selector. Returns True while no Nodes are known."""
         if selector not in self._matched:
             self._matched[selector] = not self._index or any(self._index.matching(selector))
         return self._matched[selector]
 
 
 class Conflicts(Generic[T]):
-    """Objects of one kind, looked up by an object that contradicts them. Each set of them is an integer, with one bit for each.
+    """An index of BGPPeers or BGPAdvertisements that finds those in conflict with a given object.
 
-    Only objects that are written for the same nodes conflict: they share a selector, or one is for all nodes. A single Node
-    that matches two different selectors is its speaker's concern, so that a label cannot invalidate an object.
+    Two objects conflict only if they share a node selector, or one applies to all nodes. If a Node matches two
+    different selectors, its speaker resolves that locally, so that labelling a Node cannot invalidate an object.
+
+    Sets of objects are stored as bit masks, with one bit for each object.
     """
 
     def __init__(self, claim: Callable[[T], Claim], nodes: Nodes) -> None:
@@ -76,7 +85,7 @@ class Conflicts(Generic[T]):
         self._for_all_peers = self._for_all_nodes = self._on_a_node = 0
 
     def add(self, name: str, item: T) -> None:
-        """One more object."""
+        """Add an object to the index, so that `first` can report conflicts with it."""
         claim, bit = self._claim(item), 1 << len(self._names)
         self._names.append(name)
         self._by_value[claim.value] |= bit

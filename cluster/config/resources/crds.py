@@ -1,4 +1,4 @@
-"""The CRDs, made of the Structs: `python -m cluster.config.resources.crds > manifests/crds.yaml`."""
+"""Generates the CRDs from the msgspec Structs: `python -m cluster.config.resources.crds > manifests/crds.yaml`."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ Schema = dict[str, Any]
 
 
 def text() -> str:
-    """What manifests/crds.yaml holds."""
-    # By way of JSON, so that no two places share an object, which YAML would write as an alias.
+    """Return the content of manifests/crds.yaml."""
+    # The JSON round trip copies shared objects, which YAML would otherwise write as aliases.
     documents = json.loads(json.dumps([crd(kind) for kind in KINDS.values()]))
     return _HEAD + yaml.safe_dump_all(documents, sort_keys=False, default_flow_style=None, width=1000)
 
 
 def crd(kind: Kind) -> Schema:
-    """One CustomResourceDefinition."""
+    """Build the CustomResourceDefinition of a kind."""
     names = {
         "kind": kind.name,
         "listKind": f"{kind.name}List",
@@ -49,7 +49,11 @@ def crd(kind: Kind) -> Schema:
 
 
 def _version(kind: Kind, name: str) -> Schema:
-    """All versions have one schema: without a conversion, a write by a version that lacks a field would delete it."""
+    """Build one entry of a CRD's `versions`.
+
+    All versions share one schema. There is no conversion, so a write through a version that lacks a field would delete
+    it.
+    """
     spec = {"type": "object"} if kind.spec is None else _schema(inspect.type_info(kind.spec))
     status = _schema(inspect.type_info(kind.status))
     head = {"apiVersion": {"type": "string"}, "kind": {"type": "string"}, "metadata": {"type": "object"}}
@@ -76,7 +80,7 @@ def _version(kind: Kind, name: str) -> Schema:
 
 
 def _schema(of: inspect.Type) -> Schema:
-    """A structural schema, as CRDs need it. That of msgspec has references and unions, which they must not have."""
+    """Build the structural OpenAPI schema of a type. msgspec's own has references and unions, which CRDs forbid."""
     match of:
         case inspect.Metadata():
             return _schema(of.type) | (of.extra_json_schema or {})

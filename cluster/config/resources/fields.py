@@ -1,7 +1,7 @@
-"""What the Structs of the resources are made of, and the rules that the API server checks (docs/decisions/031-no-webhook.md).
+"""Field types and CRD validation rules for the resources' Structs (docs/decisions/031-no-webhook.md).
 
-The rules are CEL as Kubernetes 1.25 has it. A text that a rule reads needs a longest length, and a list around it too: the API
-server refuses a CRD whose rules might cost too much.
+The rules use the CEL of Kubernetes 1.25. Every string that a rule reads needs a maximum length, as does any list
+around it, because the API server refuses a CRD whose rules have too high an estimated cost.
 """
 
 from __future__ import annotations
@@ -24,22 +24,22 @@ class Part(msgspec.Struct, frozen=True, rename=_rename, omit_defaults=True, forb
 
 
 def says(text: str) -> Meta:
-    """What `kubectl explain` shows for a field."""
+    """Return field metadata with the description that `kubectl explain` shows."""
     return Meta(description=text)
 
 
 def schema(**keywords: object) -> Meta:
-    """Keywords that only the CRD has."""
+    """Return field metadata with OpenAPI keywords that appear in the CRD, but that msgspec does not enforce."""
     return Meta(extra_json_schema=keywords)
 
 
 def rules(*pairs: tuple[str, str]) -> Meta:
-    """CEL rules, each with the message that the API server gives where it does not hold."""
+    """Return field metadata with CEL validation rules. Each pair is a rule and its error message."""
     return schema(**{"x-kubernetes-validations": [{"rule": rule, "message": text} for rule, text in pairs]})
 
 
 def given(field: str, empty: str = "''") -> str:
-    """CEL for: the field is there, and not empty. MetalLB takes an empty field for one that is left out."""
+    """Return a CEL expression that is true if the field is set and not empty. MetalLB treats empty as unset."""
     return f"(has(self.{field}) && self.{field} != {empty})"
 
 
@@ -50,19 +50,23 @@ UNIQUE: Final = rules(
         "has a duplicate: each entry must be listed once",
     )
 )
-"""A rule, since server-side apply merges a list of the type `set` and never removes another manager's entries. The API server
-compares the first entries, which keeps the rule's cost low without a limit on the list. The controller compares all."""
+"""A CEL rule that forbids duplicates in a list.
+
+The list type `set` is not used, because server-side apply merges such lists and never removes another manager's
+entries. The rule compares only the first 32 entries, which keeps its cost low without a limit on the list. The
+controller compares all.
+"""
 ATOMIC: Final = schema(**{"x-kubernetes-map-type": "atomic"})
-"""Server-side apply replaces the mapping as a whole, as it does all lists."""
+"""Makes server-side apply replace a mapping as a whole instead of merging it, as it does with lists."""
 IMMUTABLE: Final = rules(("self == oldSelf", "cannot be changed: delete the object, and create it anew"))
 
 IPV4: Final = "((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])[.]){3}(25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])"
 IPV6: Final = "[0-9a-fA-F]*:[0-9a-fA-F:.]+"
-"""Roughly: the controller checks the rest."""
+"""A loose pattern for IPv6 addresses in CRD rules. The controller does the exact validation."""
 _16_BITS: Final = "([0-5]?[0-9]{1,4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])"
 IS_COMMUNITY: Final = f"self.matches('^(0*{_16_BITS}:0*{_16_BITS}|large(:0*[0-9]{{1,10}}){{3}})$')"
 NUMBERS: Final = "[0-9]+:[0-9]+|large(:[0-9]+){3}"
-"""What an advertisement lists in this form must be a community. Anything else is an alias, with or without colons."""
+"""The pattern of a numeric BGP community. An advertisement's other `communities` are aliases, even with colons."""
 COMMUNITY: Final = (
     "must be two numbers of 16 bits such as 64512:100, or three of 32 bits such as large:64512:1:2"
 )

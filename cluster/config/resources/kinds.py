@@ -1,4 +1,4 @@
-"""The nine kinds of `metallb.io`, and an object of any of them as it comes from the API server."""
+"""Defines the nine `metallb.io` kinds, and the type of an unvalidated object of any of them."""
 
 from __future__ import annotations
 
@@ -15,18 +15,18 @@ BASIC_AUTH: Final = "kubernetes.io/basic-auth"
 
 
 class DatedMeta(ObjectMeta, frozen=True):
-    """metadata with the time of creation, which thousands of Services have no use for."""
+    """Object metadata whose creation time is always a string, for ordering resources by age."""
 
     creation_timestamp: str = ""
 
     @property
     def age(self) -> tuple[bool, str, str]:
-        """Sorts the oldest first, and last what is still in a file."""
+        """A sort key that puts the oldest object first. Objects read from a file have no creation time and sort last."""
         return not self.creation_timestamp, self.creation_timestamp, self.name
 
 
 class Resource(Object, frozen=True):
-    """An object whose `spec` is not checked yet: one that breaks a rule must be refused, not passed over."""
+    """A `metallb.io` object with an unvalidated `spec`, so that an invalid one still decodes and can be reported."""
 
     metadata: DatedMeta = DatedMeta()
     spec: dict[str, object] = msgspec.field(default_factory=dict)
@@ -34,7 +34,7 @@ class Resource(Object, frozen=True):
 
 
 class Secret(Object, frozen=True):
-    """A v1 Secret. Only files have `string_data`."""
+    """A v1 Secret. `string_data` is set only if it was read from a manifest file."""
 
     metadata: ObjectMeta = ObjectMeta()
     type: str = "Opaque"
@@ -53,7 +53,10 @@ class Column(NamedTuple):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Kind:
-    """One CRD. `spec` is the type of that field, None where there is only a status. The last of `versions` is stored."""
+    """Describes one CRD. The last of `versions` is the storage version.
+
+    `spec` is the Python type of the objects' spec, or None for a kind that has only a status.
+    """
 
     name: str
     plural: str
@@ -68,7 +71,7 @@ class Kind:
         return f"{GROUP}/{self.versions[-1]}"
 
     def path(self, namespace: str = "") -> str:
-        """Where the API server lists the objects of a namespace, or of all."""
+        """Return the API path that lists this kind in a namespace, or in all namespaces if none is given."""
         within = f"namespaces/{namespace}/" if namespace else ""
         return f"/apis/{self.api_version}/{within}{self.plural}"
 
@@ -157,5 +160,5 @@ STATE: Final = Kind(
 )
 
 CONFIGURING: Final = (POOL, L2_ADVERTISEMENT, BGP_ADVERTISEMENT, PEER, BFD_PROFILE, COMMUNITY)
-"""The kinds that users write."""
+"""The kinds that users write as configuration, as opposed to the status kinds that vipring writes."""
 KINDS: Final = {kind.name: kind for kind in (*CONFIGURING, L2_STATUS, BGP_STATUS, STATE)}

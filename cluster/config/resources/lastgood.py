@@ -1,4 +1,7 @@
-"""What stays of a BGP object or an annotation that has become invalid: its last good state, as long as the object and the process exist. Pure."""
+"""Falls back to the last valid version of a BGP object or annotation that has become invalid. Pure.
+
+That version is kept in memory, until the object is deleted or the process ends.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +28,10 @@ class Routed(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class LastGood:
-    """The BGP part and the pools of the configuration that was applied last, by name. `next_hops` are the annotations of the BGPPeers."""
+    """The BGP settings and pools of the last applied configuration, as a fallback for objects that become invalid.
+
+    All mappings are keyed by name. `next_hops` has each BGPPeer's next-hops annotation.
+    """
 
     peers: Mapping[str, Peer] = field(default_factory=dict)
     next_hops: Mapping[str, str] = field(default_factory=dict)
@@ -38,9 +44,9 @@ class LastGood:
         object.__setattr__(self, "_homes", homes)
 
     def advertisements(self, now: WrittenPool) -> dict[str, BgpAdvertisement]:
-        """Those that the addresses of a pool had, also if the pool was renamed, split or enlarged.
+        """Return the BGPAdvertisements that last applied to a pool, even if it was since renamed, split or enlarged.
 
-        An aggregate is left out where it would reach beyond a pool with new addresses.
+        If the pool has new addresses, advertisements whose aggregate route would extend beyond the pool are omitted.
         """
         same = self.routed.get(now.pool.name)
         before = same or next((self._homes.find(each[0]) for each in now.pool.networks), None)
@@ -57,10 +63,11 @@ def usable(
     last: Mapping[str, T],
     conflicts: Conflicts[T],
 ) -> dict[str, T]:
-    """The objects to apply, none of them in conflict with another. `written` are those that could be read, the oldest first.
+    """Select a conflict-free set of BGPPeers or BGPAdvertisements to apply.
 
-    All valid ones count. Of the `invalid` ones, last good states come first, then objects for all nodes, then older ones.
-    `conflicts` must be empty.
+    `written` has the objects that could be parsed, oldest first, and `last` their last valid versions. Every valid
+    object is selected. The `invalid` ones are added where they cause no conflict: last valid versions first, then
+    objects for all nodes, then older ones. `conflicts` must be an empty index.
     """
     kept = {name: each for name, each in written.items() if name not in invalid}
     for name, each in kept.items() if invalid else ():
@@ -75,7 +82,7 @@ def usable(
 
 
 def fits(advertisement: BgpAdvertisement, pool: WrittenPool) -> bool:
-    """Whether the pool allows its aggregation lengths."""
+    """Whether the advertisement's aggregation lengths are valid for the pool's networks."""
     try:
         for version in (4, 6):
             check_aggregation(pool.blocks, version, advertisement.length(version), "")

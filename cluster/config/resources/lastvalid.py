@@ -1,6 +1,6 @@
-"""The last valid pools and L2Advertisements as the controller stores them, and what a starting process takes of them. Pure.
+"""Encodes and restores the copy of the last valid pools and L2Advertisements that the controller stores. Pure.
 
-docs/decisions/058-stored-pools.md has the reasons.
+A process uses the copy if it starts while the live objects are invalid (docs/decisions/058-stored-pools.md).
 """
 
 from __future__ import annotations
@@ -22,14 +22,20 @@ from cluster.objects import ConfigMap
 from cluster.text import shown
 
 NAME: Final = "vipring-last-valid"
-"""Of the ConfigMap. Controllers of all classes read the same resources, so they share it."""
+"""The name of the ConfigMap with the last valid pools.
+
+Controllers of all load balancer classes share it, because they read the same resources.
+"""
 KEY: Final = "resources.json"
 MAX_BYTES: Final = 1_000_000
-"""The API server allows a ConfigMap 1 MiB."""
+"""The size limit of the stored JSON. The API server limits a ConfigMap to 1 MiB."""
 
 
 class LastValid(msgspec.Struct, frozen=True, rename="camel"):
-    """Objects that were valid together, in the order of their names. A reader refuses every other `version`."""
+    """A snapshot of pools and L2Advertisements that were valid together, sorted by name.
+
+    `version` is the format's version. Decoding fails for any value but 1.
+    """
 
     version: Literal[1]
     pools: tuple[Resource, ...]
@@ -40,9 +46,9 @@ NOTHING: Final = LastValid(1, (), ())
 
 
 def last_valid_of(resources: Resources, config: Config) -> LastValid:
-    """What is stored of valid resources, with the annotations that are in force in their `config`.
+    """Build the snapshot to store from valid resources, with the ping and spread settings active in `config`.
 
-    Annotations of other programs stay out, because they can hold secrets.
+    Annotations of other programs are omitted, because they can contain secrets.
     """
     flags = {pool.name: {PING: pool.ping, SPREAD: pool.spread} for pool in config.pools}
     return LastValid(
@@ -59,17 +65,17 @@ def _reduced(resource: Resource, flags: Mapping[str, bool]) -> Resource:
 
 
 def encoded(valid: LastValid) -> str:
-    """The text under KEY. Equal objects give equal texts."""
+    """Encode the snapshot as deterministic JSON, so that equal snapshots give equal texts."""
     return msgspec.json.encode(valid, order="deterministic").decode()
 
 
 def text_in(config_map: ConfigMap | None) -> str:
-    """The text under KEY; empty if there is none."""
+    """Return the JSON snapshot stored in the ConfigMap, or an empty string if there is none."""
     return (config_map.data or {}).get(KEY, "") if config_map is not None else ""
 
 
 def decoded(text: str) -> LastValid:
-    """What a text holds. Raises ConfigError if it is damaged, or its objects are invalid for this version of vipring."""
+    """Decode a stored snapshot. Raises ConfigError if it is corrupt, or invalid for this version of vipring."""
     try:
         stored = msgspec.json.decode(text, type=LastValid)
     except (msgspec.DecodeError, RecursionError, UnicodeError) as error:
@@ -80,7 +86,7 @@ def decoded(text: str) -> LastValid:
 
 
 def surviving(stored: LastValid, live: Resources) -> LastValid:
-    """The stored objects whose UID still exists."""
+    """Return the snapshot without the objects that have since been deleted or recreated with another UID."""
     pools, advertisements = (
         [
             (each, now)
@@ -93,7 +99,10 @@ def surviving(stored: LastValid, live: Resources) -> LastValid:
 
 
 def _cautious(stored: Resource, live: Resource) -> Resource:
-    """A pool assigns no address by itself once its live version withdraws any: another machine may have it by now."""
+    """Return the stored pool, with autoAssign off if the live pool has dropped addresses or has autoAssign off.
+
+    A dropped address may belong to another machine by now.
+    """
     listed = set(networks_in(live))
     kept = all(
         network in listed or any(network[0] in each and network[-1] in each for each in listed)
@@ -105,7 +114,7 @@ def _cautious(stored: Resource, live: Resource) -> Resource:
 
 
 def in_place_of(live: Resources, stored: LastValid) -> Resources:
-    """The stored pools and L2Advertisements with the live BGP objects."""
+    """Return the live resources with their pools and L2Advertisements replaced by the stored ones."""
     return {
         **live,
         POOL: {each.metadata.name: each for each in stored.pools},
@@ -114,7 +123,11 @@ def in_place_of(live: Resources, stored: LastValid) -> Resources:
 
 
 def lost_advertisement(stored: LastValid, left: LastValid) -> bool:
-    """Whether an L2Advertisement that is not `left` selected a pool that is. Running speakers still elect owners by it."""
+    """Whether a stored L2Advertisement was deleted although a pool that it selected still exists.
+
+    `left` is the part of `stored` that still exists. Running speakers still use the deleted advertisement to elect
+    owners.
+    """
     if len(stored.l2_advertisements) == len(left.l2_advertisements):
         return False
     with_all = replace(left, l2_advertisements=stored.l2_advertisements)

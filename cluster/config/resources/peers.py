@@ -1,4 +1,4 @@
-"""One BGPPeer or BFDProfile. All raise ConfigError, and no message shows a password."""
+"""Parses single BGPPeer and BFDProfile objects. Errors are ConfigErrors, and never contain a password."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ from cluster.text import quoted
 
 _HOLD_S: Final = 90
 _DEFAULT_VRF: Final = "default"
-"""FRR's name for no VRF."""
+"""FRR's name for the default VRF. It is treated like an empty `vrf` field."""
 
 
 def profile_of(resource: Resource) -> BfdProfile:
-    """What a BFDProfile says."""
+    """Parse a BFDProfile resource."""
     spec = spec_of(resource, specs.BfdSpec)
     return BfdProfile(
         receive_interval_ms=spec.receive_interval,
@@ -43,7 +43,7 @@ def secret_named(resource: Resource) -> str:
 
 
 def peer_of(resource: Resource, profiles: Mapping[str, BfdProfile], secrets: Mapping[str, Secret]) -> Peer:
-    """What a BGPPeer says, but for its next hops."""
+    """Parse a BGPPeer resource, resolving its BFD profile and password Secret. `next_hops` is left unset."""
     spec, secret = spec_of(resource, specs.PeerSpec), secret_named(resource)
     for broken, rule in (
         (bool(spec.peer_asn) == bool(spec.dynamic_asn), specs.ONE_ASN),
@@ -92,10 +92,10 @@ def peer_of(resource: Resource, profiles: Mapping[str, BfdProfile], secrets: Map
 
 
 def _router_as(spec: specs.PeerSpec, *, written: bool) -> tuple[int, Literal["", "internal", "external"]]:
-    """`Peer.peer_asn` and `Peer.dynamic_asn`. `written`: the object has the field dynamicASN."""
+    """Return `Peer.peer_asn` and `Peer.dynamic_asn` for a spec. `written` is whether it has dynamicASN."""
     match spec.dynamic_asn:
         case "internal" if spec.local_asn is not None:
-            # As in FRR, the router is in myASN whichever AS it is shown.
+            # As in FRR, "internal" means that the router is in myASN, even if localASN presents another AS to it.
             return spec.my_asn, ""
         case ("internal" | "external") as known:
             return 0, known
@@ -118,7 +118,10 @@ def _router(spec: specs.PeerSpec) -> Address | None:
 
 
 def _timers(spec: specs.PeerSpec, written: Container[str]) -> tuple[int, int | None]:
-    """Hold time and keepalive time in seconds. `written` are the fields that the object has: an empty one is no duration."""
+    """Return the validated hold time and keepalive time in seconds.
+
+    `written` names the fields present in the spec, because an empty duration is an error and an absent one is not.
+    """
     exact_hold, exact_keepalive = exact_duration(spec.hold_time), exact_duration(spec.keepalive_time)
     if "holdTime" in written and (exact_hold is None or not (exact_hold < 1 or 3 <= exact_hold <= 65535)):
         raise ConfigError(f"spec.holdTime: {specs.HOLD_TIME}")
@@ -127,7 +130,7 @@ def _timers(spec: specs.PeerSpec, written: Container[str]) -> tuple[int, int | N
     if exact_hold is not None and exact_keepalive is not None and exact_keepalive > exact_hold:
         raise ConfigError(f"spec: {specs.KEEPALIVE_ABOVE}")
     hold, keepalive = duration(spec.hold_time), duration(spec.keepalive_time)
-    # MetalLB stored 0s for both where a peer of v1beta1 named neither.
+    # Two zero timers mean the defaults: MetalLB stored 0s for both if a v1beta1 peer set neither.
     if hold is None or hold == keepalive == 0:
         hold = 3 * keepalive if keepalive else _HOLD_S
     return hold, keepalive or None
@@ -141,7 +144,7 @@ def _connect_time(text: str) -> int:
 
 
 def written_password(spec: specs.PeerSpec, secrets: Mapping[str, Secret]) -> str:
-    """The password as the peer or its Secret has it; empty for none."""
+    """Return the unstripped password from the BGPPeer or its Secret, or an empty string if it has none."""
     name = spec.password_secret.name if spec.password_secret is not None else ""
     if not name:
         if not _fits(spec.password):

@@ -1,4 +1,4 @@
-"""One IPAddressPool."""
+"""Parses a single IPAddressPool object."""
 
 from __future__ import annotations
 
@@ -18,28 +18,31 @@ from cluster.errors import ConfigError
 from cluster.text import quoted
 
 FLAGS: Final = (PING, SPREAD)
-"""The annotations of a pool."""
+"""The boolean annotations that vipring reads on an IPAddressPool."""
 
 
 class WrittenPool(NamedTuple):
-    """A pool without its advertisements, with the labels that they select it by, and the networks of each entry of `addresses`."""
+    """A parsed IPAddressPool, before advertisements are attached to it.
+
+    Advertisements select it by `labels`. `entries` has the networks of each entry of spec.addresses.
+    """
 
     pool: Pool
     labels: Mapping[str, str]
     entries: list[list[Network]]
     blocks: list[list[Network]]
-    """The `largest_blocks` of the entries."""
+    """The largest networks of the address entries, against which BGP aggregation lengths are checked."""
     host_bits: tuple[str, ...] = ()
-    """A remark on each entry that has some."""
+    """A warning for each CIDR in spec.addresses that has host bits set."""
 
     def prefixes(self) -> Iterator[Prefix]:
-        """Its networks, with the entries that they come from."""
+        """Yield each network of the pool, with the field path of its entry in spec.addresses."""
         for number, entry in enumerate(self.entries):
             yield from (Prefix(network, self.pool.name, f"spec.addresses[{number}]") for network in entry)
 
 
 def pool_of(resource: Resource, last_good: Pool | None = None) -> WrittenPool:
-    """What the object says. A bad value of an annotation counts as that of `last_good`. Raises ConfigError."""
+    """Parse an IPAddressPool. An invalid annotation falls back to its value in `last_good`. Raises ConfigError."""
     spec = spec_of(resource, PoolSpec)
     entries, count = [], 0
     for number, text in enumerate(spec.addresses):
@@ -67,7 +70,7 @@ def pool_of(resource: Resource, last_good: Pool | None = None) -> WrittenPool:
 
 
 def networks_in(resource: Resource) -> Iterator[Network]:
-    """The networks that a pool names, whatever else is wrong with it."""
+    """Yield the networks of all parsable entries in spec.addresses, even if the pool is otherwise invalid."""
     entries = resource.spec.get("addresses")
     for text in entries if isinstance(entries, list) else ():
         with suppress(ValueError):

@@ -1,4 +1,4 @@
-"""Remarks on one valid object: fields that are accepted and do not work as written."""
+"""Warnings about fields of a valid resource that are accepted, but are adjusted or have no effect."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from cluster.config.resources.specs import PeerSpec
 
 
 def remarks_on(kind: Kind, resource: Resource, secrets: Mapping[str, Secret]) -> Iterator[str]:
-    """One sentence for each such field. The object must have been read without an error."""
+    """Yield a warning for each field that is adjusted or has no effect. The resource must have passed validation."""
     if kind is BFD_PROFILE and resource.spec.get("echoMode"):
         yield f"spec.echoMode: {NO_ECHO_FUNCTION}"
     if kind is not PEER:

@@ -31,7 +31,7 @@ from cluster.config.resources.fields import (
     schema,
 )
 
-# The API server and vipring refuse in the same words.
+# Error messages that the CRDs' CEL rules and vipring's own validation share.
 ONE_ASN: Final = "must have either peerASN or dynamicASN"
 ONE_ADDRESS: Final = "must have either peerAddress or interface"
 ONE_PASSWORD: Final = "must not have both password and passwordSecret"  # noqa: S105 - a message

@@ -1,4 +1,7 @@
-"""`status` of each resource. The conditions of those that users write are vipring's own; all else has MetalLB's names."""
+"""The `status` Structs of the resources.
+
+Conditions on the configuration kinds are vipring's addition. All other fields have MetalLB's names.
+"""
 
 from __future__ import annotations
 
@@ -76,7 +79,7 @@ class State(Part, frozen=True):
 
 
 def state_of(condition: str, errors: Sequence[str]) -> State:
-    """The ConfigurationState of a process that has found these errors. Of very many the first ones are named."""
+    """Build a process's ConfigurationState status from its configuration errors. It lists at most the first 20."""
     if not errors:
         return State("Valid", conditions=(Condition(condition, "True", "Reconciled", ""),))
     summary = "\n".join(errors[:20])

@@ -1,4 +1,4 @@
-"""All resources of a namespace together: the Config, what is wrong with each object, and what has no effect."""
+"""Validates all resources of a namespace together, and builds the Config and each object's errors and warnings."""
 
 from __future__ import annotations
 
@@ -43,13 +43,13 @@ from cluster.text import few, quoted, shown
 
 T = TypeVar("T")
 Resources = Mapping[Kind, Mapping[str, Resource]]
-"""By kind and name."""
+"""The `metallb.io` objects of a namespace, keyed by kind and then by name."""
 _BGP_KINDS: Final = (PEER, BGP_ADVERTISEMENT, BFD_PROFILE, COMMUNITY)
 _NOTHING: Final = LastGood()
 
 
 class Finding(NamedTuple):
-    """One line on one object."""
+    """A one-line error or warning about one resource."""
 
     kind: Kind
     name: str
@@ -57,15 +57,16 @@ class Finding(NamedTuple):
 
     @property
     def line(self) -> str:
-        """The text with the object before it."""
+        """The message, prefixed with the resource's kind and name."""
         return f"{self.kind.name} {shown(self.name)}: {self.text}"
 
 
 class Verdict(NamedTuple):
-    """`errors` make `found` a Refusal. `remarks` are on what is valid, and has no effect.
+    """The result of validating all resources. `found` is a Refusal if there are `errors`.
 
-    `last_good` is for the next reading. `needs_nodes`: the labels of the Nodes decide whether two objects conflict.
-    `advertisements` are all valid ones, whether they select a pool or not.
+    `remarks` are warnings about accepted settings that have no effect. Pass `last_good` to the next `read_resources`
+    call. `needs_nodes` is true if a conflict check depended on the Nodes' labels. `advertisements` has all valid
+    advertisements, even those that select no pool.
     """
 
     found: Config | Refusal
@@ -82,14 +83,15 @@ def read_resources(
     nodes: Collection[Mapping[str, str]] = (),
     last_good: LastGood = _NOTHING,
 ) -> Verdict:
-    """The configuration that the objects describe. `nodes` are the labels of each Node, if they are known. Never raises.
+    """Validate the resources and build their configuration. Never raises.
 
-    Where two objects contradict each other both have the error, and one is left out of `Refusal.rest`: mostly the younger.
-    An invalid BGP object or annotation has its state of `last_good` there.
+    `nodes` has the labels of each Node, if known. If two objects conflict, both get an error, and one (usually the
+    newer) is omitted from the usable part, `Refusal.rest`. In that part, an invalid BGP object or annotation keeps its
+    value from `last_good`.
     """
     reader = _Reader(resources, secrets, nodes, last_good)
     config, applied = reader.config()
-    # Errors that refuse everything are named first.
+    # Errors in pools and L2Advertisements sort first, because they make the whole configuration invalid.
     errors = tuple(sorted(reader.errors, key=lambda each: each.kind in _BGP_KINDS))
     bgp_only = all(each.kind in _BGP_KINDS for each in errors)
     remarks = (*reader.ignored, *reader.host_bits, *(reader.remarks if bgp_only else ()))
@@ -122,7 +124,7 @@ class _Reader:
         self.errors: list[Finding] = []
         self.remarks: list[Finding] = []
         self.ignored: list[Finding] = []
-        """The remarks on bad values of annotations."""
+        """The warnings about annotations that are ignored because their value is invalid."""
         self.host_bits: list[Finding] = []
         self._in_conflict: set[tuple[Kind, str]] = set()
         self.advertisements: tuple[Attached[Advertisement], ...] = ()
@@ -166,7 +168,7 @@ class _Reader:
         return {each.name for each in self.errors if each.kind is kind}
 
     def _each(self, kind: Kind, read: Callable[[Resource], T]) -> dict[str, T]:
-        """What the objects of a kind say that are valid by themselves, the oldest first."""
+        """Parse each object of a kind, and record its error or warnings. Returns the valid ones by name, oldest first."""
         found = {}
         for name, resource in self._oldest_first(kind).items():
             try:
@@ -180,13 +182,13 @@ class _Reader:
         return found
 
     def _conflict(self, kind: Kind, name: str, text: str) -> None:
-        """An object has one such error, however many others it contradicts."""
+        """Record a conflict error for an object, unless it already has one."""
         if (kind, name) not in self._in_conflict:
             self._in_conflict.add((kind, name))
             self.errors.append(Finding(kind, name, text))
 
     def _both(self, kind: Kind, younger: str, older: str, before: str, after: str) -> None:
-        """The same error for two objects; each names the other between `before` and `after`."""
+        """Record a conflict error on both objects. Each message is `before`, the other's kind and name, and `after`."""
         for one, other in ((younger, older), (older, younger)):
             self._conflict(kind, one, f"{before} {kind.name} {shown(other)}{after}")
 
@@ -210,7 +212,10 @@ class _Reader:
         return pools
 
     def _aliases(self) -> dict[str, int | LargeCommunity]:
-        """The valid entries of an invalid Community count too. An alias that is defined twice keeps its last good value."""
+        """Collect the BGP community aliases of all Community objects, including the valid entries of invalid objects.
+
+        An alias that is defined twice keeps its last valid value.
+        """
         valid = self._each(COMMUNITY, aliases_of)
         aliases: dict[str, int | LargeCommunity] = {}
         homes: dict[str, str] = {}
@@ -227,7 +232,10 @@ class _Reader:
         return aliases
 
     def _next_hops(self) -> dict[str, str]:
-        """The annotation of each BGPPeer. That of an invalid one counts too: other routers of its network use these next hops."""
+        """Return the next-hops annotation of each BGPPeer, by name.
+
+        Invalid BGPPeers are included, because other routers in the same network use their next hops too.
+        """
         hops: dict[str, str] = {}
         for name, resource in self._oldest_first(PEER).items():
             if not (text := resource.metadata.annotations.get(nexthops.ANNOTATION)):
@@ -253,7 +261,7 @@ class _Reader:
         return usable(written, self._invalid(PEER), self._last.peers, Conflicts(session_claim, self.nodes))
 
     def _with_next_hops(self, peers: Mapping[str, Peer], hops: Mapping[str, str]) -> dict[str, Peer]:
-        """Routers of one network share its next hops, whichever of them names them."""
+        """Return the peers with `next_hops` set. All peers in one network share them, whichever has the annotation."""
         remarks: list[str] = []
         given = nexthops.given(list(peers.values()), nexthops.next_hops_of(",".join(hops.values())), remarks)
         self.remarks += [Finding(PEER, min(hops), text) for text in remarks]
@@ -269,7 +277,7 @@ class _Reader:
         written: dict[str, dict[str, BgpAdvertisement]] = {name: {} for name in pools}
         invalid: dict[str, set[str]] = {name: set() for name in pools}
         unreadable: set[str] = set()
-        # Without blocks, a pool allows every aggregation length.
+        # Copies of the pools that pass every aggregation length check. The loop checks each pool separately instead.
         lenient = {name: each._replace(blocks=[]) for name, each in pools.items()}
         labelled = pool_labels(pools)
         for name, resource in self._oldest_first(BGP_ADVERTISEMENT).items():
@@ -295,7 +303,7 @@ class _Reader:
     def _two_preferences(
         self, written: Mapping[str, BgpAdvertisement], conflicts: Conflicts[BgpAdvertisement]
     ) -> Iterable[str]:
-        """The advertisements of a pool that contradict another one. They get their error."""
+        """Yield the names of a pool's advertisements that conflict in localPref or asPathPrepend, and record errors."""
         if len({each.preference for each in written.values()}) < 2:
             return
         for name, each in written.items():
@@ -311,7 +319,7 @@ class _Reader:
     def _unreached_peers(
         self, found: Mapping[str, Attached[BgpAdvertisement]], peers: Mapping[str, Peer]
     ) -> None:
-        """Remark on the peers that do not exist, and on those that take a prepended path for a loop."""
+        """Warn about advertisements that name unknown peers, or prepend the AS path for iBGP peers, which see a loop."""
         internal = [peer for _, peer in sorted(peers.items()) if peer.internal]
         for name, (each, _, _) in found.items():
             if unknown := sorted(one for one in each.peers if one not in self._resources.get(PEER, {})):
@@ -336,7 +344,7 @@ class _Reader:
 
 
 def _with_hops(hops: Mapping[str, str], name: str, text: str) -> dict[str, str]:
-    """These annotations and one more. Raises ConfigError if they do not go together."""
+    """Return `hops` plus the next-hops annotation of peer `name`. Raises ConfigError if the combination is invalid."""
     nexthops.next_hops_of(",".join({*hops.values(), text}))
     return {**hops, name: text}
 
@@ -349,7 +357,7 @@ def _valid_entries(community: Resource) -> Iterable[tuple[str, int | LargeCommun
 
 
 def _idle(pool: Pool, peers: Mapping[str, Peer]) -> Iterable[str]:
-    """Why addresses of a pool go nowhere."""
+    """Yield warnings if the pool's addresses are not announced, reach no BGP peer, or cannot answer ping."""
     if not pool.advertisements:
         yield "no L2Advertisement or BGPAdvertisement selects it, so nobody announces its addresses"
     elif pool.ping and "layer2" not in pool.protocols:
