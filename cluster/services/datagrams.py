@@ -1,4 +1,4 @@
-"""The UDP ports of a Service on which each datagram stands alone, so that any Pod may get it. Pure."""
+"""Finds a Service's UDP ports whose datagrams are independent of each other, so that any Pod may get one. Pure."""
 
 from __future__ import annotations
 
@@ -12,14 +12,15 @@ from cluster.limits import MAX_PORTS
 from cluster.objects import Service
 
 WELL_KNOWN: Final = frozenset({53, 123, 514})
-"""DNS, NTP and syslog."""
+"""The UDP ports whose datagrams count as independent of each other by default: DNS, NTP and syslog."""
 _PORT: Final = re.compile(r"[1-9][0-9]{0,4}")
 
 
 def single_datagram_ports(service: Service) -> frozenset[int]:
-    """Those of its UDP ports that are well known, or that its annotation lists. A bad annotation is ignored.
+    """Return the Service's UDP ports on which any Pod may handle any datagram.
 
-    A speaker holds only the first MAX_PORTS ports, so no others count.
+    These are the WELL_KNOWN ports and those in the SINGLE_DATAGRAMS annotation, which is ignored if invalid. Only the
+    first MAX_PORTS ports count, because a speaker keeps no more.
     """
     udp = frozenset(each.port for each in service.spec.ports[:MAX_PORTS] if each.protocol == "UDP")
     try:
@@ -29,7 +30,7 @@ def single_datagram_ports(service: Service) -> frozenset[int]:
 
 
 def bad_datagram_ports(annotations: Mapping[str, str]) -> Iterator[str]:
-    """A line if the annotation has a bad value."""
+    """Yield a warning if the SINGLE_DATAGRAMS annotation has an invalid value."""
     try:
         _declared(annotations)
     except ConfigError as error:

@@ -1,4 +1,4 @@
-"""Of which families a Service is to have an address: one, or IPv4 and IPv6."""
+"""Determines the IP families in which a Service needs a load balancer address."""
 
 from __future__ import annotations
 
@@ -10,27 +10,27 @@ Version: TypeAlias = Literal[4, 6]
 
 
 def version_in(text: str) -> Version:
-    """The family of an address in an object."""
+    """Return the IP version of an address string, without validating it."""
     return 6 if ":" in text else 4
 
 
 def other_version(version: int) -> Version:
-    """The family that is not this one."""
+    """Return 6 for IP version 4, and 4 for version 6."""
     return 4 if version == 6 else 6
 
 
 def versions_of(service: Service) -> tuple[Version, ...]:
-    """The families of which the service can have an address, that of its clusterIP first: both for a dual-stack one."""
+    """Return the IP versions in which the Service can have an address, its primary clusterIP's version first."""
     spec = service.spec
     found = tuple(dict.fromkeys(version_in(text) for text in (spec.cluster_ip, *spec.cluster_ips) if text))
     return found[:1] if spec.ip_family_policy == "SingleStack" else found
 
 
 def needs_both(service: Service) -> bool:
-    """Whether a new service gets an address of each family or none."""
+    """Whether the Service is RequireDualStack, so that a new allocation must provide both families or fail."""
     return service.spec.ip_family_policy == "RequireDualStack"
 
 
 def missing_version(service: Service, held: Version) -> Version | None:
-    """The family that is missing beside an address of the family `held`; None if there should be no other."""
+    """Return the IP version that a dual-stack Service needs besides `held`, or None for a single-stack Service."""
     return other_version(held) if needs_both(service) or len(versions_of(service)) > 1 else None

@@ -1,4 +1,4 @@
-"""The Services as a controller has them: its answer to `/status?view=services`, which `vipring status` checks. Pure."""
+"""Builds the controller's list of Services for `/status?view=services`, which `vipring status` checks. Pure."""
 
 from __future__ import annotations
 
@@ -17,10 +17,12 @@ from cluster.services.uses import UsedAddress, UseReader
 
 VIEW: Final = "services"
 MOST: Final = 4
-"""Entries of each list that one Service may contribute."""
+"""The maximum number of items, such as addresses, that one Service adds to each list in the inventory."""
 _TURN: Final = 500
-"""Services and addresses that are read between two turns of the other tasks.
-With a higher value, those tasks wait longer."""
+"""How many Services and addresses are processed before yielding to the event loop.
+
+A higher value blocks other tasks for longer.
+"""
 _GATEWAY_LABELS: Final = (
     "gateway.networking.k8s.io/gateway-name",
     "gateway.envoyproxy.io/owning-gateway-name",
@@ -35,9 +37,11 @@ class Entry(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Use(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A pool address that `service` uses without holding it. `via` is a `Via`, and `gateway` as in `gateway_of`.
+    """A pool address that `service` uses although vipring did not assign it to that Service.
 
-    `holders` are Services to which the address is assigned. With `same_port`, one of them may have a port of `service`.
+    `via` is "externalIPs" or "otherClass". `gateway` names the Gateway for which the Service was created, if any.
+    `holders` are Services to which the address is assigned. With `same_port`, one of them may have a port in common
+    with `service`.
     """
 
     service: str
@@ -50,14 +54,18 @@ class Use(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Inventory(msgspec.Struct, frozen=True):
-    """`load_balancers` is null unless the controller leads and has listed the Services. Before 0.4.0 it is absent."""
+    """The controller's view of all LoadBalancer Services, and of pool addresses used without an assignment.
+
+    `load_balancers` is null unless the controller is the leader and has listed the Services. Before 0.4.0 it is
+    absent.
+    """
 
     load_balancers: dict[str, Entry] | None = None
     uses: tuple[Use, ...] = ()
 
 
 def entry(uid: str, addresses: Iterable[str]) -> Entry:
-    """What is compared of a Service whose status has these addresses."""
+    """Build a Service's inventory entry from its UID and the first few addresses in its status."""
     return Entry(uid, tuple(filter(None, addresses))[:MOST])
 
 
@@ -69,7 +77,7 @@ def gateway_of(service: Service) -> str:
 def inventory_in_turns(
     services: Sequence[Service], config: Config | None, lb_class: str
 ) -> Iterator[Inventory | None]:
-    """None whenever other tasks should have a turn, and the inventory last."""
+    """Build the inventory in batches. Yields None whenever other tasks should run, and the Inventory last."""
     entries: dict[str, Entry] = {}
     holders: dict[Address | None, list[Service]] = {}
     for service in _in_turns(services):
@@ -80,7 +88,7 @@ def inventory_in_turns(
             entries[service.metadata.key] = shown
             for text in shown.addresses if service.is_of_class(lb_class) else ():
                 holders.setdefault(lenient_address(text), []).append(service)
-    # kube-proxy knows nothing of serviceAllocation, so a use in a reserved pool does the same harm.
+    # Reservations are left empty: kube-proxy ignores serviceAllocation, so it also diverts a reserved pool's address.
     reader = None if config is None else UseReader(config, Reservations(), lb_class)
     uses: list[Use] = []
     for service in _in_turns(services):
@@ -105,7 +113,7 @@ def _in_turns(services: Sequence[Service]) -> Iterator[Service | None]:
 
 
 def _worst(used: Sequence[UsedAddress], assigned: Container[Address | None]) -> Iterator[UsedAddress]:
-    """The first MOST, the assigned addresses before the others."""
+    """Select at most `MOST` used addresses to report, preferring those that are assigned to another Service."""
     clashing = (each for each in used if each.address in assigned)
     return islice(chain(clashing, (each for each in used if each.address not in assigned)), MOST)
 
@@ -124,6 +132,6 @@ def _use(service: Service, used: UsedAddress, holders: Sequence[Service]) -> Use
 
 
 def _may_share_port(one: Service, other: Service) -> bool:
-    """Past MAX_PORTS, not all of a Service's ports are known."""
+    """Whether two Services may have a port in common. True if either has over MAX_PORTS, as its list is truncated."""
     first, second = ({(port.protocol, port.port) for port in each.spec.ports} for each in (one, other))
     return max(len(first), len(second)) > MAX_PORTS or not first.isdisjoint(second)

@@ -33,26 +33,26 @@ _READ: Final = {
     NEXT_HOPS: ("annotation", "BGPPeer", "ConfigMap"),
     **dict.fromkeys((MAINTENANCE_LABEL, EXCLUDE_LABEL), ("label", "Node")),
 }
-"""Each key with its place, and the kinds on which it is read."""
+"""For each key that vipring reads: "annotation" or "label", followed by the kinds of object that may have it."""
 _DOMAINS: Final = ("metallb.io", "metallb.universe.tf", "vipring.io")
 _SYNONYMS: Final = {
     **dict.fromkeys(("pool", "pool-name", "ip-pool"), "address-pool"),
     **dict.fromkeys(("ip", "ips", "address", "addresses"), "loadbalancerips"),
     **dict.fromkeys(("shared-ip", "sharing-key"), "allow-shared-ip"),
 }
-"""Names that people guess, and that share too few characters with the right one."""
+"""Maps commonly guessed annotation names to the right ones, where fuzzy matching would not find them."""
 _ALIKE: Final = 0.75
-"""The least share of common characters in two names."""
+"""The minimum similarity ratio at which a name counts as a misspelling of a known one."""
 _SAME_DOMAIN: Final = 0.9
-"""Other products' domains, such as metal3.io, stay below it."""
+"""The minimum similarity at which a key's domain counts as MetalLB's or vipring's. metal3.io scores below it."""
 _COMMON_WORD: Final = len("maintenance")
-"""Without a domain, a name up to this length may well be the user's own."""
+"""A key without a domain is checked for typos only above this length. A short one may be the user's own."""
 
 
 def near_misses(kind: str, metadata: ObjectMeta) -> Iterator[str]:
-    """A line for each key of this object that has no effect, with what was probably meant. It shows no value.
+    """Yield a warning, with the likely intended key, for each misspelt or misplaced annotation or label.
 
-    Comparing is slow, so it looks at no more than MAX_LABELS labels, and as many annotations.
+    Values are never quoted. Fuzzy matching is slow, so at most MAX_LABELS labels and as many annotations are checked.
     """
     places = {"annotation": metadata.annotations, "label": metadata.labels}
     for place, keys in places.items():
@@ -60,10 +60,12 @@ def near_misses(kind: str, metadata: ObjectMeta) -> Iterator[str]:
             if (meant := _meant(key)) is None:
                 continue
             proper, *kinds = _READ[meant]
-            # Users choose such labels for their selectors.
+            # A key is probably the user's own, for selectors, if two of these hold: no domain, a label, an unrelated
+            # kind.
             if sum(("/" not in key, place == "label", kind not in kinds)) > 1:
                 continue
-            # Charts copy keys from annotations to labels, and some set both spellings.
+            # No warning if the right key is set too: Helm charts copy annotations to labels, and some set both
+            # spellings.
             if kind not in kinds:
                 yield f"the {place} {shown(key)} has no effect: {meant} is read only on a {' or '.join(kinds)}"
             elif meant not in places[proper]:

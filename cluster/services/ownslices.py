@@ -1,4 +1,4 @@
-"""Which EndpointSlices a speaker holds, and how it asks for only those. Pure; slicewatch.py is its shell."""
+"""Tracks which EndpointSlices a speaker needs, and builds selectors for only those. slicewatch.py does the I/O."""
 
 from __future__ import annotations
 
@@ -14,13 +14,19 @@ from cluster.services.slim import folded, slim_slice
 
 ALL_SLICES: Final = "/apis/discovery.k8s.io/v1/endpointslices"
 MAX_NAMES: Final = 1000
-"""In the selector of the watch. The API server compares every changed slice with each name, for every speaker."""
+"""The maximum number of Service names in the watch's label selector. With more, all EndpointSlices are watched.
+
+The API server compares every changed slice with each name, for every speaker.
+"""
 NAMES_A_LIST: Final = 100
-"""In the selector of one partial list. More may not fit the 8 KiB that proxies allow for a URL."""
+"""The maximum number of Service names in one list request. More may exceed the 8 KiB URL limit of proxies."""
 
 
 class PartialList(NamedTuple):
-    """The slices of some Services of one namespace. `names` are those of the Services that are still wanted."""
+    """A list request that refreshes the EndpointSlices of some Services in one namespace.
+
+    `services` has their keys, including removed Services. `names` has the names of those that are still tracked.
+    """
 
     namespace: str
     services: frozenset[str]
@@ -28,16 +34,16 @@ class PartialList(NamedTuple):
 
     @property
     def path(self) -> str:
-        """With a namespace, the API server reads only that part of etcd."""
+        """The API path of the request. It is namespaced, so that the API server reads only that part of etcd."""
         return f"/apis/discovery.k8s.io/v1/namespaces/{self.namespace}/endpointslices"
 
     @property
     def label_selector(self) -> str:
-        """For the request."""
+        """The label selector that matches the EndpointSlices of the Services in `names`."""
         return _selector(self.names)
 
     def covers(self, piece: EndpointSlice) -> bool:
-        """Whether the slice is of one of these Services."""
+        """Whether the slice belongs to a Service that this list request refreshes."""
         return piece.metadata.namespace == self.namespace and piece.service_key in self.services
 
 
@@ -59,7 +65,7 @@ _SLICE: Final = msgspec.json.Decoder(EndpointSlice)
 
 
 class _Sizes:
-    """The sizes of one Service's slices by uid, and their sum."""
+    """The endpoint counts of one Service's EndpointSlices by UID, and their sum."""
 
     __slots__ = ("slices", "total")
 
@@ -74,38 +80,39 @@ class _Sizes:
 
 
 class OwnSlices:
-    """The Services whose slices are held, by `namespace/name`. `nodes` is a live view of the names of all Nodes.
+    """Tracks the Services whose EndpointSlices a speaker caches, by `namespace/name`.
 
-    A Service that comes or goes is outdated until its slices are listed. That must wait until the watch selects its name.
+    An added or removed Service is outdated until its slices are listed again. For an added one, that list must wait
+    until the watch's selector includes its name. `nodes` is a live view of the names of all Nodes.
     """
 
     def __init__(self, nodes: Container[str]) -> None:
         self._nodes = nodes
         self._services: dict[str, _Sizes] = {}
         self._selected: Container[str] | None = ()
-        """The names in the watch's selector; None if it selects all."""
+        """The Service names in the watch's label selector, or None if all EndpointSlices are watched."""
         self._unselected: set[str] = set()
         self._outdated: dict[str, set[str]] = {}
-        """By namespace, in the order of their turns."""
+        """The keys of the Services whose slices must be listed again, by namespace in round-robin order."""
 
     @property
     def needs_selector(self) -> bool:
-        """Whether a Service waits for `select`."""
+        """Whether the watch must restart with a new selector from `select`, because it lacks a new Service's name."""
         return bool(self._unselected)
 
     def add(self, key: str) -> None:
-        """Hold the slices of this Service."""
+        """Start tracking the EndpointSlices of this Service."""
         if key not in self._services:
             self._services[key] = _Sizes()
             self.outdate(key)
 
     def remove(self, key: str) -> None:
-        """Hold them no longer."""
+        """Stop tracking the EndpointSlices of this Service."""
         if self._services.pop(key, None) is not None:
             self.outdate(key)
 
     def outdate(self, key: str) -> None:
-        """List the slices of this Service again."""
+        """Schedule a new list request for the EndpointSlices of this Service."""
         namespace, _, name = key.partition("/")
         if key in self._services and self._selected is not None and name not in self._selected:
             self._unselected.add(key)
@@ -113,7 +120,11 @@ class OwnSlices:
             self._outdated.setdefault(namespace, set()).add(key)
 
     def select(self, *, full_list: bool = False) -> str:
-        """The selector of the next watch. It also selects the slices of equally named Services in other namespaces."""
+        """Return the label selector for the next watch, and schedule the lists of the Services that waited for it.
+
+        The selector also matches equally named Services in other namespaces. `full_list` cancels all scheduled lists
+        instead.
+        """
         names = _names(self._services)
         self._selected = names if len(names) <= MAX_NAMES else None
         waiting, self._unselected = self._unselected, set()
@@ -124,7 +135,7 @@ class OwnSlices:
         return "" if self._selected is None else _selector(names)
 
     def take_list(self, busy: Container[str]) -> PartialList | None:
-        """The next list to make, of a namespace that is not `busy`. Namespaces take turns."""
+        """Dequeue the next list request, round-robin over the namespaces that are not `busy`. None if there is none."""
         namespace = next((each for each in self._outdated if each not in busy), None)
         if namespace is None:
             return None
@@ -137,7 +148,11 @@ class OwnSlices:
         return PartialList(namespace, keys, frozenset(_names(wanted)))
 
     def read(self, raw: msgspec.Raw) -> EndpointSlice | None:
-        """What is held of a slice. Once its Service has more than MAX_ENDPOINTS, that is only the kinds of its endpoints."""
+        """Decode an EndpointSlice into the reduced form to cache. Returns None if its Service is not tracked.
+
+        Once the Service has more than MAX_ENDPOINTS, only the distinct (node, ready, serving) states are kept, without
+        addresses.
+        """
         head = _HEAD.decode(raw).metadata
         if (sizes := self._services.get(f"{head.namespace}/{head.labels.service}")) is None:
             return None
@@ -146,13 +161,13 @@ class OwnSlices:
         return piece if sizes.total <= MAX_ENDPOINTS else folded(piece, self._nodes)
 
     def forget(self, piece: EndpointSlice) -> None:
-        """A slice was deleted, or belongs to another Service now."""
+        """Subtract a slice from its Service's endpoint count, after it was deleted or moved to another Service."""
         if (sizes := self._services.get(piece.service_key or "")) is not None:
             sizes.set(piece.metadata.uid, 0)
 
 
 def read_counts(raw: msgspec.Raw) -> EndpointSlice:
-    """A slice of which only the numbers of endpoints are needed."""
+    """Decode an EndpointSlice for its endpoint counts only, dropping addresses, ports and node names."""
     return folded(slim_slice(_SLICE.decode(raw)), ())
 
 

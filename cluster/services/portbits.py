@@ -12,7 +12,7 @@ _PROTOCOLS: Final = ("TCP", "UDP", "SCTP")
 
 
 def port_bits(ports: Iterable[Port]) -> bytes:
-    """The bitmap of these ports. It leaves out what the API server would refuse."""
+    """Encode ports as a bitmap, skipping any with an invalid protocol or number."""
     bits = bytearray(len(_PROTOCOLS) * 2**16 // 8)
     for port in ports:
         if (place := _place(port)) is not None:

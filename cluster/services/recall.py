@@ -1,6 +1,7 @@
-"""Which addresses a service had before another controller wrote its status, as Events of vipring's controller tell after a restart.
+"""Recovers from Events the addresses that a Service had before another controller overwrote its status.
 
-Controllers store them in an annotation (`cluster.annotations.RESERVED`). Earlier versions wrote and read the Event's sentence alone.
+vipring's controller needs them after a restart. It also stores them in an annotation (`cluster.annotations.RESERVED`),
+but earlier versions recorded them only in the Event's message.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from cluster.api.client import ApiClient
 from cluster.objects import Object, ObjectMeta, Service
 
 REASON: Final = "foreignStatus"
-"""Of the Event that says so (controller/conflicts.py), and whose words are read here."""
+"""The `reason` of the Event that controller/conflicts.py creates when another controller overwrites a status."""
 _IN_PLACE_OF: Final = re.compile(
     r' in place of "([0-9a-f.:]{1,45})"(?: and "([0-9a-f.:]{1,45})")?, which stays? reserved'
 )
@@ -31,7 +32,7 @@ class _About(Object, frozen=True):
 
 
 class PastEvent(Object, frozen=True):
-    """What is read of an Event."""
+    """The fields of a Kubernetes Event that are needed to recover a Service's overwritten addresses."""
 
     metadata: ObjectMeta = ObjectMeta()
     involved_object: _About = _About()
@@ -40,7 +41,7 @@ class PastEvent(Object, frozen=True):
 
 
 def addresses_in(events: list[PastEvent]) -> dict[str, tuple[Address, ...]]:
-    """The addresses that the last of these Events names, by the uid of its service."""
+    """Return, for each Service UID, the reserved addresses that its latest Event names."""
     found: dict[str, tuple[Address, ...]] = {}
     for event in sorted(events, key=lambda each: each.last_timestamp or ""):
         texts = _IN_PLACE_OF.findall(event.message)
@@ -53,9 +54,10 @@ def addresses_in(events: list[PastEvent]) -> dict[str, tuple[Address, ...]]:
 async def contested_addresses(
     client: ApiClient, services: Iterable[Service] | None = None
 ) -> dict[str, tuple[Address, ...]]:
-    """Ask the API server; one request where there are few such Events. Raises ClusterError.
+    """List the Events about overwritten statuses, and return the original addresses by Service UID.
 
-    With `services`, only the Events in a Service's own namespace count for it: tenants may write Events about any uid.
+    This takes one request if there are few such Events. With `services`, an Event counts only if it is in its
+    Service's namespace, because tenants can write Events about any UID. Raises ClusterError.
     """
     homes = None if services is None else {each.metadata.uid: each.metadata.namespace for each in services}
     read = partial(_read, homes)
@@ -64,7 +66,11 @@ async def contested_addresses(
 
 
 def _read(homes: Mapping[str, str] | None, raw: msgspec.Raw) -> PastEvent | None:
-    """Only the words with the addresses, of an Event that counts."""
+    """Decode an Event, and cut its message down to the phrase that names the reserved addresses.
+
+    Returns None if there is no such phrase, or if the Event is outside its Service's namespace, which `homes` gives by
+    UID.
+    """
     event = msgspec.json.decode(raw, type=PastEvent)
     if homes is not None and homes.get(event.involved_object.uid) != event.metadata.namespace:
         return None

@@ -8,15 +8,19 @@ from typing import Final
 from cluster.objects import Service
 
 SHARING_ANNOTATIONS: Final = ("metallb.io/allow-shared-ip", "metallb.universe.tf/allow-shared-ip")
-"""Its keys, the one that wins first, even with an empty value."""
+"""The annotation keys for address sharing, in order of precedence. The first one present wins, even if empty."""
 
 
 def sharing_key(service: Service) -> str:
-    """Services with the same key may share an address; empty for one that shares with nobody."""
+    """Return the Service's allow-shared-ip value. Services with equal non-empty values may share an address."""
     annotations = service.metadata.annotations
     return next((annotations[key] for key in SHARING_ANNOTATIONS if key in annotations), "")
 
 
 def backend_key(selector: Mapping[str, str], *, local: bool) -> str:
-    """Keeps Services with externalTrafficPolicy Local apart unless they select the same Pods."""
+    """Return a key that must be equal for Services that share an address.
+
+    With externalTrafficPolicy Local it is the Pod selector, because such Services must select the same Pods. Otherwise
+    it is empty.
+    """
     return ",".join(f"{key}={value}" for key, value in sorted(selector.items())) if local else ""

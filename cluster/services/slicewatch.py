@@ -1,7 +1,7 @@
-"""Watches the EndpointSlices of a changing set of Services. The shell of ownslices.py.
+"""Watches the EndpointSlices of a changing set of Services. It does the I/O for ownslices.py.
 
-A new Service costs a new watch with one more name, which begins where the last one ended, and a list of its own slices. The watch
-goes on during that list, so that a large one delays no other Service's endpoints.
+For a new Service, the watch resumes with one more name in its selector, and the Service's slices are listed. The watch
+continues during that list, so that a large list delays no other Service's endpoints.
 """
 
 from __future__ import annotations
@@ -23,14 +23,24 @@ from cluster.services.ownslices import ALL_SLICES, OwnSlices, PartialList
 
 FIRST_PAUSE_S: Final = 0.05
 LONGEST_PAUSE_S: Final = 1.0
-"""A watch runs at least for a pause, which doubles while new names keep coming. A lower value lets one namespace cause
-more requests from every speaker. A higher one makes a new Service wait longer for its announcement."""
+"""The upper bound of the backoff between watch restarts, which doubles while new Services keep appearing.
+
+A lower value lets one namespace cause more requests from every speaker. A higher one delays a new Service's
+announcement.
+"""
 LISTS_AT_ONCE: Final = 2
-"""Each of another namespace. With one, a namespace's large list would delay the new Services of all others. Each may hold a page."""
+"""The number of concurrent EndpointSlice list requests, each for a different namespace.
+
+With only one, a large list would delay the new Services of all other namespaces. Each request may keep a page in
+memory.
+"""
 
 
 class SliceWatch:
-    """`nodes` is a live view of the names of all Nodes. Call `run` once they and the Services are listed."""
+    """Watches the EndpointSlices of the Services that are passed to `service`.
+
+    `nodes` is a live view of the names of all Nodes. Call `run` once the Nodes and the Services are listed.
+    """
 
     def __init__(
         self,
@@ -59,7 +69,7 @@ class SliceWatch:
         )
 
     def service(self, change: Change[Service]) -> None:
-        """To be told of the Services whose slices are wanted. The slices of one that is gone count as deleted."""
+        """Start or stop tracking a Service's EndpointSlices. The slices of a deleted Service are reported as deleted."""
         if isinstance(change, Upserted):
             self._own.add(change.obj.metadata.key)
         elif isinstance(change, Deleted):
@@ -67,12 +77,12 @@ class SliceWatch:
         self._wake()
 
     def list_again(self, key: str) -> None:
-        """Read the slices of this Service anew."""
+        """Schedule a new list request for the EndpointSlices of this Service."""
         self._own.outdate(key)
         self._wake()
 
     async def run(self, handler: Callable[[Change[EndpointSlice]], None]) -> Never:
-        """Run until cancelled. `handler` is called as by a Reflector."""
+        """List and watch until cancelled, passing each change of an EndpointSlice to `handler`."""
 
         def changed(change: Change[EndpointSlice]) -> None:
             if isinstance(change, Deleted):
@@ -102,7 +112,7 @@ class SliceWatch:
                 with anyio.move_on_after(LONGEST_PAUSE_S) as quiet:
                     await self._until(lambda: self._own.needs_selector)
                 pause_s = FIRST_PAUSE_S if quiet.cancelled_caught else min(2 * pause_s, LONGEST_PAUSE_S)
-                # Without an open watch, a full list may be under way.
+                # Restart only while the watch is open. At other times, cancelling might abort a full list.
                 await self._until(lambda: self._watching and self._own.needs_selector)
                 self._set_watching(False)
                 tasks.cancel_scope.cancel()
@@ -118,7 +128,7 @@ class SliceWatch:
             self._busy.remove(part.namespace)
 
     async def _list(self, part: PartialList) -> float:
-        """Returns the seconds until the namespace's next turn."""
+        """Perform one list request. Returns the seconds to wait before its namespace is listed again, 0 on success."""
         try:
             await self._reflector.list_part(part.covers, partial(self._fetch, part))
         except ClusterError as error:

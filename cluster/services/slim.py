@@ -1,6 +1,6 @@
-"""Reduces Services and EndpointSlices to what a decision reads, with a bound on each field. Pure.
+"""Reduces Services and EndpointSlices to the fields that vipring uses, with a size limit on each. Pure.
 
-Anyone who may create a Service can fill it with megabytes, and every speaker and controller would hold them.
+Anyone who may create a Service can fill it with megabytes, which every speaker and controller would keep in memory.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ from cluster.services.sharing import SHARING_ANNOTATIONS, sharing_key
 LOAD_BALANCERS: Final = "spec.type=LoadBalancer"
 """A field selector for Services. Kubernetes before 1.31 refuses it."""
 DEPRECATED_PREFIX: Final = "metallb.universe.tf/"
-"""The controller warns of every annotation that begins so."""
+"""The controller posts a deprecation warning for Service annotations with this prefix."""
 _READ: Final = (
     *ADDRESS_ANNOTATIONS,
     *POOL_ANNOTATIONS,
@@ -60,17 +60,20 @@ _READ: Final = (
 )
 _MAX_DEPRECATED: Final = 8
 _MAX_TEXT: Final = 1024
-"""Characters of a value or a selector. No address or pool has so many, and the others are only compared."""
+"""The length above which an annotation value, loadBalancerIP or selector is replaced with a digest.
+
+No valid address or pool name is this long. Sharing keys and selectors are only compared for equality.
+"""
 _MAX_FINALIZERS: Final = 3
-"""Of a Service that is being deleted. Messages name them."""
+"""How many finalizers of a terminating Service are kept, so that messages can name them."""
 _MAX_SLICE_PORTS: Final = 4
-"""One is enough to probe a Pod."""
+"""How many ports of an EndpointSlice are kept. They serve to probe a Pod, for which one is enough."""
 
 _SERVICE: Final = msgspec.json.Decoder(Service)
 
 
 class EndpointKind(NamedTuple):
-    """All that an election reads of an endpoint. `node` is empty if it has none."""
+    """The properties of an endpoint that decide which nodes may announce its Service. `node` is empty if unset."""
 
     node: str
     ready: bool
@@ -78,18 +81,21 @@ class EndpointKind(NamedTuple):
 
 
 def read_service(raw: msgspec.Raw) -> Service:
-    """`slim_service` for a watch."""
+    """Decode a Service from a list or watch, and reduce it to the fields that vipring uses."""
     return slim_service(_SERVICE.decode(raw))
 
 
 def read_announceable(lb_class: str, raw: msgspec.Raw) -> Service | None:
-    """The same for a speaker, which holds nothing of other Services, and nothing that only allocation reads."""
+    """Decode a Service for a speaker, dropping the fields that only allocation needs.
+
+    Returns None unless it is a LoadBalancer of class `lb_class`.
+    """
     service = _SERVICE.decode(raw)
     return slim_service(service, allocating=False) if is_announceable(service, lb_class) else None
 
 
 def is_announceable(service: Service, lb_class: str) -> bool:
-    """Whether it is a LoadBalancer for the speakers with this `--lb-class`."""
+    """Whether the Service is a LoadBalancer that speakers with this `--lb-class` serve."""
     return service.spec.type == "LoadBalancer" and service.is_of_class(lb_class)
 
 
@@ -105,9 +111,9 @@ def read_namespace(raw: msgspec.Raw) -> Namespace:
 
 
 def slim_service(service: Service, *, allocating: bool = True) -> Service:
-    """What the controller and the speakers read of a Service. Its `past_limits` name what was cut.
+    """Reduce a Service to the fields that vipring uses. The result's `past_limits` lists the exceeded size limits.
 
-    Only with `allocating` does it keep spec.externalIPs, the time of its creation, and the finalizers that delay its deletion.
+    spec.externalIPs, the creation time and a terminating Service's finalizers are kept only with `allocating`.
     """
     meta, spec, ingress = service.metadata, service.spec, service.status.load_balancer.ingress
     annotations = _annotations(meta.annotations)
@@ -119,7 +125,7 @@ def slim_service(service: Service, *, allocating: bool = True) -> Service:
     labels, many_ports = meta.labels, len(spec.ports) > MAX_PORTS
     past = {
         Limit.LABELS: len(labels) > MAX_LABELS or sum(map(len, chain(*labels.items()))) > MAX_LABEL_TEXT,
-        # A Service that is alone on its address loses nothing by many ports.
+        # The port limit is flagged only with a sharing key, because only address sharing needs the full port list.
         Limit.PORTS: many_ports and bool(sharing_key(service)),
         Limit.INGRESS: len(ingress) > MAX_INGRESS,
         Limit.EXTERNAL_IPS: len(spec.external_ips) > MAX_EXTERNAL_IPS,
@@ -146,7 +152,7 @@ def slim_service(service: Service, *, allocating: bool = True) -> Service:
 
 
 def slim_slice(piece: EndpointSlice) -> EndpointSlice:
-    """What the speakers read of an EndpointSlice. Like kube-proxy, they use only the first address of an endpoint."""
+    """Reduce an EndpointSlice to what speakers use. Like kube-proxy, they use only an endpoint's first address."""
     meta = piece.metadata
     labels = {key: meta.labels[key] for key in (SERVICE_NAME, MANAGED_BY) if key in meta.labels}
     numbered = (each for each in piece.ports or () if each.port)
@@ -163,7 +169,10 @@ def slim_slice(piece: EndpointSlice) -> EndpointSlice:
 
 
 def folded(piece: EndpointSlice, nodes: Container[str]) -> EndpointSlice:
-    """The slice with one endpoint of each kind, and without addresses. A node that is not among `nodes` counts as none."""
+    """Compress a slice to one address-less endpoint for each distinct (node, ready, serving) state.
+
+    The original counts are kept in the field `folded`. A node name that is not in `nodes` is treated as unset.
+    """
     kinds = {
         kind if kind.node in nodes else EndpointKind("", kind.ready, kind.serving)
         for kind in map(kind_of, piece.endpoints or ())
@@ -172,14 +181,14 @@ def folded(piece: EndpointSlice, nodes: Container[str]) -> EndpointSlice:
 
 
 def kind_of(endpoint: Endpoint) -> EndpointKind:
-    """An endpoint that does not say whether it is ready counts as ready."""
+    """Return an endpoint's node and conditions. An unset `ready` condition counts as ready."""
     conditions = endpoint.conditions
     return EndpointKind(endpoint.node_name or "", conditions.ready is not False, conditions.serving is True)
 
 
 @lru_cache(maxsize=4096)
 def endpoint_of(kind: EndpointKind) -> Endpoint:
-    """An endpoint of this kind without an address. The slices of a large Service share these."""
+    """Return an address-less endpoint with this node and these conditions. It is cached, so that slices share it."""
     return Endpoint([], EndpointConditions(kind.ready, kind.serving), kind.node or None)
 
 
@@ -190,13 +199,16 @@ def _annotations(annotations: Mapping[str, str]) -> dict[str, str]:
 
 
 def _external_ips(texts: tuple[str, ...]) -> tuple[str, ...]:
-    """The first MAX_EXTERNAL_IPS in their shortest spelling: leading zeros can make an entry of any length."""
+    """Return the first MAX_EXTERNAL_IPS addresses in canonical form, as zero padding can be arbitrarily long."""
     found = map(lenient_address, texts[:MAX_EXTERNAL_IPS])
     return tuple(str(each) for each in found if each is not None)
 
 
 def _ports(ports: list[ServicePort]) -> list[ServicePort]:
-    """The first MAX_PORTS, and one of each protocol among the others: the relay does not carry every protocol."""
+    """Keep the first MAX_PORTS ports, plus one port for each protocol among the rest.
+
+    Every protocol must stay visible, because the relay between nodes does not support all of them.
+    """
     further = {each.protocol: each for each in ports[MAX_PORTS:]}
     return [
         ServicePort(each.port, sys.intern(each.protocol)) for each in (*ports[:MAX_PORTS], *further.values())
@@ -209,7 +221,7 @@ def _selector(selector: dict[str, str]) -> dict[str, str]:
 
 
 def _short(text: str) -> str:
-    """A long text's beginning and its digest, so that only equal texts stay equal."""
+    """Shorten an overlong text to its beginning and its SHA-256 digest, so that different texts stay different."""
     if len(text) <= _MAX_TEXT:
         return text
     return f"{text[:64]}... (sha256 {hashlib.sha256(text.encode(errors='surrogatepass')).hexdigest()})"

@@ -15,7 +15,7 @@ from cluster.objects import LoadBalancerIngress, LoadBalancerStatus, Service
 
 _ATTEMPTS = 5
 _AFTER_PATCH = 2
-"""Attempts of a StatusWriter. Its caller tries again too, and pauses in between."""
+"""How often StatusWriter tries GET and PUT when it cannot patch. Its caller also retries, with a backoff."""
 _NONE: Mapping[str, str | None] = MappingProxyType({})
 
 
@@ -28,7 +28,10 @@ def shows(service: Service, ingress: Sequence[LoadBalancerIngress]) -> bool:
 
 
 def displaced(service: Service, ingress: Sequence[LoadBalancerIngress]) -> tuple[str, ...]:
-    """What a write of these addresses removes from the status. A hostname stays if an address does."""
+    """Return the IPs and hostnames that writing `ingress` would remove from the Service's status.
+
+    Hostname entries are preserved if at least one present IP is.
+    """
     wanted, stays = {each.ip for each in ingress}, _keeps_address(service, ingress)
     return tuple(
         each.ip or each.hostname
@@ -44,11 +47,11 @@ def _keeps_address(service: Service, ingress: Sequence[LoadBalancerIngress]) -> 
 
 
 class StatusWriter:
-    """Writes addresses with one request each, as long as nobody else writes the same Services.
+    """Writes Service statuses, with one request each unless another client writes the same Service.
 
-    A merge patch carries the resourceVersion of the watch, so it fails where the object is another by now. Only then, or
-    where the right to patch is missing, the object is read first (`write_ingress`). So it is where one address stays and another
-    changes, because a patch would drop what others have added to the entry that stays.
+    It sends a merge patch with the watched resourceVersion. It falls back to GET and PUT (`write_ingress`) after a
+    conflict, or if RBAC forbids patching. It also uses them if one address stays and another changes, because a patch
+    would drop the fields that other controllers have added to the remaining entry.
     """
 
     def __init__(self, client: ApiClient) -> None:
@@ -61,9 +64,10 @@ class StatusWriter:
         ingress: Sequence[LoadBalancerIngress],
         annotations: Mapping[str, str | None] = _NONE,
     ) -> Service | None:
-        """Give the status of `service`, as the watch showed it, the addresses of `ingress`. What others added to them stays.
+        """Write the addresses of `ingress` to the status, preserving fields that other controllers added to them.
 
-        The same request sets `annotations`, and removes those that are None. Returns and raises what `write_ingress` does.
+        `service` is the version from the watch. The same request sets `annotations`, and removes those that are None.
+        Returns the stored Service, or None if it was deleted. Raises ClusterError.
         """
         metadata = service.metadata
         forbidden = False
@@ -74,7 +78,8 @@ class StatusWriter:
             and (unchanged or not _keeps_address(service, ingress))
         ):
             path = f"/api/v1/namespaces/{metadata.namespace}/services/{metadata.name}/status"
-            # A merge patch replaces lists as a whole, and an empty one must be said: what is left out stays.
+            # A merge patch replaces a list as a whole and keeps omitted fields, so an empty list must be sent
+            # explicitly.
             body = {
                 "metadata": {
                     "resourceVersion": metadata.resource_version,
@@ -99,7 +104,7 @@ class StatusWriter:
             attempts=_AFTER_PATCH,
             keep_additions=True,
         )
-        # A webhook may forbid a single write: the right is missing only where the same by PUT is allowed.
+        # A 403 may also come from an admission webhook. So patching is disabled only after a PUT was not forbidden.
         self._may_patch = self._may_patch and not forbidden
         return written
 
@@ -151,7 +156,7 @@ async def write_ingress(
 def _with_ingress(
     data: bytes, ingress: Sequence[LoadBalancerIngress], annotations: Mapping[str, str | None], *, merge: bool
 ) -> dict[str, msgspec.Raw]:
-    """The whole object with another status.loadBalancer, these annotations, and every other byte kept."""
+    """Return the Service in `data` with status.loadBalancer and `annotations` updated, and all else unchanged."""
     whole = decoded(data, dict[str, msgspec.Raw], "service")
     status = decoded(whole.get("status", msgspec.Raw(b"{}")), dict[str, msgspec.Raw], "service status")
     balancer = _merged(status["loadBalancer"], ingress) if merge else LoadBalancerStatus(list(ingress))
@@ -166,7 +171,7 @@ def _with_ingress(
 
 
 def _merged(balancer: msgspec.Raw, ingress: Sequence[LoadBalancerIngress]) -> dict[str, list[object]]:
-    """status.loadBalancer with these addresses in their present entries, and then the entries without an address."""
+    """Build a status.loadBalancer for `ingress` that reuses existing entries, and keeps those with only a hostname."""
     present: list[dict[str, Any]] = decoded(bytes(balancer), dict[str, Any], "service status")["ingress"]
     if [each["ip"] for each in present if each.get("ip")] == [each.ip for each in ingress]:
         return {"ingress": [*present]}

@@ -16,19 +16,19 @@ from cluster.limits import MAX_EXTERNAL_IPS, MAX_INGRESS
 from cluster.objects import Service
 
 _REMEMBERED: Final = 4096
-"""Entries of spec.externalIPs whose pool is remembered."""
+"""The size of the LRU cache that maps an entry of spec.externalIPs to its pool."""
 
 
 class Via(StrEnum):
-    """Where a Service has an address that it does not hold."""
+    """The way in which a Service uses a pool address that vipring did not assign to it."""
 
     EXTERNAL_IPS = "externalIPs"
     OTHER_CLASS = "otherClass"
-    """In its status, as a Service of another load balancer."""
+    """The address is in the status of a Service with another loadBalancerClass."""
 
 
 class UsedAddress(NamedTuple):
-    """An address of `pool` that a Service uses."""
+    """An address of `pool` that a Service has in spec.externalIPs, or got from another load balancer."""
 
     address: Address
     pool: str
@@ -36,9 +36,9 @@ class UsedAddress(NamedTuple):
 
 
 class UseReader:
-    """Finds the pool addresses that Services use, under one configuration.
+    """Finds the pool addresses that Services have in spec.externalIPs, or got from another load balancer.
 
-    `reservations` must have the pools of `config`, and the Namespaces' labels.
+    An instance serves one configuration. `reservations` must have the pools of `config`, and the Namespaces' labels.
     """
 
     def __init__(self, config: Config, reservations: Reservations, lb_class: str = "") -> None:
@@ -48,10 +48,11 @@ class UseReader:
         self._external = lru_cache(_REMEMBERED)(partial(_in_pool, config, Via.EXTERNAL_IPS))
 
     def used_by(self, service: Service, *, labels_expected: bool = False) -> list[UsedAddress]:
-        """The pool addresses that a Service of any type uses, each once, whether it holds them or not.
+        """Return the pool addresses in a Service's spec.externalIPs and, if it has another class, in its status.
 
-        Only the pools that are open to the Service count, so that no tenant blocks a reserved one.
-        With `labels_expected`, unknown labels do not close a pool yet.
+        The Service may be of any type. Each address is returned once, even if it is also assigned to the Service.
+        Pools reserved for other Services are skipped, so that no tenant can block them. With `labels_expected`, a pool
+        is not skipped merely because the Namespace's labels are still unknown.
         """
         entries = [*map(self._external, service.spec.external_ips[:MAX_EXTERNAL_IPS])]
         if not service.is_of_class(self._lb_class):
