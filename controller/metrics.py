@@ -59,7 +59,7 @@ class ControllerCollector(Collector):
         duty = self._duty()
         yield GaugeMetricFamily(
             "vipring_controller_at_work",
-            "1 while this controller may give addresses.",
+            "1 while this controller is the leader and may assign addresses.",
             value=int(duty.at_work),
         )
         yield from self._counted()
@@ -86,7 +86,7 @@ class ControllerCollector(Collector):
         )
         taken = GaugeMetricFamily(
             "vipring_pool_addresses_in_use",
-            "Addresses of one family of a pool in use.",
+            "Addresses in use, by pool and IP family.",
             labels=["pool", "family"],
         )
         usages = core.allocator.usage()
@@ -106,17 +106,17 @@ class ControllerCollector(Collector):
         )
         yield GaugeMetricFamily(
             "vipring_services_one_family",
-            "Services that are to have an address of each family and have one.",
+            "Dual-stack Services that have an address of only one IP family.",
             value=len(core.lacking),
         )
         yield GaugeMetricFamily(
             "metallb_k8s_client_config_loaded_bool",
-            "1 if a configuration is in force.",
+            "1 if a configuration is active.",
             value=int(core.config is not None),
         )
         yield GaugeMetricFamily(
             "metallb_k8s_client_config_stale_bool",
-            "1 if the configuration that is written is not the one in force.",
+            "1 if the latest configuration was refused, in whole or in part, or was deleted.",
             value=int(core.config_error is not None),
         )
 
@@ -128,7 +128,7 @@ class ControllerCollector(Collector):
         )
         yield CounterMetricFamily(
             "metallb_k8s_client_update_errors",
-            "Changes that could not be written; each is tried again.",
+            "Failed Service status writes, which are retried, and unreadable objects, which are skipped.",
             value=self._counts.update_errors,
         )
         yield CounterMetricFamily(
