@@ -1,4 +1,4 @@
-"""What is wanted of a session."""
+"""The key and the settings of a BFD session."""
 
 from __future__ import annotations
 
@@ -14,10 +14,11 @@ def port_of(*, multihop: bool) -> int:
 
 
 class Key(NamedTuple):
-    """Names a session. Addresses are text as `str(ip_address(…))` gives it: BFD's process does without that module.
+    """Identifies a BFD session by peer address, source address and VRF.
 
-    `local` is where packets come from; empty leaves that to the kernel. A link-local peer needs its interface: `fe80::1%eth0`.
-    `vrf` is the device of the VRF that the peer is in.
+    Addresses are strings in the form of `str(ip_address(…))`, because the BFD process does not import `ipaddress`. If
+    `local`, the source address, is empty, the kernel chooses it. A link-local peer needs its interface:
+    `fe80::1%eth0`. `vrf` is the device of the peer's VRF.
     """
 
     peer: str
@@ -26,11 +27,11 @@ class Key(NamedTuple):
 
 
 class SessionConfig(NamedTuple):
-    """The keys of MetalLB's BFDProfile with the defaults of FRR, and whether routers stand between the two sides.
+    """The settings of a BFD session: the fields of MetalLB's BFDProfile with FRR's defaults, and `multihop`.
 
-    There is no echo function: `echo_mode` and `echo_interval_ms` change nothing, and the peer is asked to send no echo packets.
-    The control packets alone then find a failure, within `detect_multiplier` of their intervals. Echo packets carry their
-    sender's own address as destination, so they take raw frames and the router's MAC address.
+    The echo function is not implemented: `echo_mode` and `echo_interval_ms` are ignored, and the peer is asked to send
+    no echo packets. Control packets alone detect a failure, within `detect_multiplier` intervals. Echo packets are
+    addressed to their own sender, so they would need raw frames and the router's MAC address.
     """
 
     receive_interval_ms: int = 300
@@ -39,8 +40,11 @@ class SessionConfig(NamedTuple):
     echo_interval_ms: int = 50
     echo_mode: bool = False
     passive_mode: bool = False
-    """Say nothing before the peer does."""
+    """Send no packet until one has arrived from the peer."""
     minimum_ttl: int = 254
-    """Of a multihop packet; a single-hop one must have 255. A speaker passes its profile's value, which is 1 by default."""
+    """The lowest accepted TTL of a multihop packet. Single-hop packets must have 255.
+
+    A speaker passes the value of its BFDProfile, which is 1 by default.
+    """
     multihop: bool = False
-    """Which port is tried first. A session that is down changes to the port that the peer uses."""
+    """Whether to try the multihop UDP port first. A session that is down switches to the port that the peer uses."""

@@ -13,7 +13,7 @@ _POLL, _FINAL, _INDEPENDENT, _AUTHENTICATED, _DEMAND, _MULTIPOINT = 32, 16, 8, 4
 
 
 class State(IntEnum):
-    """Of a session; one side tells it to the other in every packet."""
+    """The state of a BFD session, which each side sends in every control packet."""
 
     ADMIN_DOWN = 0
     DOWN = 1
@@ -32,7 +32,7 @@ DIAGNOSTICS: Final = (
     "administratively down",
     "reverse concatenated path down",
 )
-"""Why a side left the state Up, by the code in its packets."""
+"""The text of each BFD diagnostic code, which gives the reason for leaving the state Up."""
 EXPIRED, SIGNALED_DOWN, ADMINISTRATIVELY_DOWN = 1, 3, 7
 
 
@@ -51,10 +51,13 @@ class Packet(NamedTuple):
     final: bool = False
     demand: bool = False
     independent: bool = True
-    """The C bit: silence means a dead node, not a restart (RFC 5882 section 4.3.2). A speaker that restarts says AdminDown."""
+    """The C bit (Control Plane Independent): a timeout means a dead node, not a restart.
+
+    See RFC 5882 section 4.3.2. A speaker that restarts sends AdminDown first.
+    """
 
     def encode(self) -> bytes:
-        """The payload of a UDP datagram."""
+        """Encode the control packet as the payload of a UDP datagram."""
         flags = self.state << 6 | _POLL * self.poll | _FINAL * self.final | _DEMAND * self.demand
         flags |= _INDEPENDENT * self.independent
         intervals = self.desired_tx_us, self.required_rx_us, self.required_echo_rx_us
@@ -70,7 +73,7 @@ class Packet(NamedTuple):
 
 
 def decode(data: bytes) -> Packet | str:
-    """Read a datagram. Where section 6.8.6 has it discarded, says in words what is wrong with it."""
+    """Decode a control packet, or return the reason why it must be discarded (RFC 5880 section 6.8.6)."""
     if len(data) < PACKET_BYTES:
         return f"only {len(data)} bytes"
     first, flags, multiplier, length, mine, yours, tx_us, rx_us, echo_us = _FORMAT.unpack_from(data)

@@ -9,7 +9,10 @@ from announcer.child.codec import Codec
 
 
 class Wanted(NamedTuple):
-    """One session of the next Commit. Each is a message of its own, so that a frame does not limit their number."""
+    """One desired BFD session, which takes effect at the next `Commit` message.
+
+    Each session is a separate message, so that the frame size does not limit their number.
+    """
 
     key: Key
     config: SessionConfig

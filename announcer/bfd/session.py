@@ -1,7 +1,7 @@
-"""One BFD session in asynchronous mode (RFC 5880 section 6). Sans-IO: a shell owns socket and clock.
+"""One BFD session in asynchronous mode (RFC 5880 section 6). Sans-IO: the caller owns socket and clock.
 
-After every call the shell performs `take_outputs` in order, and calls `handle_timer` at `next_deadline`. What has arrived goes
-in before a timer that is due, or a late shell takes a living peer for a silent one.
+After every call, execute the results of `take_outputs` in order, and call `handle_timer` at `next_deadline`. Pass in
+received packets before handling a due timer. Otherwise a caller that runs late times out a live peer.
 """
 
 from __future__ import annotations
@@ -21,23 +21,23 @@ from announcer.bfd.packet import (
 )
 
 SLOW_US: Final = 1_000_000
-"""Shortest interval that is offered outside of the state Up (section 6.8.3)."""
+"""The shortest transmit interval that is advertised while the session is not Up (RFC 5880 section 6.8.3)."""
 FAREWELLS: Final = 3
-"""Packets that tell the peer of an orderly end; it takes the silence after them for a failure if all are lost."""
+"""The number of AdminDown packets sent when a session is stopped. If all are lost, the peer sees a failure."""
 
 
 class Path(StrEnum):
-    """What the session says about the way to the peer. Only DOWN is a failure."""
+    """The state of the network path to a BFD peer. Only DOWN is a failure."""
 
     UNKNOWN = "unknown"
-    """Nobody looks: BFD's process does not run."""
+    """The path is not monitored, because the BFD process is not running."""
     WAITING = "waiting"
-    """The peer has not taken up the session yet."""
+    """The session with the peer has not come up yet."""
     UP = "up"
     DOWN = "down"
-    """The session was up, and one side no longer hears the other."""
+    """The session was up, and one side no longer receives the other's packets."""
     ADMIN_DOWN = "adminDown"
-    """The peer has ended the session on purpose, which says nothing about the way."""
+    """The peer has shut the session down on purpose. The path may still work."""
 
 
 class Send(NamedTuple):
@@ -47,7 +47,7 @@ class Send(NamedTuple):
 
 
 class Changed(NamedTuple):
-    """The way to the peer is in another state. `reason` says in words why it is not up."""
+    """The state of the path to the peer has changed. `reason` explains why it is not up."""
 
     path: Path
     reason: str = ""
@@ -57,27 +57,31 @@ Output: TypeAlias = Send | Changed
 
 
 class _Timing(NamedTuple):
-    """The two intervals that this side tells in its packets."""
+    """The transmit and receive intervals that this side advertises in its control packets."""
 
     tx_us: int
     rx_us: int
 
 
 _SILENT: Final = Packet(State.DOWN, mine=0, yours=0, multiplier=1, desired_tx_us=0, required_rx_us=1)
-"""Stands for the last packet of a peer that was not heard for a detection time: the initial values of section 6.8.1."""
+"""The placeholder for the peer's last packet, before the first one arrives and after a detection timeout.
+
+It has the initial values of RFC 5880 section 6.8.1.
+"""
 _FRR_ECHO_RX_US: Final = 50_000
 
 
 def _reads_final_as_independent(remote: Packet) -> bool:
-    """Whether the peer looks like FRR with `check-control-plane-failure`: the C bit, and FRR's default echo interval.
+    """Whether the peer looks like FRR with `check-control-plane-failure`, by its C bit and echo interval.
 
-    Before 10.1 it tests the F bit in place of the C bit, and would keep a dead node until the hold time (docs/decisions/038).
+    FRR before 10.1 tests the F (Final) bit instead of the C bit. Without the F bit, it would keep a dead node's routes
+    until the BGP hold time expires (docs/decisions/038).
     """
     return remote.independent and remote.required_echo_rx_us == _FRR_ECHO_RX_US
 
 
 class Session:
-    """Watches the way to one peer from construction until `stop`."""
+    """A BFD session that monitors the path to one peer, from construction until `stop`."""
 
     def __init__(self, config: SessionConfig, *, discriminator: int, rng: Random, now: float) -> None:
         self.config = config
@@ -95,33 +99,36 @@ class Session:
         self._agreed = self._told
         """The intervals that the peer has confirmed."""
         self._polled: _Timing | None = None
-        """The intervals that a poll sequence is having confirmed."""
+        """The intervals that the running poll sequence asks the peer to confirm. None if no sequence is running."""
         self._pausing = False
-        """One packet without the poll bit separates two poll sequences; else an answer to the first one ends the second."""
+        """Whether the next packet must omit the Poll bit, to separate two poll sequences.
 
-    # What the application wants
+        Otherwise a late reply to the first sequence would end the second.
+        """
+
+    # Commands from the application
 
     def configure(self, config: SessionConfig) -> None:
-        """Go on with other intervals; a poll sequence tells them to the peer."""
+        """Change the settings. If the session is up, a poll sequence negotiates the new intervals with the peer."""
         self.config = config
         if self.state is not State.UP:
             self._agreed = self._told
 
     def resume(self, discriminator: int) -> None:
-        """Continue a session that the peer still has up under this number: its next packet brings this side up."""
+        """Resume a session that the peer still has up with this discriminator. Its next packet brings this side up."""
         self.discriminator = discriminator
         self._enter(State.INIT, 0)
 
     def stop(self) -> None:
-        """Tell the peer that the session ends on purpose, and say nothing more."""
+        """Send AdminDown to the peer, and stop transmitting."""
         if self.state is not State.ADMIN_DOWN:
             self.state, self._diagnostic = State.ADMIN_DOWN, ADMINISTRATIVELY_DOWN
             self._outputs += [Send(self._packet())] * FAREWELLS
 
-    # What the peer says
+    # Packets from the peer
 
     def receive(self, packet: Packet, now: float) -> None:
-        """A packet of the peer has come (section 6.8.6, from where the session is found)."""
+        """Process a control packet of this session (RFC 5880 section 6.8.6, the steps after the session lookup)."""
         if self.state is State.ADMIN_DOWN:
             return
         self._remote, self._heard_at = packet, now
@@ -155,14 +162,14 @@ class Session:
         if self.path is Path.ADMIN_DOWN and packet.state is not State.ADMIN_DOWN:
             self._tell(Path.WAITING)
 
-    # Time
+    # Timers
 
     def next_deadline(self) -> float | None:
         """When `handle_timer` has to be called."""
         return min((time for time in (self._expires_at(), self._due_at()) if time is not None), default=None)
 
     def handle_timer(self, now: float) -> None:
-        """Do what is due."""
+        """Time out the peer and send the periodic control packet, if either is due."""
         expires_at = self._expires_at()
         if expires_at is not None and expires_at <= now:
             silent_s = now - self._heard_at
@@ -178,17 +185,17 @@ class Session:
             self._transmit(now)
 
     def take_outputs(self) -> list[Output]:
-        """What the shell has to do, in this order."""
+        """Return and clear the pending outputs, which the caller must execute in order."""
         outputs, self._outputs = self._outputs, []
         return outputs
 
     def detection_time_s(self) -> float:
-        """The peer counts as lost once it was silent for so long (section 6.8.4)."""
-        # A shorter interval counts once the peer knows of it.
+        """The seconds without a packet after which the peer is considered down (RFC 5880 section 6.8.4)."""
+        # A shorter receive interval takes effect only after the peer has confirmed it.
         required_us = max(self._told.rx_us, self._agreed.rx_us)
         return self._remote.multiplier * max(required_us, self._remote.desired_tx_us) / 1e6
 
-    # Inside
+    # Private methods
 
     @property
     def _told(self) -> _Timing:
@@ -206,19 +213,19 @@ class Session:
         return None if interval_us is None else self._sent_at + interval_us * self._jitter / 1e6
 
     def _interval_us(self) -> int | None:
-        """Between packets, before jitter; None where none may be sent (section 6.8.7)."""
+        """The transmit interval before jitter, or None if no periodic packet may be sent (RFC 5880 section 6.8.7)."""
         remote = self._remote
         waits = self.config.passive_mode and remote is _SILENT
-        # A peer in demand mode wants packets only while there is something to confirm.
+        # A peer in demand mode gets periodic packets only while a change of the intervals is unconfirmed.
         both_up = self.state is State.UP and remote.state is State.UP
         unwanted = not remote.required_rx_us or (remote.demand and both_up and self._agreed == self._told)
         if waits or unwanted or self.state is State.ADMIN_DOWN:
             return None
-        # A longer interval counts once the peer knows of it.
+        # A longer transmit interval takes effect only after the peer has confirmed it.
         return max(min(self._told.tx_us, self._agreed.tx_us), remote.required_rx_us)
 
     def _transmit(self, now: float) -> None:
-        """Send the packet of this interval."""
+        """Send a control packet and schedule the next one. Start a poll sequence if the intervals have changed."""
         if self._pausing:
             self._pausing = False
         elif self.state is State.UP and self._polled is None and self._agreed != self._told:

@@ -1,6 +1,6 @@
-"""BFD's process: sockets and clock around the sessions of announcer/bfd/table.py.
+"""The BFD process: it runs the sessions of announcer/bfd/table.py with real sockets and the clock.
 
-One thread, one poll loop, and few modules of the standard library. It exits when the speaker hangs up or dies.
+It has one thread and one poll loop, and imports few modules. It exits when the speaker closes the channel or dies.
 """
 
 from __future__ import annotations
@@ -29,22 +29,28 @@ DIRECT_PORT: Final = config.DIRECT_PORT
 MULTIHOP_PORT: Final = config.MULTIHOP_PORT
 RESTARTED: Final = start.RESTARTED
 LINGER_S: Final = 0.3
-"""Sessions outlive a killed speaker so long, so that routers see the end of BGP first. TCP repeats a lost FIN after 0.2 s."""
+"""How long BFD sessions stay up after the speaker was killed, so that routers see the BGP connection end first.
+
+TCP retransmits a lost FIN after 0.2 s.
+"""
 SOURCE_PORTS: Final = range(49152, 65536)
-"""RFC 5881 section 4."""
+"""The source ports that BFD control packets must use (RFC 5881 section 4)."""
 _PORT_TRIES: Final = 20
 _DATAGRAM_BYTES: Final = 256
 _DATAGRAMS_A_TURN: Final = 1_000
-"""More than a socket buffers by default, so a backlog is read whole, but a flood cannot keep this process from sending."""
+"""The most datagrams that are read from one socket in one loop iteration.
+
+It exceeds a default socket buffer, so a backlog is read completely, but a flood cannot block sending.
+"""
 _UNREAD_REPORTS: Final = 1_000
 """Frames of reports that are queued for a stalled speaker. Beyond that the oldest are dropped."""
 _NETWORK_CONTROL: Final = 0xC0
 """The traffic class CS6, so that a full link drops other packets first."""
 _IP_RECVTTL: Final = 12
-"""linux/in.h; Python 3.11 has no name for it."""
+"""The socket option from linux/in.h, which Python 3.11 does not define."""
 _IP_PKTINFO: Final = 8
 _EXTRA_BYTES: Final = 128
-"""Room for the TTL and for the address that a datagram came to."""
+"""The size of the ancillary data buffer of `recvmsg`, for a datagram's TTL and destination address."""
 
 
 def main() -> None:
@@ -67,9 +73,9 @@ class _Shell:
         self._staged: dict[Key, SessionConfig] = {}
         """The sessions that have arrived since the last Commit."""
         self._receivers: dict[tuple[int, int, str], socket.socket] = {}
-        """By family, port and VRF."""
+        """The listening sockets, by address family, UDP port and VRF."""
         self._check_receivers = False
-        """Whether the receivers must be checked: one is missing, or a session has changed."""
+        """Whether listening sockets may have to be opened or closed: one failed to open, or a session has changed."""
         self._senders: dict[Key, socket.socket] = {}
 
     def run(self) -> None:
@@ -120,7 +126,7 @@ class _Shell:
             self._check_receivers = True
 
     def _open_receivers(self) -> None:
-        """Open the receivers that the sessions need, and close the others."""
+        """Open the listening sockets that the sessions need, and close the others."""
         self._check_receivers = False
         places = set()
         for key, port, needed in self._table.ports():
@@ -184,13 +190,16 @@ def _family(address: str) -> int:
 
 
 def _endpoint(address: str, port: int) -> tuple[str, int] | tuple[str, int, int, int]:
-    """An address for the functions of a socket, which take the interface of a link-local one as a number."""
+    """Build a socket address tuple. The `%interface` of a link-local address becomes a numeric scope ID."""
     host, _, interface = address.partition("%")
     return (host, port, 0, socket.if_nametoindex(interface)) if interface else (host, port)
 
 
 def _receiver(family: int, port: int, vrf: str, beside: list[socket.socket]) -> socket.socket:
-    """Receives what comes to the port, with the address that it came to and its TTL. `beside` have the port in other VRFs."""
+    """Open a UDP socket that listens on `port`, and reports each datagram's destination address and TTL.
+
+    `beside` are this process's sockets on the same port in other VRFs.
+    """
     opened = socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
     try:
         if family == socket.AF_INET6:
@@ -214,7 +223,11 @@ def _enter(opened: socket.socket, vrf: str) -> None:
 
 
 def _bind_beside(opened: socket.socket, port: int, beside: list[socket.socket]) -> None:
-    """Share the port for this moment only: another BFD daemon that shared it would take packets away unnoticed."""
+    """Bind `opened` to a port that the sockets `beside` already use in other VRFs.
+
+    SO_REUSEADDR is set only during the bind. Otherwise another BFD daemon could bind the port and steal packets
+    unnoticed.
+    """
     sharing = [opened, *beside] if beside else []
     for one in sharing:
         one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -226,7 +239,7 @@ def _bind_beside(opened: socket.socket, port: int, beside: list[socket.socket]) 
 
 
 def _sender(key: Key) -> socket.socket:
-    """Sends the packets of one session from a port of its own."""
+    """Open the UDP socket that sends one session's packets, bound to a random source port."""
     family = _family(key.peer)
     opened = socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
     try:
@@ -257,7 +270,10 @@ def _bind_source(opened: socket.socket, local: str) -> None:
 
 
 def source_towards(peer: str, vrf: str = "") -> str:
-    """The address that the kernel would send from to the peer, as a `Key` has it; empty without a route. Sends nothing."""
+    """The source address that the kernel would choose to reach `peer`, or "" without a route.
+
+    It is formatted like `Key.local`. No packet is sent.
+    """
     try:
         with closing(socket.socket(_family(peer), socket.SOCK_DGRAM)) as asker:
             _enter(asker, vrf)
@@ -274,7 +290,7 @@ def _receive(receiver: socket.socket, vrf: str, *, multihop: bool) -> Datagram |
         data, extras, _, source = receiver.recvmsg(_DATAGRAM_BYTES, _EXTRA_BYTES)
     except OSError:
         return None
-    # The kernel gives the TTL and the address that a receiver has asked for.
+    # The ancillary data holds the TTL and the destination address, as the socket's options have requested.
     values = {(level, kind): value for level, kind, value in extras}
     if len(source) == 2:
         (ttl,) = struct.unpack("=i", values[socket.IPPROTO_IP, socket.IP_TTL])

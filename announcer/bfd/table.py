@@ -1,4 +1,4 @@
-"""All sessions of a node: finds the one that a datagram belongs to, and counts. Sans-IO, in the shape of a session."""
+"""Holds all BFD sessions of a node, dispatches received datagrams to them, and keeps their counters. Sans-IO."""
 
 from __future__ import annotations
 
@@ -14,20 +14,26 @@ from announcer.bfd.session import Changed, Path, Send, Session
 __getattr__ = getattr_of(__name__)
 
 DIRECT_TTL: Final = 255
-"""Of a packet that no router has forwarded; all packets are sent with it (RFC 5881 section 5)."""
+"""The TTL of all sent packets. A packet that arrives with it has passed no router (RFC 5881 section 5)."""
 REPORT_S: Final = 5.0
 """The interval between reports of changed counters. A higher value makes the metrics lag, and PATIENCE_S coarser."""
 PATIENCE_S: Final = 10.0
 """A session that is not up after about this long reports why.
 With a lower value, a router that is only slow causes a warning."""
 RESUME_S: Final = 10.0
-"""For so long a new session takes over one that the peer still has up with an earlier process (docs/decisions/038)."""
+"""How long a newly created session may resume one that the peer still has up with an earlier BFD process.
+
+See docs/decisions/038.
+"""
 MOST_PROBLEMS: Final = 8
-"""Told of one session before it comes up; a broken peer may think of a different one for each packet."""
+"""The most distinct problems reported for a session until it comes up.
+
+A broken peer could cause a new problem with every packet.
+"""
 
 
 class Datagram(NamedTuple):
-    """What came to one of the two ports, and how."""
+    """A UDP datagram received on the single-hop or multihop BFD port, with its addresses and TTL."""
 
     data: bytes
     peer: str
@@ -38,7 +44,7 @@ class Datagram(NamedTuple):
 
 
 class Transmit(NamedTuple):
-    """Send this for the session."""
+    """Asks the caller to send `data` to the peer of the session `key`."""
 
     key: Key
     data: bytes
@@ -46,13 +52,16 @@ class Transmit(NamedTuple):
 
 
 class Ended(NamedTuple):
-    """The session is gone, and its socket has no more use."""
+    """A session was removed, so its sending socket can be closed."""
 
     key: Key
 
 
 class SessionReport(NamedTuple):
-    """How a session is. `problem` is what went wrong with a packet, or why the session waits; empty once it came up."""
+    """The state and counters of one BFD session.
+
+    `problem` describes a packet error, or why the session is not up. It is cleared when the session comes up.
+    """
 
     key: Key
     path: Path = Path.WAITING
@@ -68,13 +77,13 @@ Output: TypeAlias = Transmit | Ended | SessionReport
 
 
 class _Entry:
-    """A session and what is told of it."""
+    """A BFD session with its current and its last published `SessionReport`."""
 
     def __init__(self, key: Key, session: Session, *, resume_until: float) -> None:
         self.session: Final = session
         self.resume_until: Final = resume_until
         self.multihop = session.config.multihop
-        """Which port is in use."""
+        """Whether the session currently uses the multihop UDP port instead of the single-hop port."""
         self.waited_s = 0.0
         self.troubled = False
         """Whether there was a problem since the last periodic report."""
@@ -83,15 +92,16 @@ class _Entry:
 
 
 class Table:
-    """The sessions of this node by key and by discriminator.
+    """The BFD sessions of this node, by key and by discriminator.
 
-    `restarted`: peers may still have the first sessions up with a process that has died. These listen before they send.
+    `restarted` means that this process replaces one that died, whose sessions the peers may still have up. The first
+    sessions then listen before they send, so that they can be resumed.
     """
 
     def __init__(self, rng: Random, *, restarted: bool = False) -> None:
         self._restarted = restarted
         self._stray: Key | None = None
-        """The addresses of the last datagram in this period that belonged to no session."""
+        """The addresses of the latest datagram that matched no session. Cleared every REPORT_S."""
         self._rng = rng
         self._entries: dict[Key, _Entry] = {}
         self._discriminators: dict[int, _Entry] = {}
@@ -99,7 +109,7 @@ class Table:
         self._report_at: float | None = None
 
     def want(self, sessions: Mapping[Key, SessionConfig], now: float) -> None:
-        """These are all that there are to be. Unchanged ones go on as they are, the peers of others hear that they end."""
+        """Replace the set of sessions. Unchanged ones continue, and the peers of removed ones get AdminDown."""
         for key, entry in list(self._entries.items()):
             config = sessions.get(key)
             if config is None or config.multihop != entry.session.config.multihop:
@@ -116,7 +126,10 @@ class Table:
         self._restarted = False
 
     def ports(self) -> list[tuple[Key, int, bool]]:
-        """The UDP ports that each session listens on, and whether it needs them. It hears the other port only while it is not up."""
+        """List the UDP ports to listen on, as (session, port, whether the port is required).
+
+        A session that is not up also listens on the BFD port that it does not use, in case the peer sends there.
+        """
         return [
             (key, port_of(multihop=multihop), multihop == entry.multihop)
             for key, entry in self._entries.items()
@@ -125,7 +138,7 @@ class Table:
         ]
 
     def receive(self, datagram: Datagram, now: float) -> None:
-        """A datagram has come. Never raises for it."""
+        """Validate a received datagram and pass it to its session. A bad datagram never raises."""
         packet = decode(datagram.data)
         entry = self._find(datagram, packet, now)
         if entry is None:
@@ -136,7 +149,8 @@ class Table:
         if isinstance(packet, str):
             self._problem(entry, f"a packet of the peer was refused: {packet}")
             return
-        # BIRD uses multihop BFD for every internal neighbour, and FRR single-hop BFD for every adjacent one.
+        # Switch to the port that the peer uses. BIRD uses multihop BFD for every iBGP neighbour, and FRR single-hop BFD
+        # for every adjacent one.
         entry.multihop = datagram.multihop
         if packet.yours and packet.yours not in self._discriminators:
             self._discriminators[packet.yours] = entry
@@ -146,7 +160,7 @@ class Table:
         self._collect(entry)
 
     def failed(self, key: Key, problem: str) -> None:
-        """Packets of this session cannot be sent or received."""
+        """Report that a session's packets cannot be sent or received, with `problem` as the reason."""
         entry = self._entries.get(key)
         if entry is not None:
             self._problem(entry, problem)
@@ -157,7 +171,7 @@ class Table:
         return min((time for time in (self._report_at, *deadlines) if time is not None), default=None)
 
     def handle_timer(self, now: float) -> None:
-        """Do what is due."""
+        """Run the due timers of all sessions, and publish changed reports every REPORT_S."""
         for entry in self._entries.values():
             entry.session.handle_timer(now)
             self._collect(entry)
@@ -169,11 +183,11 @@ class Table:
             self._stray = None
 
     def take_outputs(self) -> list[Output]:
-        """What the shell has to do, in this order."""
+        """Return and clear the pending outputs, which the caller must execute in order."""
         outputs, self._outputs = self._outputs, []
         return outputs
 
-    # Inside
+    # Private methods
 
     def _begin(self, key: Key, config: SessionConfig, now: float) -> None:
         discriminator = 0
@@ -189,7 +203,10 @@ class Table:
             self._report_at = now + REPORT_S
 
     def _find(self, datagram: Datagram, packet: Packet | str, now: float) -> _Entry | None:
-        """By discriminator, or by addresses while the peer does not know it (RFC 5880 section 6.8.6, 5881 section 3)."""
+        """Find a datagram's session by our discriminator, or by addresses if the peer does not know that yet.
+
+        See RFC 5880 section 6.8.6 and RFC 5881 section 3.
+        """
         yours = packet.yours if isinstance(packet, Packet) else 0
         if entry := self._discriminators.get(yours):
             key = entry.report.key
@@ -206,7 +223,7 @@ class Table:
         return entry if entry.multihop == datagram.multihop or entry.session.state is State.DOWN else None
 
     def _explain(self, entry: _Entry) -> None:
-        """Once in REPORT_S: say why a session is still not up, unless a problem of this period says it."""
+        """Record why a session is still not up, unless it had another problem since the last periodic report."""
         waits = entry.report.path in (Path.WAITING, Path.DOWN)
         entry.waited_s = entry.waited_s + REPORT_S if waits else 0.0
         if entry.waited_s >= PATIENCE_S and not entry.troubled:
@@ -231,7 +248,7 @@ class Table:
         return f"{silent}: enable BFD for this node at the router, and open these ports"
 
     def _collect(self, entry: _Entry) -> None:
-        """Take over what a session wants done."""
+        """Move a session's pending outputs to the table's, and update the session's report."""
         for output in entry.session.take_outputs():
             report = entry.report
             match output:
