@@ -1,2 +1,4 @@
-"""BGP (RFC 4271): tells routers which addresses this node takes traffic for. The session is here; what connects it to a
-socket and to the speaker is not."""
+"""BGP (RFC 4271): advertises to routers the addresses for which this node accepts traffic.
+
+`session` is the sans-IO state machine, and `shell` connects it to a socket. The speaker chooses the routes.
+"""

@@ -1,4 +1,4 @@
-"""Reads this node's addresses from the kernel. The shell of `ownaddresses.py`."""
+"""Reads this node's addresses and default gateways from the kernel, as input for `ownaddresses.py`."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def gateways() -> dict[str, list[bytes]]:
 
 
 def name_of(zone: str) -> str:
-    """The interface that a zone names, by its name or its index (RFC 4007 section 11.2)."""
+    """The interface name for an IPv6 zone ID, which is a name or an index (RFC 4007 section 11.2)."""
     with suppress(OSError, OverflowError, ValueError):
         return socket.if_indextoname(int(zone))
     return zone
@@ -68,9 +68,9 @@ def _table(name: str) -> str:
 
 
 def _is_about_addresses(_: Interfaces | None, datagram: bytes) -> bool:
-    """The kernel sends each notice in a datagram of its own."""
+    """Whether a netlink datagram reports an added or deleted address. Each datagram holds only one notification."""
     return int.from_bytes(datagram[4:6], sys.byteorder) in _ADDRESS_NOTICES
 
 
 ADDRESSES: Final = Subject(read, _is_about_addresses)
-"""For `announcer.host.watch.subscribe`. All sessions share one reading."""
+"""Pass this to `announcer.host.watch.subscribe` to watch the node's addresses. All sessions share each read."""

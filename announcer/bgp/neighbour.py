@@ -1,4 +1,4 @@
-"""The socket and the clock that find the router at the other end of a link (announcer/bgp/unnumbered.py). Needs CAP_NET_RAW."""
+"""Discovers the router of an unnumbered BGP link, with the messages of `unnumbered.py`. Needs CAP_NET_RAW."""
 
 from __future__ import annotations
 
@@ -16,11 +16,14 @@ from announcer.bgp import unnumbered
 from announcer.bgp.wire.prefixes import Address
 
 ADVERTISE_S: Final = 10.0
-"""Between two advertisements of this node, as FRR has it on such links."""
+"""The interval between this node's router advertisements. FRR uses the same on unnumbered links."""
 FIRST_PAUSES_S: Final = (0.5, 1.0, 1.0, 2.0, 2.0)
-"""Before that, at each attempt to connect: a router that is just starting misses the first ones."""
+"""The shorter intervals between the first router advertisements of each connection attempt.
+
+A router that is just starting misses the first advertisements.
+"""
 ANSWER_S: Final = 4.0
-"""A router may put its answer off for 3.5 s (RFC 4861 section 6.2.6)."""
+"""How long to wait for a solicited router advertisement. It may be delayed by 3.5 s (RFC 4861 section 6.2.6)."""
 
 _ICMP6_FILTER: Final = 1
 _SIOCGIFADDR: Final = 0x8915
@@ -30,7 +33,7 @@ _MESSAGE_BYTES: Final = 1500
 
 
 class InterfaceRouter:
-    """The router on one interface. From the first `find` until `close` this node listens for it, and advertises itself."""
+    """Discovers the router on one interface. It exchanges router advertisements from `find` until `close`."""
 
     def __init__(self, interface: str) -> None:
         self._interface = interface
@@ -41,8 +44,11 @@ class InterfaceRouter:
         self._heard = asyncio.Event()
 
     async def find(self) -> Address:
-        """The address of the router that was heard last. Raises OSError."""
-        # The interface may have been made anew since the last call.
+        """Return the router's address. Raises OSError.
+
+        It is the other host of an IPv4 /30 or /31, or else the source of the latest router advertisement.
+        """
+        # Reopen the socket, because the interface may have been recreated since the last call.
         self.close()
         if (numbered := _other_end(self._interface)) is not None:
             return numbered
@@ -73,7 +79,7 @@ class InterfaceRouter:
 
     def _advertise(self, opened: socket.socket, pauses: Iterator[float]) -> None:
         self._alarm = self._loop.call_later(next(pauses, ADVERTISE_S), self._advertise, opened, pauses)
-        with suppress(OSError):  # `find` reports a link that takes nothing.
+        with suppress(OSError):  # `find` reports send errors.
             mac = _ask(self._interface, _SIOCGIFHWADDR)[:6]
             opened.sendto(unnumbered.advertisement(mac), (unnumbered.ALL_NODES, 0))
 
@@ -82,7 +88,7 @@ class InterfaceRouter:
             message, extras, _, (host, _, _, index) = opened.recvmsg(_MESSAGE_BYTES, socket.CMSG_SPACE(4))
             source = IPv6Address(host)
             hops = struct.unpack("=i", extras[0][2])[0] if extras else 0
-            # Until it was bound, the socket heard all interfaces.
+            # Packets from other interfaces may have been queued before the socket was bound.
             here = index == socket.if_nametoindex(self._interface)
             if here and unnumbered.is_from_router(message, source, hops):
                 self._address = source
@@ -90,7 +96,7 @@ class InterfaceRouter:
 
 
 def _open(interface: str) -> socket.socket:
-    """A socket that hears the router advertisements of others on one interface."""
+    """Open a raw ICMPv6 socket that receives other hosts' router advertisements on one interface."""
     blocked = [0xFFFFFFFF] * 8
     blocked[unnumbered.ADVERTISEMENT // 32] ^= 1 << unnumbered.ADVERTISEMENT % 32
     opened = socket.socket(socket.AF_INET6, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_ICMPV6)
@@ -115,6 +121,6 @@ def _other_end(interface: str) -> IPv4Address | None:
 
 
 def _ask(interface: str, what: int) -> bytes:
-    """The data of the sockaddr that the kernel answers with (netdevice(7))."""
+    """Run the ioctl `what` on an interface, and return the data of the resulting sockaddr (netdevice(7))."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asker:
         return fcntl.ioctl(asker, what, struct.pack("16s24x", interface.encode()))[18:]

@@ -1,4 +1,4 @@
-"""What one peer has been told, and what it still has to be told: many prefixes a message, and only what has changed."""
+"""Tracks the routes advertised to one BGP peer (Adj-RIB-Out), and batches their changes into UPDATE messages."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ GRACEFUL_SHUTDOWN: Final = 0xFFFF0000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Route:
-    """How a prefix is announced. Without a `next_hop` traffic comes to this node's own address in the session.
+    """The attributes with which a prefix is advertised. `next_hop` defaults to this node's address in the session.
 
     `as_path_prepend` is the number of extra copies of this node's AS in the AS path.
     """
@@ -37,17 +37,17 @@ class Route:
 
     @property
     def fits(self) -> bool:
-        """Whether one message holds its communities, which many advertisements may have added up."""
+        """Whether the route's communities fit into one UPDATE. Many BGPAdvertisements may have contributed to them."""
         room = COMMUNITY_ROOM - PREPEND_BYTES * self.as_path_prepend
         return 4 * len(self.communities) + 12 * len(self.large_communities) <= room
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Terms:
-    """What both sides of a session agreed on.
+    """The negotiated parameters of a BGP session.
 
-    `local_as` is None between peers of one AS. `own` has this node's address in the peer's network, by family. `next_hops_v6`:
-    IPv4 routes may have IPv6 next hops. `my_as` is the AS that a route may prepend, for an internal peer too.
+    `local_as` is None for iBGP. `own` has this node's address in the peer's network, by family. With `next_hops_v6`,
+    IPv4 routes may have IPv6 next hops. `my_as` is the AS number used for prepending, also for iBGP.
     """
 
     local_as: int | None
@@ -58,11 +58,11 @@ class Terms:
     my_as: int = 0
 
     def next_hop(self, family: Family, wanted: Address | None) -> Address | None:
-        """The next hop of a route, None where the peer can take none that this node has."""
+        """Choose a route's next hop: `wanted` if given, else an address of this node. None if the peer cannot use it."""
         if wanted is not None:
             return wanted if self._takes(family, wanted) else None
         same, six = self.own.get(family), self.own.get(Family.IPV6)
-        # An unnumbered peer need not have a route to any other address of this node.
+        # Prefer a link-local IPv6 next hop: an unnumbered peer may have no route to this node's other addresses.
         candidates = (six, same) if six is not None and six.is_link_local else (same, six)
         return next((one for one in candidates if one is not None and self._takes(family, one)), None)
 
@@ -72,49 +72,57 @@ class Terms:
 
 
 class Outgoing:
-    """The routes for one peer. They outlive its sessions; what it was told does not. A change costs what it changes."""
+    """The desired and the advertised routes of one BGP peer.
+
+    The desired routes outlive a session, and the advertised ones do not. A change costs time in proportion to its
+    size.
+    """
 
     def __init__(self) -> None:
         self._wanted: dict[Prefix, Route] = {}
         self._told: dict[Prefix, Path] = {}
         self._due: dict[Prefix, None] = {}
-        """What may have to be told, in this order."""
+        """The prefixes that may need an UPDATE, as an ordered set."""
         self._terms: Terms | None = None
         self._greeted: set[Family] = set()
         self._asked: set[Prefix] = set()
-        """What the peer has, and wants to hear again."""
+        """The advertised prefixes that must be sent again because of a ROUTE-REFRESH."""
         self._news: dict[Prefix, bool] = {}
         self._untold: set[Prefix] = set()
 
     @property
     def wanted(self) -> Mapping[Prefix, Route]:
-        """All routes that the peer is to have."""
+        """All routes that should be advertised to the peer."""
         return self._wanted
 
     @property
     def told(self) -> Mapping[Prefix, Path]:
-        """What the peer has been told in this session."""
+        """The routes that are advertised to the peer in the current session."""
         return self._told
 
     @property
     def untold(self) -> AbstractSet[Prefix]:
-        """What this peer cannot be told: it does not take the family, this node has no next hop for it, or it does not fit."""
+        """The prefixes that cannot be advertised to this peer.
+
+        The peer lacks their address family, this node has no next hop for them, or their communities exceed one
+        UPDATE.
+        """
         return self._untold
 
     def take_news(self) -> dict[Prefix, bool]:
-        """What the peer has been told since the last call: True for a prefix that it did not have, False for a withdrawn one."""
+        """Return the prefixes that were newly advertised (True) or withdrawn (False) since the last call."""
         news, self._news = self._news, {}
         return news
 
     def want(self, routes: Mapping[Prefix, Route]) -> None:
-        """These are all routes from now on."""
+        """Replace all desired routes with `routes`."""
         gone = dict.fromkeys(self._wanted.keys() - routes.keys())
         self.change(
             gone | {prefix: route for prefix, route in routes.items() if self._wanted.get(prefix) != route}
         )
 
     def change(self, changes: Mapping[Prefix, Route | None]) -> None:
-        """These prefixes are announced so from now on, None: not at all."""
+        """Add or update the desired routes of some prefixes. A value of None withdraws the prefix."""
         for prefix, route in changes.items():
             if route is None:
                 self._wanted.pop(prefix, None)
@@ -123,7 +131,7 @@ class Outgoing:
             self._due[prefix] = None
 
     def begin(self, terms: Terms | None) -> None:
-        """A session has begun, and its peer knows nothing yet; None: it has ended."""
+        """Forget what was advertised, because a session has begun with `terms`, or has ended if `terms` is None."""
         self._terms = terms
         self._told = {}
         self._untold = set()
@@ -133,20 +141,20 @@ class Outgoing:
         self._news = {}
 
     def set_own(self, own: Mapping[Family, Address]) -> None:
-        """This node has other addresses in the peer's network now. Routes whose next hop changes are sent again."""
+        """Update this node's addresses in the peer's network. Routes whose next hop changes are sent again."""
         if self._terms is not None and own != self._terms.own:
             self._terms = replace(self._terms, own=own)
             self._due |= dict.fromkeys(self._wanted)
 
     def again(self, family: Family) -> None:
-        """The peer asks for the routes of a family once more (RFC 2918)."""
+        """Queue all advertised routes of a family again, in response to a ROUTE-REFRESH (RFC 2918)."""
         asked = [prefix for prefix in self._told if family_of(prefix) is family]
         self._asked.update(asked)
         self._due |= dict.fromkeys(asked)
         self._greeted.discard(family)
 
     def messages(self) -> Iterator[bytes]:
-        """What brings the peer up to date. Withdrawals go first, since a peer may accept a limited number of routes."""
+        """Yield the UPDATEs for all pending changes. Withdrawals are first, as the peer may have a prefix limit."""
         terms = self._terms
         if terms is None:
             return
@@ -164,7 +172,7 @@ class Outgoing:
     def _sorted(
         self, due: Iterable[Prefix], terms: Terms
     ) -> tuple[list[Prefix], dict[tuple[Family, Path], list[Prefix]]]:
-        """Note these prefixes as told: what is withdrawn, and what is announced on each path."""
+        """Split the `due` prefixes into withdrawals and advertisements grouped by path, and record them as sent."""
         paths: dict[tuple[Route, Family], Path | None] = {}
         gone: list[Prefix] = []
         fresh: dict[tuple[Family, Path], list[Prefix]] = {}
@@ -204,7 +212,7 @@ def _path(route: Route, family: Family, terms: Terms) -> Path | None:
         local_pref=route.local_pref if terms.local_as is None else None,
         communities=route.communities,
         large_communities=route.large_communities,
-        # Many routers ignore the community by default.
+        # Many routers ignore GRACEFUL_SHUTDOWN by default, so the route also gets a worse ORIGIN and MED.
         last_resort=GRACEFUL_SHUTDOWN in route.communities,
         prepended=(terms.my_as,) * route.as_path_prepend,
     )

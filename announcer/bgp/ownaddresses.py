@@ -20,7 +20,7 @@ _PERMANENT: Final = 0x80
 
 _HOST_LENGTH: Final = 128
 _UNICAST_OCTETS: Final = frozenset(range(1, 224)) - {127}
-"""The first bytes of host addresses (RFC 1122 section 3.2.1.3)."""
+"""The valid first octets of an IPv4 unicast host address (RFC 1122 section 3.2.1.3)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,17 +37,17 @@ class Interfaces:
 
 @dataclass(frozen=True, slots=True)
 class Missing:
-    """An address that has left the node: the `source` address of a session, or else its router ID."""
+    """An address that a BGP session uses and the node no longer has: its source address, or else its router ID."""
 
     address: Address
     source: bool
 
 
 class Own:
-    """The next hops and the router ID of one connection, which comes from `local`.
+    """Chooses the next hops and the router ID of one BGP connection whose source address is `local`.
 
-    `interface` is the one that the connection is bound to, if any. `pinned`: `local` is a configured source address, and stays
-    the next hop when it is deprecated. `router_id` is a configured one.
+    `interface` is the one that the connection is bound to, if any. `pinned` means that `local` was configured, so it
+    stays the next hop even when deprecated. `router_id` is the configured router ID, if any.
     """
 
     def __init__(
@@ -67,23 +67,27 @@ class Own:
         self._choose(present)
         self.router_id: Final = router_id or router_id_of(self.next_hops, node)
         used = [Missing(local, source=True), *([] if router_id else [Missing(self.router_id, source=False)])]
-        # A hashed router ID is on no interface, and neither is a source address of a local route.
+        # Watch only addresses that are on an interface now. A router ID hashed from the node's name is on none, and
+        # neither is a source address that exists only as a local route.
         self._used = [each for each in used if present.holder(each.address)]
 
     def follow(self, present: Interfaces) -> Missing | None:
-        """Choose the next hops among the present addresses. Returns what only a new session can replace."""
+        """Choose the next hops again after the node's addresses have changed.
+
+        Returns the source address or router ID if the node has lost it. Only a new session can replace either.
+        """
         self._choose(present)
         return next((each for each in self._used if not present.holder(each.address)), None)
 
     def _choose(self, present: Interfaces) -> None:
         local = self._local
-        # VLANs share the link-local address of their parent.
+        # Prefer the bound interface: VLANs share their parent's link-local address, so the address alone is ambiguous.
         bound = local in present.addresses.get(self._interface, ())
         name = self._interface if bound else present.holder(local)
         if not name:
             return
         beside = present.addresses[name]
-        # The router is known to reach a next hop in use, so it stays while it is good.
+        # Keep the current next hops unless they are removed or deprecated, because the router is known to reach them.
         kept = [hop for hop in self.next_hops.values() if hop in beside and hop not in present.deprecated]
         chosen = own_addresses(local, {name: [*kept, *beside]})
         if local in present.deprecated and not self._pinned and not local.is_link_local:
@@ -93,9 +97,9 @@ class Own:
 
 
 def addresses_v6(table: str) -> Iterator[tuple[str, IPv6Address]]:
-    """Interface and address of each usable line of /proc/net/if_inet6, the best next hop first.
+    """Yield the interface and address of each usable line of /proc/net/if_inet6, the best next hop first.
 
-    Last come deprecated addresses, before them those that float between nodes (/128), before them those that expire.
+    The order is: permanent addresses, expiring ones, /128 addresses (which may move between nodes), deprecated ones.
     """
     ranked = (
         (
@@ -124,8 +128,11 @@ def _rows(table: str) -> Iterator[tuple[str, IPv6Address, int, int]]:
 
 
 def own_addresses(local: Address, interfaces: Mapping[str, Iterable[Address]]) -> dict[Family, Address]:
-    """This node's address in the peer's network, by family: `local` of the session, and of the other family the first one on the
-    same interface that more than this link can reach."""
+    """This node's address in the peer's network, for each address family.
+
+    One is `local`, the session's source address. The other family gets the first routable address on the same
+    interface.
+    """
     own = {family_of(local): local}
     beside = next((found for found in map(list, interfaces.values()) if local in found), [])
     for address in _routable(beside):
@@ -138,14 +145,14 @@ def _routable(addresses: Iterable[Address]) -> Iterator[Address]:
 
 
 def router_id_of(own: Mapping[Family, Address], node: str) -> IPv4Address:
-    """The router ID where none is configured: the IPv4 address in the peer's network, else a number made of the node's name.
+    """The default router ID: the node's IPv4 address in the peer's network, or else a hash of the node's name.
 
     It is a unicast host address, as routers without RFC 6286 require (RFC 4271 section 6.2).
     """
     address = own.get(Family.IPV4)
     if isinstance(address, IPv4Address):
         return address
-    # The first is MetalLB's, so that a router sees the same speaker after the change.
+    # The hash with seed 0 equals MetalLB's, so the router ID stays the same after a migration from MetalLB.
     hashes = (binascii.crc32(node.encode(), seed).to_bytes(4, "little") for seed in itertools.count())
     return IPv4Address(next(packed for packed in hashes if packed[0] in _UNICAST_OCTETS))
 
@@ -158,9 +165,11 @@ def is_link_local_v6(address: Address | None) -> bool:
 def link_of(
     peer: IPv6Address, source: Address | None, present: Interfaces, gateways: Mapping[str, Collection[bytes]]
 ) -> str:
-    """The interface of a link-local peer that has no zone, empty where that is not clear.
+    """Guess the interface of a link-local peer that has no zone ID. Returns "" if it is ambiguous.
 
-    `gateways` are those of the default routes, packed, by interface. Each clue narrows the links down, unless none fits it.
+    `gateways` has the packed default gateways by interface. The candidates are narrowed to interfaces with the source
+    address, with the peer as gateway, with any gateway, and with a routable address. A test that none passes is
+    skipped.
     """
     links = {name: found for name, found in present.addresses.items() if any(map(is_link_local_v6, found))}
     for fitting in (

@@ -1,7 +1,7 @@
-"""One BGP session (RFC 4271 section 8), always as the calling side. Sans-IO: a shell connects, sends and reads for it.
+"""One BGP session (RFC 4271 section 8) that always initiates the connection. It does no I/O itself.
 
-After every call the shell performs `take_outputs` in order, and calls `handle_timer` at `next_deadline`. What has arrived
-goes in before a timer that is due, or a late shell takes a living peer for a silent one.
+After every call, execute the results of `take_outputs` in order, and call `handle_timer` at `next_deadline`. Pass in
+received data before handling a due timer. Otherwise a caller that runs late times out a live peer.
 """
 
 from __future__ import annotations
@@ -23,17 +23,23 @@ from announcer.bgp.wire.prefixes import Address, Family, Prefix, named
 from announcer.bgp.wire.received import read_update
 
 CONNECT_WAIT_S: Final = 10.0
-"""A connection that is not there by then is given up."""
+"""The timeout for establishing the TCP connection."""
 OPEN_WAIT_S: Final = 30.0
-"""For the peer's OPEN. The RFC suggests four minutes; a router that is as slow as that is better asked again."""
+"""The timeout for the peer's OPEN. RFC 4271 suggests four minutes, but reconnecting is better than that wait."""
 RETRY_S: Final = (0.5, 0.5, 1.0, 1.0, 2.0, 2.0, 2.0, 4.0, 8.0, 15.0)
-"""Pauses before one attempt after the other, `longest_pause_s` from then on. A router that restarts is back within ten seconds."""
+"""The backoff delays before successive connection attempts. Later attempts wait for `longest_pause_s`.
+
+The first delays are short, because a restarting router is back within ten seconds.
+"""
 STEADY_S: Final = 10.0
-"""A session that stood for so long begins again with the shortest pause."""
+"""A session that was established for at least this long resets the reconnect backoff."""
 BUSY_ATTEMPTS: Final = 6
-"""So often a peer may turn this node away without a reason before that is an error: GoBGP does so for 5 s after each session."""
+"""How many attempts a peer may reject without a reason before an error is reported.
+
+GoBGP rejects connections for 5 s after each session.
+"""
 GATHER_S: Final = 0.01
-"""Changes of the routes within this time go together."""
+"""Route changes within this time are sent in one batch."""
 ADDRESS_GRACE_S: Final = 2.0
 """A session outlives its source address or router ID by this long: network managers remove an address and add it again."""
 
@@ -41,7 +47,7 @@ _UNSUPPORTED_CAPABILITY: Final = (Code.OPEN, 7)
 
 
 class State(StrEnum):
-    """The states of the RFC. IDLE also waits before the next attempt after an error, ACTIVE after a connection that failed."""
+    """The session states of RFC 4271. A retry waits in IDLE after an error, and in ACTIVE after a failed connect."""
 
     IDLE = "idle"
     CONNECT = "connect"
@@ -61,47 +67,47 @@ class Connect:
 
 @dataclass(frozen=True, slots=True)
 class Send:
-    """Write this to the connection."""
+    """Asks the caller to write `data` to the TCP connection."""
 
     data: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class Close:
-    """Close the connection, or give up opening it. Nothing of it is to be passed on any more."""
+    """Asks the caller to close the connection or abort the attempt, and to deliver no more of its events."""
 
 
 class Ending(StrEnum):
-    """The kind of a reason for which a session or an attempt ended."""
+    """Classifies why a BGP session or a connection attempt ended."""
 
     BFD_DOWN = "bfdDown"
     """BFD went down, on either side."""
     REFUSED = "refused"
-    """The peer sent another Cease, or closed the connection before its OPEN."""
+    """The peer sent a Cease other than "BFD Down", or closed the connection before its OPEN."""
     OTHER = "other"
 
 
 @dataclass(frozen=True, slots=True)
 class Changed:
-    """The session is in another state. `reason` says in words why it ended or failed, empty for progress."""
+    """The session's state has changed. `reason` explains why it ended or failed, and is empty for normal progress."""
 
     state: State
     previous: State
     reason: str = ""
     ending: Ending = field(default=Ending.OTHER, compare=False)
-    """The kind of `reason`."""
+    """The machine-readable category of `reason`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Oddity:
-    """The peer sent something that is broken, and the session goes on."""
+    """The peer sent a malformed UPDATE that does not end the session."""
 
     problem: str
 
 
 @dataclass(frozen=True, slots=True)
 class Told:
-    """The peer has been told these prefixes, which it did not have, or (False) their withdrawal."""
+    """Reports the prefixes that were newly advertised to the peer (True) or withdrawn from it (False)."""
 
     prefixes: Mapping[Prefix, bool]
 
@@ -111,12 +117,15 @@ Output: TypeAlias = Connect | Send | Close | Changed | Oddity | Told
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PeerConfig:
-    """How to speak with one peer.
+    """The settings of the BGP session with one peer.
 
-    `keepalive_s` None is a third of the hold time. `restart_s`: the peer is asked to keep the routes for so long while this
-    side restarts (RFC 4724), None for not at all. `signed`: the connection has a password.
-    `peer_as` None is any AS but `my_as`. `longest_pause_s`: the pauses between attempts grow up to this. `families` are those
-    of its routes. All families are offered first: a peer that refuses them is offered one of these.
+    `peer_as`: None accepts any AS but `my_as`.
+    `keepalive_s`: None means a third of the hold time.
+    `restart_s`: how long the peer should keep the routes during a graceful restart (RFC 4724). None disables that.
+    `signed`: the connection has a TCP MD5 password.
+    `longest_pause_s`: the upper limit of the reconnect backoff.
+    `families`: the address families of the routes. All families are offered first, and one of these if the peer
+    refuses.
     """
 
     my_as: int
@@ -130,12 +139,12 @@ class PeerConfig:
 
     @property
     def internal(self) -> bool:
-        """Whether both sides are of one AS."""
+        """Whether the session is iBGP: both sides are in the same AS."""
         return self.my_as == self.peer_as
 
 
 class Session:
-    """Speaks with one peer, and begins again after every failure until `stop`."""
+    """The BGP state machine for one peer. It reconnects after every failure until `stop` is called."""
 
     def __init__(
         self, config: PeerConfig, outgoing: Outgoing, *, rng: Random, restarted: bool = False
@@ -144,16 +153,19 @@ class Session:
         self.outgoing: Final = outgoing
         self.state = State.IDLE
         self.peer: Open | None = None
-        """What the peer offered in this session."""
+        """The peer's OPEN message in the current session, or None until it is accepted."""
         self.last_error = ""
         """Why the last session or attempt ended."""
         self._verdict = ""
-        """Why one side ended the last session by a NOTIFICATION: routers often close the next connections without one."""
+        """The reason of the NOTIFICATION, sent or received, that ended the last session.
+
+        It is kept because routers often close the following connections without giving a reason.
+        """
         self._rng = rng
         self._restarted = restarted
         self.sent: Final[Counter[Kind]] = Counter()
         self.received: Final[Counter[Kind]] = Counter()
-        """Messages since this session was made, by kind."""
+        """The number of messages sent and received since this object was created, by message type."""
         self._verdict_ending = Ending.OTHER
         self._framer = Framer()
         self._outputs: list[Output] = []
@@ -161,9 +173,15 @@ class Session:
         self._router_id = IPv4Address(0)
         self._offers = _offers(config.families)
         self._refusals = 0
-        """OPENs refused for their capabilities since the last session. Each moves the next of `_offers` to the front."""
+        """How many OPENs the peer has refused with "Unsupported Capability" since the last established session.
+
+        Each refusal rotates `_offers`, the sets of address families to try.
+        """
         self._offered_again = False
-        """Since the last session, the peer's OPEN named a wanted family that was left out, and the next attempt offered it."""
+        """Whether this side has already reconnected to offer a family that the peer's OPEN had and its own lacked.
+
+        Cleared when a session is established.
+        """
         self._missing: Missing | None = None
         self._failures = 0
         self._established_at = 0.0
@@ -174,15 +192,18 @@ class Session:
         self._update_at: float | None = None
         self._missing_at: float | None = None
 
-    # What the application wants
+    # Commands from the application
 
     def start(self, now: float) -> None:
-        """Begin, unless it has begun."""
+        """Start connecting to the peer. Does nothing if the session is already started."""
         if self.state is State.IDLE and self._attempt_at is None:
             self._connect(now)
 
     def stop(self, why: Notification | None, now: float) -> None:
-        """End, and do not begin again. Without a notification the peer keeps the routes, where it agreed to."""
+        """End the session and do not reconnect.
+
+        If `why` is None, no NOTIFICATION is sent, so a peer that agreed to graceful restart keeps the routes.
+        """
         self._end("", now, tell=why)
         self._attempt_at = None
 
@@ -191,19 +212,22 @@ class Session:
         self.config = replace(self.config, keepalive_s=keepalive_s, longest_pause_s=longest_pause_s)
 
     def routes_changed(self, now: float) -> None:
-        """`outgoing` wants other routes."""
+        """Schedule UPDATE messages, because the desired routes in `outgoing` have changed."""
         if self.state is State.ESTABLISHED and self._update_at is None:
             self._update_at = now + GATHER_S
 
     def path_down(self, now: float) -> None:
-        """BFD says that the peer cannot be reached."""
+        """End the session, because BFD reports the peer as unreachable."""
         if self.state in _CONNECTED:
             self._end("BFD session down", now, tell=cease(Cease.BFD_DOWN), ending=Ending.BFD_DOWN)
 
-    # What the node's interfaces say
+    # Changes of the node's addresses
 
     def addresses_changed(self, own: Mapping[Family, Address], missing: Missing | None, now: float) -> None:
-        """`own` has this node's present addresses in the peer's network. `missing` is one that the session uses, and has left."""
+        """Update the next hops to `own`, this node's current addresses in the peer's network.
+
+        `missing` is a source address or router ID that the node has lost. It ends the session after ADDRESS_GRACE_S.
+        """
         if self.state not in _CONNECTED:
             return
         self._missing = missing
@@ -216,7 +240,7 @@ class Session:
         self.routes_changed(now)
 
     def source_changed(self, now: float) -> None:
-        """A new connection would come from another address than the last attempt: try it without waiting."""
+        """Retry connecting at once, because the source address has changed since the last attempt."""
         if self.state is State.CONNECT:
             self._outputs.append(Close())
         elif self._attempt_at is None:
@@ -224,10 +248,10 @@ class Session:
         self._failures = 0
         self._connect(now)
 
-    # What the connection says
+    # Events of the TCP connection
 
     def connected(self, own: Mapping[Family, Address], router_id: IPv4Address, now: float) -> None:
-        """The connection is there; `own` has this node's addresses in the peer's network."""
+        """Send the OPEN on a newly established TCP connection. `own` has this node's addresses in the peer's network."""
         if self.state is not State.CONNECT:
             return
         self._own, self._router_id = own, router_id
@@ -235,7 +259,7 @@ class Session:
         families = self._offers[0]
         restart = None
         if self.config.restart_s is not None:
-            # The kernel of this node forwards whether or not a speaker runs.
+            # Advertise the forwarding state as preserved, because the kernel forwards even while no speaker runs.
             restart = GracefulRestart(restarting=self._restarted, time_s=self.config.restart_s, kept=families)
         ours = Open(
             asn=self.config.my_as,
@@ -250,13 +274,13 @@ class Session:
         self._enter(State.OPEN_SENT)
 
     def refused(self, reason: str, now: float) -> None:
-        """There is no connection: `reason` in words."""
+        """Record that the connection attempt failed for `reason`, and schedule a retry."""
         if self.state is State.CONNECT:
             self._verdict = ""
             self._fail(reason, now, State.ACTIVE)
 
     def closed(self, reason: str, now: float) -> None:
-        """The connection is gone, by the peer or the network."""
+        """End the session and schedule a retry, because the peer closed the TCP connection or it broke."""
         ending = Ending.OTHER
         if self.state is State.OPEN_SENT:
             ending = self._verdict_ending if self._verdict else Ending.REFUSED
@@ -266,7 +290,7 @@ class Session:
             self._end(reason, now, tell=None, ending=ending)
 
     def receive(self, data: bytes, now: float) -> None:
-        """Bytes have come. Never raises for them."""
+        """Process bytes received from the peer. Malformed input never raises."""
         if self.state not in _CONNECTED:
             return
         try:
@@ -277,7 +301,7 @@ class Session:
         except PeerError as error:
             self._end(f"the peer sent {error}", now, tell=error.notification)
 
-    # Time
+    # Timers
 
     def next_deadline(self) -> float | None:
         """When `handle_timer` has to be called."""
@@ -285,7 +309,7 @@ class Session:
         return min((time for time in times if time is not None), default=None)
 
     def handle_timer(self, now: float) -> None:
-        """Do what is due."""
+        """Run the timers that are due: connect retry, timeouts, lost address, UPDATE and KEEPALIVE."""
         if _due(self._attempt_at, now):
             self._connect(now)
         if _due(self._expires_at, now):
@@ -299,11 +323,11 @@ class Session:
             self._tell([KEEPALIVE], now)
 
     def take_outputs(self) -> list[Output]:
-        """What the shell has to do now, in this order."""
+        """Return and clear the pending outputs, which the caller must execute in order."""
         outputs, self._outputs = self._outputs, []
         return outputs
 
-    # Inside
+    # Private methods
 
     def _connect(self, now: float) -> None:
         self._attempt_at = None
@@ -315,7 +339,8 @@ class Session:
         self._expires_at = None
         if self.state is State.CONNECT:
             self._outputs.append(Close())
-            # The kernel drops what has another signature than it expects, so that neither side hears of it.
+            # The kernel silently drops segments with a wrong or missing TCP MD5 signature, so that looks like a
+            # timeout.
             wants = "has another password or none" if self.config.signed else "wants a password"
             waited = f"no connection within {CONNECT_WAIT_S:.0f} s"
             self.refused(f"{waited}: packets are lost, or the peer {wants}", now)
@@ -325,10 +350,11 @@ class Session:
         self._end(f"no {waited} from the peer for {seconds:.0f} s", now, tell=Notification(Code.HOLD_TIMER))
 
     def _renumber(self, now: float) -> None:
-        """End a session whose source address or router ID has left the node; the next one has the present ones."""
+        """End the session because the node has lost its source address or router ID. The next one uses current ones."""
         missing = self._missing
         assert missing is not None
-        # A peer would keep the routes of another source address beside the new ones, with a dead next hop.
+        # No graceful restart after losing the source address: the peer would keep the old routes, with a dead next hop,
+        # beside the new ones.
         keeps = self.config.restart_s is not None and not missing.source
         use = "source address" if missing.source else "router ID"
         self._failures = 0
@@ -340,7 +366,7 @@ class Session:
         self._verdict = ""
 
     def _take(self, kind: Kind, body: bytes, now: float) -> bool:
-        """Act on one message. True where it has ended the session, and what came with it counts no more."""
+        """Process one message. Returns True if it ended the session, so that later buffered messages must be ignored."""
         if kind is Kind.NOTIFICATION:
             said = Notification(body[0], body[1], body[2:])
             reason, ending = f"the peer said: {said}", _ending_of(said)
@@ -365,9 +391,9 @@ class Session:
         return False
 
     def _offer_next(self) -> bool:
-        """Offer other address families next time. False once the peer has refused them all.
+        """Choose another set of address families for the next OPEN. Returns False once the peer has refused all sets.
 
-        FRR's `strict-capability-match` wants exactly its own, and may refuse before it has named them.
+        With `strict-capability-match`, FRR accepts only its own families, and may refuse before it has sent its OPEN.
         """
         self._offers.append(self._offers.pop(0))
         self._refusals += 1
@@ -382,7 +408,8 @@ class Session:
             raise PeerError(Code.OPEN, 2, f"AS number {peer.asn}, and {config.peer_as} is configured")
         if config.internal and peer.router_id == self._router_id:
             raise PeerError(Code.OPEN, 3, f"the router ID {peer.router_id}, which is this node's own")
-        # Neither NOTIFICATION is "Unsupported Capability": after that, a router may stop offering capabilities (RFC 5492).
+        # The two errors below avoid the subcode "Unsupported Capability", after which a router may stop offering
+        # capabilities (RFC 5492).
         usable, offered = peer.families & config.families, self._offers[0]
         if not usable:
             raise PeerError(Code.OPEN, 0, "none of the address families whose routes it is to get")
@@ -426,7 +453,7 @@ class Session:
                 self._outputs.append(Oddity(update.problem))
         elif kind is Kind.ROUTE_REFRESH:
             family = named(int.from_bytes(body[:2]), body[3])
-            # Another subtype than 0 only marks where the routes begin and end (RFC 7313).
+            # Only subtype 0 requests a refresh. The others mark the start and end of the peer's own refresh (RFC 7313).
             if family is not None and body[2] == 0:
                 self.outgoing.again(family)
                 self.routes_changed(now)
@@ -447,7 +474,7 @@ class Session:
             self._keepalive_at = now + interval_s * self._rng.uniform(0.75, 1.0) if self._hold_s else None
 
     def _send(self, messages: Iterable[bytes]) -> bool:
-        """Send whole messages; whether there were any."""
+        """Send complete messages and count them. Returns whether there were any."""
         every = list(messages)
         if every:
             self.sent.update(kind_of(message) for message in every)
@@ -455,13 +482,16 @@ class Session:
         return bool(every)
 
     def _lasting(self, reason: str) -> str:
-        """A reason that counts once it has come again and again: a peer may still be busy with the session before."""
+        """Return `reason` if the session is established or has failed BUSY_ATTEMPTS times, else "".
+
+        The first rejections are not reported, because the peer may still be cleaning up the previous session.
+        """
         return reason if self._failures >= BUSY_ATTEMPTS or self.state is State.ESTABLISHED else ""
 
     def _end(
         self, reason: str, now: float, *, tell: Notification | None, ending: Ending = Ending.OTHER
     ) -> None:
-        """Close what is there, and begin again after a pause."""
+        """Send the NOTIFICATION `tell` if given, close the connection, and schedule a reconnect."""
         if tell is not None:
             self._verdict, self._verdict_ending = reason, ending
         if self.state in _CONNECTED and tell is not None:
@@ -499,7 +529,7 @@ def _ending_of(said: Notification) -> Ending:
 
 
 def _offers(wanted: frozenset[Family]) -> list[frozenset[Family]]:
-    """The sets of families that carry some of the wanted routes, all families first."""
+    """The sets of address families to try in successive OPENs: all families, then each wanted family alone."""
     every = (frozenset(Family), *(frozenset({family}) for family in sorted(wanted)))
     return list(dict.fromkeys(every))
 

@@ -1,4 +1,4 @@
-"""The socket and the clock of one session, on asyncio."""
+"""Runs one sans-IO BGP session with a TCP socket and timers, on asyncio."""
 
 from __future__ import annotations
 
@@ -36,15 +36,15 @@ _MD5SIG: Final = struct.Struct("=128sBBHi80s")
 _CLASS: Final = 0xC0
 """Traffic class of routing protocols (CS6, RFC 4594)."""
 _HOPS: Final = 255
-"""Routers with TTL security take only what cannot come from far away (RFC 5082)."""
+"""The TTL of sent packets. Routers with TTL security (GTSM, RFC 5082) require it to start at 255."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Remote:
-    """Where a peer listens, and how it is called. `password` is the key of TCP MD5 (RFC 2385).
+    """The address of a BGP peer and the options for connecting to it. `password` is the TCP MD5 key (RFC 2385).
 
-    Without an `address` the peer is the router at the other end of `interface`. `vrf` is the device of the VRF that it is in.
-    A link-local `address` may name its interface as its zone.
+    Without an `address`, the peer is the router at the other end of `interface`. `vrf` is the device of the peer's
+    VRF. A link-local `address` may name its interface as its zone ID.
     """
 
     address: Address | None
@@ -56,7 +56,7 @@ class Remote:
 
     @property
     def device(self) -> str:
-        """What the connection is bound to, empty for nothing. An interface implies its VRF."""
+        """The interface or VRF device to bind the connection to, or "". An interface implies its VRF."""
         return self.interface or self.vrf
 
 
@@ -64,7 +64,7 @@ News = Changed | Oddity | Told
 
 
 class Peering:
-    """One peer: calls it again and again, and passes its session's news on. Use it inside of a running event loop."""
+    """Keeps a BGP session connected to one peer, and passes its events to `on_news`. Needs a running event loop."""
 
     def __init__(
         self,
@@ -80,10 +80,13 @@ class Peering:
         self.local: Address | None = None
         """This node's address in the session."""
         self.address = None if _lacks_zone(remote) else remote.address
-        """The peer's, with its zone if it was configured as a link-local one. None until the peer, or its link, is found."""
+        """The peer's address, with its zone ID if it was configured as link-local.
+
+        None until the peer, or its interface, is discovered.
+        """
         self._own: Own | None = None
         self._source: Address | None = None
-        """Where the last attempt came from, None if no address led to the peer."""
+        """The source address of the last connection attempt, or None if there was no route to the peer."""
         self._neighbour = InterfaceRouter(remote.interface)
         self._node = node
         self._router_id = router_id
@@ -95,15 +98,16 @@ class Peering:
         self._alarm: asyncio.TimerHandle | None = None
 
     def start(self) -> None:
-        """Begin to call the peer."""
+        """Start connecting to the peer."""
         watch.subscribe(interfaces.ADDRESSES, self._addresses_changed)
         self.session.start(self._loop.time())
         self.perform()
 
     def stop(self, why: Notification | None) -> None:
-        """End for good: with a notification, or without one where the peer is to keep the routes.
+        """End the session permanently with the NOTIFICATION `why`, or with none so that the peer keeps the routes.
 
-        It must not keep those of a source address that has just left the node.
+        If the node has just lost the source address, a NOTIFICATION is always sent, because those routes must not
+        stay.
         """
         with suppress(OSError):
             if self._link is not None and self._own is not None:
@@ -122,21 +126,21 @@ class Peering:
             await link.ended.wait()
 
     def change(self, changes: Mapping[Prefix, Route | None]) -> None:
-        """Announce these prefixes so, None: not at all."""
+        """Advertise or update the routes of some prefixes. A value of None withdraws the prefix."""
         if changes:
             self.session.outgoing.change(changes)
             self.session.routes_changed(self._loop.time())
             self.perform()
 
     def path_down(self) -> None:
-        """BFD says that the peer cannot be reached."""
+        """End the session, because BFD reports the peer as unreachable."""
         self.session.path_down(self._loop.time())
         self.perform()
 
-    # Inside
+    # Internal methods
 
     def perform(self) -> None:
-        """Do what the session wants, and wake it in time."""
+        """Execute the session's pending outputs, and set the timer for its next deadline."""
         while outputs := self.session.take_outputs():
             for output in outputs:
                 match output:
@@ -155,7 +159,7 @@ class Peering:
         self._alarm = self._loop.call_at(deadline, self._wake) if deadline is not None else None
 
     def _wake(self) -> None:
-        # asyncio runs timers after what has arrived, which is what a session asks for.
+        # The session must get received data before its timers fire. asyncio runs callbacks in that order.
         self.session.handle_timer(self._loop.time())
         self.perform()
 
@@ -174,7 +178,7 @@ class Peering:
         self.perform()
 
     def _on_link(self, present: Interfaces | None = None) -> Remote:
-        """The remote, with the link of a link-local address as its `interface` and not as a zone. Raises OSError."""
+        """Return `self.remote`. For a link-local peer, set its `interface` and strip the zone ID. Raises OSError."""
         remote = self.remote
         if not isinstance(remote.address, IPv6Address) or not remote.address.is_link_local:
             return remote
@@ -197,7 +201,7 @@ class Peering:
             try:
                 await self._loop.sock_connect(caller, (str(address), self.remote.port))
                 if hold_time_s := self.session.config.hold_time_s:
-                    # A peer that takes nothing in any more sees no sign of life either (RFC 9687).
+                    # Send hold timer (RFC 9687): drop the connection if the peer accepts no data for the hold time.
                     caller.setsockopt(socket.IPPROTO_TCP, _TCP_USER_TIMEOUT, hold_time_s * 1000)
                 local = _local(caller)
                 present = interfaces.read()
@@ -231,13 +235,13 @@ class Peering:
         self._call = self._link = None
 
     def heard(self, link: _Link, data: bytes) -> None:
-        """The peer has sent this."""
+        """Pass received bytes to the session, unless `link` is an earlier connection."""
         if link is self._link:
             self.session.receive(data, self._loop.time())
             self.perform()
 
     def lost(self, link: _Link, error: Exception | None) -> None:
-        """The connection has ended."""
+        """Handle the end of a TCP connection. The session is notified only if `link` is the current one."""
         self._closing.discard(link)
         if link is self._link:
             self._link = None
@@ -249,7 +253,7 @@ class Peering:
 
 
 class _Link(asyncio.Protocol):
-    """One connection; an old one may still say its last words while the next one is there."""
+    """One TCP connection to the peer. A closing one may still be sending while the next one is open."""
 
     def __init__(self, peering: Peering) -> None:
         self.ended: Final = asyncio.Event()
@@ -275,9 +279,12 @@ class _Link(asyncio.Protocol):
         self._transport.write(data)
 
     def keep_source(self) -> None:
-        """Let the connection send although its address has left the node, so that the peer hears of its end. Needs CAP_NET_RAW."""
+        """Let the socket send from an address that the node has lost, so that the peer sees the connection close.
+
+        Needs CAP_NET_RAW.
+        """
         assert self._transport is not None
-        with suppress(OSError):  # The peer then waits for BFD or its hold time.
+        with suppress(OSError):  # On failure, the peer relies on BFD or its hold timer.
             self._transport.get_extra_info("socket").setsockopt(socket.SOL_IP, socket.IP_TRANSPARENT, 1)
 
     def hang_up(self) -> None:
@@ -300,7 +307,7 @@ def _lacks_zone(remote: Remote) -> bool:
 
 
 def _source_to(remote: Remote, address: Address) -> Address | None:
-    """The address from which the kernel would call the peer now, None for none. No packet is sent."""
+    """The source address that the kernel would now choose to reach the peer, or None. No packet is sent."""
     family = socket.AF_INET6 if address.version == 6 else socket.AF_INET
     with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as probe:
         _bind(probe, remote)
@@ -321,7 +328,7 @@ def _local(opened: socket.socket) -> Address:
 
 
 def _socket_to(remote: Remote, address: Address) -> socket.socket:
-    """A socket that may call the peer. Raises OSError."""
+    """Create an unconnected TCP socket with the binding, TTL and MD5 key for the peer. Raises OSError."""
     if mistake := _mistake(remote, address):
         raise OSError(mistake)
     six = isinstance(address, IPv6Address)
@@ -344,7 +351,7 @@ def _socket_to(remote: Remote, address: Address) -> socket.socket:
 
 
 def _mistake(remote: Remote, address: Address) -> str:
-    """Why nobody can be called so, empty where it is possible."""
+    """Describe the configuration error that makes connecting impossible, or return ""."""
     if remote.source is not None and remote.source.version != address.version:
         return f"the source address {remote.source} is of another IP version than the peer"
     if len(remote.password.encode()) > MAX_PASSWORD_BYTES:
@@ -362,7 +369,7 @@ def _md5_key(password: str, peer: Address) -> bytes:
 
 
 def _in_words(error: OSError, remote: Remote) -> str:
-    """Why there is no connection."""
+    """Turn a socket error into a readable reason why the connection failed."""
     said = os.strerror(error.errno) if error.errno else str(error)
     reason = said[:1].lower() + said[1:]
     if error.errno == errno.ENODEV and remote.device:

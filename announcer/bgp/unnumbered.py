@@ -19,16 +19,19 @@ SOLICITATION: Final = struct.pack("!B7x", 133)
 
 _HEADER: Final = struct.pack("!B15x", ADVERTISEMENT)
 _SOURCE_MAC: Final = bytes([1, 1])
-"""Type and length of that option."""
+"""The type and length of the NDP option Source Link-Layer Address."""
 
 
 def advertisement(mac: bytes) -> bytes:
-    """Tells the router this node's link-local address. It has no prefix and the lifetime 0, so nobody makes a route of it."""
+    """Build a router advertisement from which the router learns this node's link-local address.
+
+    It has no prefix and a lifetime of 0, so no host derives a route from it.
+    """
     return _HEADER + (_SOURCE_MAC + mac if any(mac) else b"")
 
 
 def is_from_router(message: bytes, source: IPv6Address, hops: int) -> bool:
-    """Whether this is a router advertisement that was sent on this link (section 6.1.2). Its options are not used."""
+    """Whether `message` is a router advertisement from this link (RFC 4861 section 6.1.2). Options are ignored."""
     whole = len(message) >= len(_HEADER) and message[:2] == _HEADER[:2]
     return whole and source.is_link_local and hops == HOPS
 

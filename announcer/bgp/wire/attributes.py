@@ -9,11 +9,11 @@ from typing import Final
 OPTIONAL: Final = 0x80
 TRANSITIVE: Final = 0x40
 LONG: Final = 0x10
-"""The length has two bytes."""
+"""The flag Extended Length: the attribute's length field has two bytes."""
 
 
 class Attribute(IntEnum):
-    """The numbers. REACH and UNREACH are MP_REACH_NLRI and MP_UNREACH_NLRI (RFC 4760)."""
+    """The type codes of BGP path attributes. REACH and UNREACH are MP_REACH_NLRI and MP_UNREACH_NLRI (RFC 4760)."""
 
     ORIGIN = 1
     AS_PATH = 2
@@ -49,4 +49,4 @@ FLAGS: Final[Mapping[int, int]] = {
     Attribute.AS4_PATH: OPTIONAL | TRANSITIVE,
     Attribute.LARGE_COMMUNITIES: OPTIONAL | TRANSITIVE,
 }
-"""Those of the two flags OPTIONAL and TRANSITIVE that each has to have."""
+"""The required values of the flags OPTIONAL and TRANSITIVE, for each path attribute."""

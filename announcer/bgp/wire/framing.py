@@ -1,4 +1,4 @@
-"""Messages in the stream between two peers (RFC 4271 section 4.1)."""
+"""Frames BGP messages, and splits the TCP stream into them (RFC 4271 section 4.1)."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from announcer.bgp.wire.notification import Code, Notification, PeerError
 MARKER: Final = b"\xff" * 16
 HEADER_BYTES: Final = 19
 MAX_BYTES: Final = 4096
-"""Of a message with its header."""
+"""The maximum size of a BGP message, including its header."""
 
 
 class Kind(IntEnum):
-    """Types of messages."""
+    """The BGP message types."""
 
     OPEN = 1
     UPDATE = 2
@@ -32,16 +32,16 @@ _BODY_BYTES: Final = {
     Kind.KEEPALIVE: (0, 0),
     Kind.ROUTE_REFRESH: (4, 4),
 }
-"""Fewest and most bytes after the header."""
+"""The minimum and maximum body size of each message type."""
 
 
 def frame(kind: Kind, body: bytes = b"") -> bytes:
-    """A message as sent."""
+    """Encode a BGP message by putting the header before `body`."""
     return MARKER + struct.pack("!HB", HEADER_BYTES + len(body), kind) + body
 
 
 def kind_of(message: bytes) -> Kind:
-    """The type of a whole message of this node."""
+    """The type of a complete message that this node has encoded."""
     return Kind(message[18])
 
 
@@ -49,20 +49,22 @@ KEEPALIVE: Final = frame(Kind.KEEPALIVE)
 
 
 def encode_notification(notification: Notification) -> bytes:
-    """The last message of a session."""
+    """Encode a NOTIFICATION message, truncating its data to fit."""
     data = notification.data[: MAX_BYTES - HEADER_BYTES - 2]
     return frame(Kind.NOTIFICATION, bytes([notification.code, notification.subcode]) + data)
 
 
 class Framer:
-    """Takes the stream in pieces of any size, and gives whole messages."""
+    """Reassembles complete BGP messages from chunks of the TCP stream."""
 
     def __init__(self) -> None:
         self._buffer = bytearray()
 
     def feed(self, data: bytes) -> Iterator[tuple[Kind, bytes]]:
-        """The messages that are complete now, as type and body. Raises PeerError at the first one that breaks the protocol; after
-        that the stream cannot be read on."""
+        """Buffer `data`, and yield the type and body of each message that is now complete.
+
+        Raises PeerError at the first invalid header. The rest of the stream is then unreadable.
+        """
         self._buffer += data
         while len(self._buffer) >= HEADER_BYTES:
             kind, length = _header(bytes(self._buffer[:HEADER_BYTES]))

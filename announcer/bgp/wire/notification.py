@@ -11,11 +11,11 @@ from typing_extensions import override
 from announcer.errors import AnnouncerError
 
 MAX_TEXT_BYTES: Final = 255
-"""Of the text that an administrator adds (RFC 9003)."""
+"""The maximum length of an administrator's shutdown message (RFC 9003)."""
 
 
 class Code(IntEnum):
-    """The error codes."""
+    """The error codes of a BGP NOTIFICATION."""
 
     HEADER = 1
     OPEN = 2
@@ -98,7 +98,7 @@ class Notification:
 
     @override
     def __str__(self) -> str:
-        """In words, with the text of the peer's administrator where there is one."""
+        """Describe the error, including the administrator's shutdown message if there is one."""
         said = _CODES[Code(self.code)] if self.code in _CODES else f"error {self.code}"
         detail = _SUBCODES.get((Code(self.code), self.subcode)) if self.code in _CODES else None
         if detail is None and self.subcode:
@@ -108,14 +108,14 @@ class Notification:
 
     @property
     def text(self) -> str:
-        """What an administrator added to a shutdown or a reset (RFC 9003), empty for nothing."""
+        """The message that an administrator attached to a shutdown or a reset (RFC 9003), or ""."""
         if self.code != Code.CEASE or self.subcode not in (Cease.SHUTDOWN, Cease.RESET) or not self.data:
             return ""
         return self.data[1 : 1 + self.data[0]].decode("utf-8", "replace")
 
 
 def cease(subcode: Cease, text: str = "") -> Notification:
-    """End a session on purpose. `text` goes with a shutdown or a reset, cut to what fits."""
+    """Build a Cease NOTIFICATION. `text` is included only for a shutdown or a reset, and is truncated to fit."""
     said = text.encode()[:MAX_TEXT_BYTES].decode("utf-8", "ignore").encode()
     data = bytes([len(said)]) + said if said and subcode in (Cease.SHUTDOWN, Cease.RESET) else b""
     return Notification(Code.CEASE, subcode, data)
@@ -127,4 +127,4 @@ class PeerError(AnnouncerError):
     def __init__(self, code: Code, subcode: int, detail: str, data: bytes = b"") -> None:
         super().__init__(detail)
         self.notification: Final = Notification(code, subcode, data)
-        """What to tell the peer."""
+        """The NOTIFICATION to send to the peer."""

@@ -15,24 +15,24 @@ from announcer.bgp.wire.prefixes import UNICAST, Family, named
 
 VERSION: Final = 4
 AS_TRANS: Final = 23456
-"""Stands for an AS number of four bytes where only two fit (RFC 6793)."""
+"""The placeholder for a four-byte AS number in a two-byte field (RFC 6793)."""
 MAX_RESTART_S: Final = 4095
 
 _FIXED: Final = struct.Struct("!BHH4sB")
 _CAPABILITIES: Final = 2
-"""The type of the one optional parameter that is still in use."""
+"""The type code of Capabilities, the only optional parameter of an OPEN that is still in use."""
 _EXTENDED: Final = 255
-"""Length and type that say: the parameters have lengths of two bytes (RFC 9072)."""
+"""As both length and type, this value marks optional parameters with two-byte lengths (RFC 9072)."""
 
 _RESTARTING: Final = 0x8000
 _NOTIFICATIONS: Final = 0x4000
 _KEPT: Final = 0x80
 _V4_BY_V6: Final = struct.pack("!HHH", Family.IPV4, UNICAST, Family.IPV6)
-"""IPv4 routes with IPv6 next hops, as the capability has it."""
+"""The entry of the Extended Next Hop capability for IPv4 routes with IPv6 next hops."""
 
 
 class Capability(IntEnum):
-    """Those that have a meaning here."""
+    """The codes of the BGP capabilities that this implementation supports."""
 
     MULTIPROTOCOL = 1
     ROUTE_REFRESH = 2
@@ -43,10 +43,12 @@ class Capability(IntEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GracefulRestart:
-    """How a peer restarts (RFC 4724).
+    """The Graceful Restart capability (RFC 4724).
 
-    `restarting`: it has just done so. `time_s`: its routes are kept for so long while it is away. `kept`: the families whose
-    traffic it went on forwarding. `notifications`: a NOTIFICATION ends no routes either (RFC 8538).
+    `restarting`: the sender has just restarted.
+    `time_s`: how long its routes should be kept while the session is down.
+    `kept`: the address families whose forwarding state it has preserved.
+    `notifications`: routes are also kept after a NOTIFICATION (RFC 8538).
     """
 
     restarting: bool = False
@@ -57,9 +59,9 @@ class GracefulRestart:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Open:
-    """What one side offers. `asn` is the whole number, wherever the message had room for it.
+    """A BGP OPEN message. `asn` is the full AS number, taken from the four-byte capability if that is present.
 
-    `next_hops_v6`: IPv4 routes may have IPv6 next hops (RFC 8950).
+    With `next_hops_v6`, IPv4 routes may have IPv6 next hops (RFC 8950).
     """
 
     asn: int
@@ -72,7 +74,7 @@ class Open:
     graceful_restart: GracefulRestart | None = None
 
     def encode(self) -> bytes:
-        """The message as sent."""
+        """Encode the OPEN message, including its header."""
         capabilities = b"".join(bytes([code, len(value)]) + value for code, value in self._capabilities())
         parameters = bytes([_CAPABILITIES, len(capabilities)]) + capabilities if capabilities else b""
         asn = self.asn if self.asn < 2**16 else AS_TRANS
@@ -99,9 +101,9 @@ class Open:
 
 
 def decode_open(body: bytes) -> Open:
-    """Read the body of an OPEN, of at least 10 bytes. Raises PeerError.
+    """Decode the body of an OPEN, which must have at least 10 bytes. Raises PeerError.
 
-    Whether the AS number is the one that is expected, the session checks. Capabilities that nobody here knows are passed over.
+    Unknown capabilities are ignored. The caller checks whether the AS number is the expected one.
     """
     version, asn, hold_time_s, router_id, length = _FIXED.unpack_from(body)
     if version != VERSION:
@@ -119,7 +121,7 @@ def decode_open(body: bytes) -> Open:
         asn=found.asn,
         hold_time_s=hold_time_s,
         router_id=IPv4Address(router_id),
-        # A peer that names no family speaks of IPv4 only (RFC 4760 section 8).
+        # A peer without the multiprotocol capability supports only IPv4 (RFC 4760 section 8).
         families=frozenset(found.families) if found.multiprotocol else frozenset({Family.IPV4}),
         four_byte_asn=found.four_byte_asn,
         route_refresh=found.route_refresh,
@@ -129,7 +131,7 @@ def decode_open(body: bytes) -> Open:
 
 
 class _Found:
-    """Capabilities, as they are read."""
+    """Collects the capabilities while an OPEN is decoded."""
 
     def __init__(self, asn: int) -> None:
         self.asn = asn
@@ -158,7 +160,7 @@ class _Found:
 
 
 def _families(numbers: Iterable[tuple[int, ...]]) -> frozenset[Family]:
-    """Those of these families that have a meaning here."""
+    """The supported address families among these (AFI, SAFI) pairs."""
     return frozenset(family for number, kind in numbers if (family := named(number, kind)) is not None)
 
 
@@ -174,7 +176,7 @@ def _restart(value: bytes) -> GracefulRestart:
 
 
 def _read_capabilities(data: bytes, length: int) -> Iterator[tuple[int, bytes]]:
-    """The code and value of each capability; `length` is what the message says of all parameters."""
+    """Yield each capability's code and value. `length` is the OPEN's field Optional Parameters Length."""
     size = 1
     if length == _EXTENDED and data[:1] == bytes([_EXTENDED]):
         if len(data) < 3:
@@ -189,7 +191,7 @@ def _read_capabilities(data: bytes, length: int) -> Iterator[tuple[int, bytes]]:
 
 
 def _items(data: bytes, size: int) -> Iterator[tuple[int, bytes]]:
-    """Type and value of each item; its length has `size` bytes."""
+    """Yield the type and value of each TLV in `data`. Its length field has `size` bytes."""
     while data:
         start = 1 + size
         end = start + int.from_bytes(data[1:start])

@@ -13,7 +13,7 @@ Address: TypeAlias = IPv4Address | IPv6Address
 Prefix: TypeAlias = IPv4Network | IPv6Network
 
 UNICAST = 1
-"""The only kind of routes here (SAFI, RFC 4760)."""
+"""The SAFI of unicast routes (RFC 4760), the only one that is supported."""
 
 
 class Family(IntEnum):
@@ -24,7 +24,7 @@ class Family(IntEnum):
 
     @property
     def longest(self) -> int:
-        """Bits of an address."""
+        """The maximum prefix length of the address family."""
         return 32 if self is Family.IPV4 else 128
 
 
@@ -34,18 +34,18 @@ def family_of(what: Address | Prefix) -> Family:
 
 
 def named(number: int, kind: int) -> Family | None:
-    """The family that a message names by its two numbers (AFI and SAFI), None for one that has no meaning here."""
+    """The address family with the AFI `number` and the SAFI `kind`, or None if it is not supported."""
     return Family(number) if kind == UNICAST and number in (Family.IPV4, Family.IPV6) else None
 
 
 def encode(prefix: Prefix) -> bytes:
-    """One prefix."""
+    """Encode one prefix as its length in bits, followed by its significant bytes."""
     length = prefix.prefixlen
     return bytes([length]) + prefix.network_address.packed[: (length + 7) // 8]
 
 
 def packed(prefixes: Iterable[Prefix], room: int) -> Iterator[bytes]:
-    """All prefixes, in runs of at most `room` bytes."""
+    """Encode the prefixes, and yield them in chunks of at most `room` bytes."""
     run = bytearray()
     for prefix in prefixes:
         one = encode(prefix)
@@ -58,7 +58,7 @@ def packed(prefixes: Iterable[Prefix], room: int) -> Iterator[bytes]:
 
 
 def count(data: bytes, family: Family) -> int:
-    """How many prefixes these are: a speaker keeps no routes of others. Raises PeerError where they cannot be read."""
+    """Count the encoded prefixes, which a speaker never stores. Raises PeerError if they are malformed."""
     position = found = 0
     longest = family.longest
     while position < len(data):

@@ -1,6 +1,7 @@
-"""UPDATE messages of a peer: a speaker keeps no routes of others, and still has to tell which messages end the session.
+"""Validates a peer's UPDATEs. A speaker stores no received routes, but some errors must end the session.
 
-RFC 7606 says what each error costs. `IGNORED` stands for its treat-as-withdraw and `TAKEN_WITHOUT` for its attribute discard.
+RFC 7606 defines the handling of each error. `IGNORED` is its treat-as-withdraw, and `TAKEN_WITHOUT` its attribute
+discard.
 """
 
 from __future__ import annotations
@@ -17,17 +18,17 @@ from announcer.bgp.wire.prefixes import Family, count, named
 
 
 class Treatment(IntEnum):
-    """What becomes of the routes of an UPDATE, the stronger the higher."""
+    """The error handling of RFC 7606 for the routes of an UPDATE. A higher value is more severe."""
 
     TAKEN = 0
     TAKEN_WITHOUT = 1
-    """All but an attribute that is broken."""
+    """The routes are accepted, and the malformed attribute is discarded."""
     IGNORED = 2
 
 
 @dataclass(frozen=True, slots=True)
 class Received:
-    """An UPDATE that does not end the session. `problem` says what is wrong with it, empty for nothing."""
+    """The summary of a received UPDATE that does not end the session. `problem` describes its error, or is empty."""
 
     announced: int
     withdrawn: int
@@ -48,7 +49,7 @@ def _origin(value: bytes, _size: int) -> bool:
 
 
 def _as_path(value: bytes, size: int) -> bool:
-    """Whole segments of a known type with at least one AS number each, of `size` bytes."""
+    """Whether an AS_PATH has only complete, non-empty segments of known types. An AS number has `size` bytes."""
     position = 0
     while position + 2 <= len(value):
         kind, numbers = value[position], value[position + 1]
@@ -60,7 +61,7 @@ def _as_path(value: bytes, size: int) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class _Rule:
-    """What an attribute looks like. `internal`: it means nothing from an external peer, and is discarded."""
+    """How a path attribute is validated. An `internal` attribute is discarded if an eBGP peer sends it."""
 
     valid: Callable[[bytes, int], bool]
     broken: Treatment = Treatment.IGNORED
@@ -97,7 +98,7 @@ def read_update(body: bytes, *, internal: bool, four_byte_asn: bool) -> Received
 
 
 def _field(data: bytes, name: str) -> tuple[bytes, bytes]:
-    """A field with its length of two bytes before it, and what follows."""
+    """Split off a field that has a two-byte length prefix. Returns the field and the remaining bytes."""
     length = int.from_bytes(data[:2])
     if len(data) < 2 + length:
         raise PeerError(Code.UPDATE, 1, f"the {name} are longer than the message")
@@ -105,7 +106,7 @@ def _field(data: bytes, name: str) -> tuple[bytes, bytes]:
 
 
 class _Reading:
-    """One UPDATE, as its attributes are read."""
+    """The parser state of one UPDATE: its prefix counts, the attributes seen, and the most severe error."""
 
     def __init__(self, *, internal: bool, as_bytes: int) -> None:
         self.announced = self.withdrawn = 0
@@ -127,7 +128,7 @@ class _Reading:
             data = data[start + length :]
 
     def missing(self, *, next_hop: bool) -> None:
-        """Look for the attributes that routes cannot do without."""
+        """Record an error if a mandatory path attribute is missing."""
         wanted = [Attribute.ORIGIN, Attribute.AS_PATH]
         wanted += [Attribute.NEXT_HOP] if next_hop else []
         wanted += [Attribute.LOCAL_PREF] if self._internal else []
@@ -156,7 +157,7 @@ class _Reading:
             self._broken(rule.broken, f"{Attribute(kind).name} is malformed")
 
     def _prefixes(self, kind: int, value: bytes) -> None:
-        """MP_REACH_NLRI or MP_UNREACH_NLRI (RFC 4760). Other families than ours were never agreed on, and are passed over."""
+        """Count the prefixes of MP_REACH_NLRI or MP_UNREACH_NLRI (RFC 4760). Unsupported families are ignored."""
         if len(value) < (5 if kind == Attribute.REACH else 3):
             raise PeerError(Code.UPDATE, 9, f"attribute {kind} is cut off")
         number, of_kind = struct.unpack_from("!HB", value)
@@ -173,6 +174,6 @@ class _Reading:
             self.withdrawn += found
 
     def _broken(self, treatment: Treatment, problem: str) -> None:
-        """The strongest treatment counts (RFC 7606 section 3 h)."""
+        """Record an error of the UPDATE, keeping only the most severe one (RFC 7606 section 3 h)."""
         if treatment > self.treatment:
             self.treatment, self.problem = treatment, problem

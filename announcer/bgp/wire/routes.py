@@ -17,24 +17,27 @@ LargeCommunity: TypeAlias = tuple[int, int, int]
 ROOM: Final = MAX_BYTES - HEADER_BYTES - 4
 """Bytes of an UPDATE for withdrawn routes, attributes and prefixes together."""
 COMMUNITY_ROOM: Final = ROOM - 128
-"""What is left of it for communities, beside all other attributes and one prefix."""
+"""The bytes of an UPDATE that remain for communities, after all other attributes and one prefix."""
 PREPEND_BYTES: Final = 6
-"""The most that one prepended AS takes of that: two bytes in AS_PATH, and four in AS4_PATH."""
+"""The most bytes that one prepended AS number adds to an UPDATE: two in AS_PATH, and four in AS4_PATH."""
 
 _SEQUENCE: Final = 2
 _IGP: Final = b"\x00"
 _INCOMPLETE: Final = b"\x02"
 _HIGH_MED: Final = (2**31 - 1).to_bytes(4)
-"""Loses against routes without a MED where ORIGIN does not decide: MetalLB up to v0.12 sends INCOMPLETE itself."""
+"""A MED that makes a route lose against routes without one.
+
+A worse ORIGIN alone is not enough, because MetalLB up to v0.12 also sends INCOMPLETE.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Path:
-    """What the routes of one UPDATE share.
+    """The path attributes that all routes of one UPDATE share.
 
-    `local_as` is the AS that an external peer sees, None for an internal one; `local_pref` is for internal ones only.
-    `communities` are 32-bit values (RFC 1997). `last_resort`: ORIGIN and MED make the routes lose against otherwise equal
-    ones (RFC 4271 section 9.1.2.2). `prepended` are further AS numbers of the path, which an internal peer gets too.
+    `local_as` is the AS that an eBGP peer sees, and None for iBGP. `local_pref` is for iBGP only. `communities` are
+    32-bit values (RFC 1997). With `last_resort`, ORIGIN and MED make the routes lose against otherwise equal ones (RFC
+    4271 section 9.1.2.2). `prepended` are further AS numbers of the path, which an iBGP peer gets too.
     """
 
     next_hop: Address
@@ -54,13 +57,13 @@ class Path:
 def announce(
     path: Path, prefixes: Iterable[Prefix], family: Family, *, four_byte_asn: bool
 ) -> Iterator[bytes]:
-    """The messages that announce routes of one family, as few as hold them.
+    """Yield as few UPDATE messages as possible that advertise these prefixes of one family.
 
-    IPv4 routes with an IPv4 next hop have the form that every peer knows; all others that of RFC 4760.
+    IPv4 routes with an IPv4 next hop use the classic NLRI field. All others use MP_REACH_NLRI (RFC 4760).
     """
     hop = path.next_hop.packed
     if path.next_hop.version == 6 and path.next_hop.is_link_local:
-        # A link-local address follows a global one (RFC 2545 section 3). Here it stands for that too, as FRR sends it.
+        # RFC 2545 section 3 expects a global next hop before a link-local one. Like FRR, send the link-local one twice.
         hop *= 2
     plain = family is family_of(path.next_hop) is Family.IPV4
     attributes = b"".join(_attributes(path, hop if plain else None, four_byte_asn=four_byte_asn))
@@ -70,18 +73,19 @@ def announce(
         return
     head = struct.pack("!HBB", family, UNICAST, len(hop)) + hop + b"\x00"
     for run in packed(prefixes, ROOM - len(attributes) - len(head) - 4):
-        # It goes first, so that a peer that fails to read another attribute knows which routes are meant (RFC 7606).
+        # MP_REACH_NLRI comes first, so that a peer finds the prefixes even if it cannot parse another attribute (RFC
+        # 7606).
         yield _update(b"", _attribute(Attribute.REACH, head + run) + attributes)
 
 
 def withdraw(prefixes: Iterable[Prefix], family: Family) -> Iterator[bytes]:
-    """The messages that withdraw routes of one family, as few as hold them."""
+    """Yield as few UPDATE messages as possible that withdraw these prefixes of one family."""
     for run in packed(prefixes, ROOM if family is Family.IPV4 else ROOM - 7):
         yield _withdrawal(run, family)
 
 
 def end_of_routes(family: Family) -> bytes:
-    """Says that all routes of the family have been announced (End-of-RIB, RFC 4724): a withdrawal of nothing."""
+    """Encode End-of-RIB (RFC 4724), the empty withdrawal which signals that all routes of a family were sent."""
     return _withdrawal(b"", family)
 
 
@@ -103,7 +107,7 @@ def _attribute(kind: Attribute, value: bytes) -> bytes:
 
 
 def _attributes(path: Path, next_hop: bytes | None, *, four_byte_asn: bool) -> Iterator[bytes]:
-    """All but the prefixes' own, by their numbers."""
+    """Yield the encoded path attributes except MP_REACH_NLRI, ordered by type code."""
     yield _attribute(Attribute.ORIGIN, _INCOMPLETE if path.last_resort else _IGP)
     yield _attribute(Attribute.AS_PATH, _sequence(path.as_path, "!I" if four_byte_asn else "!H"))
     if next_hop is not None:
@@ -123,7 +127,7 @@ def _attributes(path: Path, next_hop: bytes | None, *, four_byte_asn: bool) -> I
 
 
 def _sequence(as_path: tuple[int, ...], form: str) -> bytes:
-    """An AS path of one segment, or of none if it is empty."""
+    """Encode an AS path as one AS_SEQUENCE, or as no bytes if it is empty. `form` is each number's struct format."""
     if not as_path:
         return b""
     numbers = (asn if form == "!I" or asn < 2**16 else AS_TRANS for asn in as_path)
