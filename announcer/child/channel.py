@@ -12,13 +12,13 @@ Received = TypeVar("Received")
 
 
 class Link(Protocol):
-    """A non-blocking socket of the pair."""
+    """One non-blocking end of the socket pair between the speaker and a child process."""
 
     def fileno(self) -> int:
-        """Its descriptor."""
+        """The socket's file descriptor."""
 
     def close(self) -> None:
-        """Close it."""
+        """Close the socket."""
 
 
 class Channel(Generic[Sent, Received]):
@@ -66,7 +66,8 @@ class Channel(Generic[Sent, Received]):
         except BlockingIOError:
             return ()
         except ConnectionResetError:
-            # The other end closed with frames unread. Linux reports that once, ahead of the frames that it sent.
+            # The other end closed without reading all our frames. Linux reports that once, and its frames remain
+            # readable.
             return self.read()
         if not frame:
             raise EOFError
@@ -76,7 +77,7 @@ class Channel(Generic[Sent, Received]):
         try:
             os.write(self.fileno(), frame)
         except ConnectionError:
-            pass  # Nobody will read it. `read` reports the end.
+            pass  # The other end has closed, so drop the frame. `read` will raise EOFError.
         except OSError:
             return False
         return True

@@ -32,14 +32,17 @@ MAX_FRAME: Final = 65_536
 """Bytes of the longest frame; far below the send buffer of a Unix socket (212,992 by default)."""
 
 _MAX_BATCH: Final = 2_048
-"""Messages in one frame. So many of the usual events fit at the first attempt."""
+"""The most messages in one frame. This many typical events fit into MAX_FRAME without splitting the batch."""
 _HEADER: Final = struct.Struct("=BH")
 
 Message = TypeVar("Message")
 
 
 class Adapter(NamedTuple):
-    """Sends a type that the codec does not know as `wire`, which it knows. `load` raises ValueError for a bad value."""
+    """Converts a type that the codec does not support to the supported type `wire` (`dump`), and back (`load`).
+
+    `load` raises ValueError for a bad value.
+    """
 
     wire: object
     dump: Callable[[Any], Any]
@@ -80,20 +83,26 @@ class Codec(Generic[Message]):
             for number, column in enumerate(self._columns)
             if isinstance(column, _Rows) and (codes := column.codes())
         }
-        """The whole frame of one message, for the types that hold only numbers. Idle processes send little else."""
+        """A fast path for message types with only numeric fields: the layout of a one-message frame, by type number.
+
+        Idle processes send few other messages.
+        """
 
     def encode_one(self, message: Message) -> bytes:
-        """The frame of one message. Raises as `encode` does."""
+        """Encode one message as one frame. Raises MessageError if that is impossible."""
         number = self._types.index(type(message))
         if (layout := self._flat.get(number)) is not None:
             try:
                 return layout.pack(number, 1, *message)  # type: ignore[misc]  # a message is a tuple
             except struct.error:
-                pass  # `_frames` reports it.
+                pass  # `_frames` below fails too, and raises MessageError.
         return self._frames(number, (message,))[0]
 
     def encode(self, messages: Iterable[Message]) -> list[bytes]:
-        """Encode messages in order. Neighbours of one type share frames. Raises MessageError if one fits no frame."""
+        """Encode messages as frames, in order. Consecutive messages of one type share frames.
+
+        Raises MessageError if a single message exceeds the frame size.
+        """
         frames = []
         for kind, run in groupby(messages, type):
             batch = list(run)
@@ -155,7 +164,7 @@ def _column(kind: Any, adapters: Mapping[object, Adapter]) -> _Column:
 
 
 class _Numbers:
-    """Values of one format character of `struct`."""
+    """Encodes a sequence of numbers that share one format character of `struct`."""
 
     __slots__ = ("_one", "code")
 
@@ -177,20 +186,20 @@ class _Numbers:
 
 
 class _Bytes:
-    """All lengths, then all bytes."""
+    """Encodes a sequence of byte strings: first all lengths, then all contents."""
 
     def write(self, values: Sequence[Any]) -> bytes:
         return _LENGTHS.write(list(map(len, values))) + b"".join(values)
 
     def read(self, reader: _Reader, count: int) -> Sequence[Any]:
         lengths = _LENGTHS.read(reader, count)
-        # `decode` notices an offset beyond the end of the frame.
+        # No bounds check is needed here, because `Codec.decode` rejects an offset beyond the end of the frame.
         start, reader.offset = reader.offset, reader.offset + sum(lengths)
         return _cut(reader.frame, lengths, start)
 
 
 class _Lists:
-    """Collections of any length: all lengths, then all items."""
+    """Encodes a sequence of variable-length collections: first all lengths, then all items."""
 
     __slots__ = ("_item",)
 
@@ -206,7 +215,7 @@ class _Lists:
 
 
 class _Rows:
-    """Tuples of a fixed length: one column for each field."""
+    """Encodes a sequence of fixed-length tuples column by column, one column for each field."""
 
     __slots__ = ("_fields", "_kind")
 
@@ -229,7 +238,7 @@ class _Rows:
 
 
 class _Converted:
-    """Values that are sent as another type."""
+    """Encodes values by converting them to another type with `dump`, and decodes them with `load`."""
 
     __slots__ = ("_dump", "_load", "_wire")
 
@@ -244,7 +253,7 @@ class _Converted:
 
 
 class _Limited:
-    """Values that are refused unless their measure is one of those allowed."""
+    """Wraps an encoder so that decoding rejects a value unless `measure(value)` is in `allowed`."""
 
     __slots__ = ("_allowed", "_measure", "_wire")
 

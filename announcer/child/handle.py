@@ -20,13 +20,13 @@ class Child(Channel[Sent, Received]):
     def __init__(self, link: Link, pid: int, sends: Codec[Sent], receives: Codec[Received]) -> None:
         super().__init__(link, sends, receives)
         self.pid = pid
-        """0 while no process has been started."""
+        """The child's process ID, or 0 if no process has been started."""
         self.ended = False
         """Whether the process is gone and was reaped. `fileno()` is then -1."""
         self.status: int | None = None
-        """What `reap` returned."""
+        """The child's exit status: negative for a signal, None while it runs or if unknown."""
         self.bad_frame = ""
-        """Why a frame was refused. The process was killed for it."""
+        """The decoding error for which the child was killed, or "" if it sent no invalid frame."""
 
     def receive(self) -> list[Received]:
         """What the child sent, oldest first. A long backlog takes several calls. Never raises."""
@@ -46,7 +46,7 @@ class Child(Channel[Sent, Received]):
         self._link.close()
 
     def stop(self, grace_s: float = STOP_S) -> None:
-        """Hang up, block until the child exits, and kill it after `grace_s`. A second call does nothing."""
+        """Close the channel, wait for the child to exit, and kill it after `grace_s`. A second call does nothing."""
         if not self.ended:
             self.ended = True
             self.hang_up()

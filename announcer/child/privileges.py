@@ -7,7 +7,7 @@ from collections.abc import Collection
 from typing import Literal, TypeAlias
 
 Capability: TypeAlias = Literal["NET_ADMIN", "NET_RAW"]
-"""Named as in a Pod's securityContext."""
+"""A Linux capability, named as in a Pod's securityContext."""
 
 _CAPABILITIES: dict[Capability, int] = {"NET_ADMIN": 1 << 12, "NET_RAW": 1 << 13}
 _PR_SET_PDEATHSIG = 1
@@ -16,7 +16,7 @@ _PR_SET_NO_NEW_PRIVS = 38
 _CAPABILITY_VERSION_3 = 0x20080522
 _SIGKILL = 9
 _SCHED_SETATTR = {"x86_64": 314, "aarch64": 274}
-"""The number of sched_setattr(2), which the C library has no function for before glibc 2.41."""
+"""The syscall number of sched_setattr(2) by architecture. glibc has no wrapper for it before 2.41."""
 _SHORTEST_SLICE_NS = 100_000
 _POINTER_BYTES = 8
 
@@ -24,13 +24,13 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def keep_only(capabilities: Collection[Capability]) -> None:
-    """Drop all other capabilities, and the right to gain any by executing a file. Raises OSError.
+    """Drop all capabilities except the given ones, and set no_new_privs. Raises OSError.
 
-    A capability that the process lacks stays missing: ask `holds`.
+    A capability that the process lacks is silently skipped. Use `holds` to check for it.
     """
     _prctl(_PR_SET_NO_NEW_PRIVS, 1)
     kept = sum(_CAPABILITIES[name] for name in set(capabilities) if holds(name))
-    # Without inheritable capabilities the ambient ones go too (capabilities(7)). Linux before 4.3 has no prctl for them.
+    # Clearing the inheritable set also clears the ambient set (capabilities(7)), which has no prctl before Linux 4.3.
     _capability_call("capset", (kept, kept, 0, 0, 0, 0))
 
 

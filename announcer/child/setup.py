@@ -19,17 +19,17 @@ else:
 
 
 def inherited_link() -> Link:
-    """The socket of a spawned child, moved away from standard input. Only the exit of the process closes it."""
+    """Duplicate the socket that a spawned child gets as standard input. It stays open until the process exits."""
     return io.FileIO(os.dup(0), closefd=False)
 
 
 def setup(
     link: Link, *, name: str, capabilities: Collection[privileges.Capability], parent: int | None = None
 ) -> None:
-    """Ignore the speaker's signals, close its descriptors, and drop all capabilities but these. Raises OSError.
+    """Prepare a child process: ignore termination signals, close inherited descriptors, keep only `capabilities`.
 
     `name` is what `ps` shows. With `parent`, the speaker's pid, the kernel kills the child when the speaker dies.
-    Without it, the child has time to clean up, and must exit when its channel ends.
+    Without it, the child has time to clean up, and must exit when its channel closes. Raises OSError.
     """
     for ignored in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGPIPE):
         signal.signal(ignored, signal.SIG_IGN)
@@ -50,7 +50,7 @@ def setup(
 
 def _close_all_but(kept: int) -> None:
     """Close inherited descriptors, except the standard streams."""
-    # Not all numbers up to the limit: container runtimes set it to a billion.
+    # List the open descriptors instead of trying all up to RLIMIT_NOFILE, which container runtimes set to a billion.
     for descriptor in [int(name) for name in os.listdir("/proc/self/fd")]:
         if descriptor > 2 and descriptor != kept:
             with contextlib.suppress(OSError):

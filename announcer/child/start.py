@@ -13,7 +13,7 @@ import sys
 from collections.abc import Callable, Sequence
 
 RESTARTED = "--restarted"
-"""The argument of a spawned child that replaces one that died."""
+"""The command line flag that a child gets when it replaces one that died."""
 
 
 def fork(main: Callable[[socket.socket], int]) -> tuple[socket.socket, int]:
@@ -24,7 +24,7 @@ def fork(main: Callable[[socket.socket], int]) -> tuple[socket.socket, int]:
     """
 
     def start(theirs: socket.socket) -> int:
-        # A collection writes to every object that it looks at, which would end the sharing of their pages.
+        # Garbage collection writes to every object that it visits, which would end the copy-on-write sharing of pages.
         gc.freeze()
         if pid := os.fork():
             return pid
@@ -41,12 +41,15 @@ def fork(main: Callable[[socket.socket], int]) -> tuple[socket.socket, int]:
 
 
 def spawn(module: str, *, restarted: bool = False) -> tuple[socket.socket, int]:
-    """Run `python -m module` with its socket as standard input. Works at any time; returns and raises as `fork` does."""
+    """Run `python -m module` with one end of a socket pair as its standard input. Raises OSError.
+
+    Returns the parent's socket and the child's pid. Unlike `fork`, it is safe to call at any time.
+    """
     return _connected(lambda theirs: spawn_on(theirs, module, [RESTARTED] if restarted else []))
 
 
 def spawn_on(theirs: socket.socket, module: str, arguments: Sequence[str]) -> int:
-    """As `spawn`, with one socket of a `socket_pair`. Returns the child's pid."""
+    """Run `python -m module` with the socket `theirs` as its standard input. Returns the child's pid."""
     # Without the site module (-S) Python starts in a third of the time, and loads nothing that .pth files name.
     command = [sys.executable, "-S", "-P", "-m", module, *arguments]
     environment = os.environ | {"PYTHONPATH": __file__.rsplit(os.sep, 3)[0]}

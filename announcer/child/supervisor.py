@@ -34,7 +34,7 @@ class Supervisor(Generic[Sent, Received]):
         farewell: Sequence[Sent] = (),
     ) -> None:
         self.pid: int | None = None
-        """The child's, while it runs."""
+        """The child's process ID, or None while it is not running."""
         self._module = module
         self._codecs = sends, receives
         self._on_message = on_message
@@ -93,7 +93,10 @@ class Supervisor(Generic[Sent, Received]):
                 self._on_message(message)
 
     async def _stop(self, child: Child[Sent, Received]) -> None:
-        """As `Child.stop`, with the farewell, and without blocking the event loop."""
+        """Send the `farewell` messages, close the channel, and wait for the child to exit. Kill it after STOP_S.
+
+        Unlike `Child.stop`, the wait does not block the event loop.
+        """
         if child.ended:
             return
         try:
