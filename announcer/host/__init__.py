@@ -1,1 +1,1 @@
-"""What the speaker reads of its own node from the kernel, without any capability."""
+"""Reads the network state of the speaker's own node from the kernel. Needs no Linux capability."""

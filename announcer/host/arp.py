@@ -15,7 +15,10 @@ _STRICT: Final = (1, 2, 8)
 
 
 def answers_for_ipvs(interfaces: Iterable[str]) -> bool | None:
-    """Whether the kernel answers on any of these interfaces. None if the settings cannot be read."""
+    """Whether the kernel answers ARP for the addresses of kube-ipvs0 on any of these interfaces.
+
+    Returns None if the sysctls cannot be read.
+    """
     if not _ipvs_has_address():
         return False
     try:
@@ -25,7 +28,10 @@ def answers_for_ipvs(interfaces: Iterable[str]) -> bool | None:
 
 
 def _ipvs_has_address() -> bool:
-    """kube-proxy leaves the interface behind when it changes to another mode. An empty one does no harm."""
+    """Whether kube-ipvs0 has an IPv4 address.
+
+    kube-proxy leaves the interface behind when it changes to another mode. Without addresses it does no harm.
+    """
     if index_of(IPVS) is None:
         return False
     try:

@@ -1,30 +1,39 @@
-"""Tells whether the kernel has announced a change, for a caller that asks from time to time: linux/rtnetlink.h."""
+"""Lets a polling caller detect changes of links, addresses or routes by netlink (linux/rtnetlink.h)."""
 
 import _socket as socket
 from typing import Final
 
 LINKS: Final = 0x1
-"""RTMGRP_LINK."""
+"""The netlink multicast group for changes of interfaces, RTMGRP_LINK."""
 ADDRESSES: Final = 0x10 | 0x100
 """RTMGRP_IPV4_IFADDR and RTMGRP_IPV6_IFADDR."""
 ROUTING: Final = LINKS | ADDRESSES | 0x40 | 0x400 | 0x800000 | 0x80000000
-"""These add RTMGRP_IPV4_ROUTE, RTMGRP_IPV6_ROUTE, RTNLGRP_IPV4_NETCONF for `rp_filter`, and RTNLGRP_NEXTHOP.
-A route that goes with its link, address or next hop has no notice of its own."""
+"""The netlink multicast groups for all changes that can affect routing.
+
+The numbers are RTMGRP_IPV4_ROUTE, RTMGRP_IPV6_ROUTE, RTNLGRP_IPV4_NETCONF (for `rp_filter`) and RTNLGRP_NEXTHOP. A
+route that is deleted together with its link, address or next hop causes no notification of its own.
+"""
 
 
 class Notices:
-    """Follows some of those groups. A notice wakes no process, and a thousand cost the caller no more than one."""
+    """A polled subscription to rtnetlink multicast groups, which only detects that something has changed.
+
+    A notification wakes no process, and a thousand cost the caller no more than one.
+    """
 
     def __init__(self, groups: int) -> None:
         self._groups = groups
         self._socket: socket.socket | None = None
 
     def take(self) -> bool:
-        """Whether any has come since the last call. Also true at the first call, and without netlink. Never raises."""
+        """Whether a netlink notification has arrived since the last call. Never raises.
+
+        Also true at the first call, and whenever netlink is unavailable.
+        """
         if self._socket is None:
             self._open()
             return True
-        # The buffer holds only a few. Any that are left count for the next call.
+        # Drain the socket, whose buffer holds only a few notifications. Any that remain count for the next call.
         for count in range(16):
             try:
                 self._socket.recv(1)

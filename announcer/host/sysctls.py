@@ -14,7 +14,7 @@ def effective(setting: str, interface: str) -> int:
 
 
 def strict_interfaces(names: Iterable[str]) -> frozenset[str]:
-    """Those of these interfaces that drop a packet if the route to its source uses another. Never raises."""
+    """The interfaces among `names` that have strict reverse path filtering (`rp_filter` 1). Never raises."""
     return frozenset(name for name, value in reverse_path_filters(names).items() if value == _STRICT)
 
 
@@ -28,7 +28,7 @@ def reverse_path_filters(names: Iterable[str]) -> dict[str, int]:
 
 
 def read_short(path: str) -> bytes:
-    """A file of up to 256 bytes in /proc, with half the system calls of `open`. Raises OSError."""
+    """Read up to 256 bytes of a file in /proc, with half the system calls of `open`. Raises OSError."""
     descriptor = os.open(path, os.O_RDONLY)
     try:
         return os.read(descriptor, 256)

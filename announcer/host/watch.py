@@ -12,7 +12,7 @@ from typing import Any, Final, Generic, TypeVar
 from announcer.host.notices import ADDRESSES, LINKS
 
 SETTLE_S: Final = 0.5
-"""Changes within this time cost one reading. It is well below BGP's `ADDRESS_GRACE_S`."""
+"""The delay that merges a burst of netlink notifications into one read. Well below BGP's `ADDRESS_GRACE_S`."""
 
 _RECEIVE_BYTES: Final = 65_536
 
@@ -21,9 +21,10 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class Subject(Generic[T]):
-    """Something to read from the kernel. `read` may raise OSError, and is then tried again.
+    """Kernel state that can be watched. `read` returns it, and is retried if it raises OSError.
 
-    `is_outdated` says whether a datagram of the kernel's notices may change the last reading, which is None before the first.
+    `is_outdated(last, datagram)` returns whether a netlink notification may have changed the last result of `read`.
+    `last` is None before the first read.
     """
 
     read: Callable[[], T]
@@ -96,7 +97,7 @@ class _Monitor:
         except BlockingIOError:
             pass
         except OSError:
-            # The socket has overflowed, so notices are lost.
+            # The socket buffer has overflowed and notifications were lost, so read everything again.
             for each in self.followed.values():
                 each.due = True
 
@@ -105,9 +106,9 @@ _monitors: Final[dict[asyncio.AbstractEventLoop, _Monitor]] = {}
 
 
 def subscribe(subject: Subject[T], subscriber: Callable[[T], None], *, at_once: bool = False) -> None:
-    """Call it in the running event loop with a new reading after each change, and with `at_once` now too.
+    """Call `subscriber` in the running event loop with the new state of `subject` after each change.
 
-    Where netlink is forbidden it is never called.
+    With `at_once` it is also called now. If netlink is forbidden, it is never called.
     """
     loop = asyncio.get_running_loop()
     if loop not in _monitors:
@@ -121,7 +122,7 @@ def subscribe(subject: Subject[T], subscriber: Callable[[T], None], *, at_once: 
 
 
 def unsubscribe(subject: Subject[T], subscriber: Callable[[T], None]) -> None:
-    """Call it no more. The socket is closed with the last subscriber."""
+    """Stop calling `subscriber`. The netlink socket is closed when no subscriber is left."""
     for loop, monitor in list(_monitors.items()):
         if (followed := monitor.followed.get(subject)) is not None:
             followed.subscribers.pop(subscriber, None)
