@@ -7,5 +7,5 @@ from announcer.relay.protocol import COMMANDS, EVENTS
 
 
 def attach(link: Link, pid: int) -> Child[Command, Event]:
-    """The handle of a process from announcer/relay/launch.py."""
+    """Wrap the socket and pid that `launch.launch` returns in a handle for exchanging messages with the relay."""
     return Child(link, pid, COMMANDS, EVENTS)

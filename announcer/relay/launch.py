@@ -11,9 +11,10 @@ if TYPE_CHECKING:
 
 
 def launch(*, fork: bool = False) -> tuple[Link, int] | None:
-    """The socket and pid of the new process, or None if this one lacks NET_ADMIN. Raises OSError.
+    """Start the relay's process and return its socket and pid, or None without NET_ADMIN. Raises OSError.
 
-    With `fork`, both share memory. That is for a process that has started no thread and imported no large module.
+    With `fork`, the child shares memory with the caller, which must not have started threads or imported large
+    modules.
     """
     if not privileges.holds("NET_ADMIN"):
         return None

@@ -1,4 +1,8 @@
-"""Renews this node's connections in its neighbours' client lists, and measures the lists that this node keeps."""
+"""Refreshes this node's entries in its neighbours' client lists, and measures how full its own lists are.
+
+A client list is an nftables set that records other nodes' TCP connections, so that they can be reset if their node
+dies.
+"""
 
 import math
 from collections.abc import Callable, Generator, Iterator, Mapping
@@ -17,15 +21,21 @@ from announcer.relay.ruleset.unknown import TAGS
 from announcer.relay.table import Table
 
 FIRST_REFRESH_S: Final = 60.0
-"""After the rules have got their lists. Connections from before a start or an upgrade may be in no list until then."""
+"""The delay from the creation of the client lists until open connections are first reported to the neighbours.
+
+Until then, connections from before a start or an upgrade may be in no list.
+"""
 MEASURE_S: Final = 10.0
 MEASURE_SHARE: Final = 0.01
-"""Long lists are counted less often, so that counting takes at most this share of the time."""
+"""The largest fraction of time spent counting the entries of client lists. Long lists are counted less often."""
 _A_STEP: Final = 2000
 
 
 class ListKeeper:
-    """Call `check` every few seconds."""
+    """Schedules the refresh and the measurement of client lists, the nftables sets of other nodes' connections.
+
+    Call `check` every few seconds.
+    """
 
     def __init__(
         self, tables: Mapping[int, Table], report: Callable[[ClientListUsage], None], jobs: Jobs
@@ -34,14 +44,18 @@ class ListKeeper:
         self._report = report
         self._jobs = jobs
         self._refresh_at = math.inf
-        """Infinite without lists."""
+        """When to report this node's open connections to its neighbours again. Infinite without client lists."""
         self._measure_at = -math.inf
         self._reported = ClientListUsage()
         self._refused: dict[tuple[int, int], tuple[int, int, float]] = {}
-        """By IP version and list: its counter, its size, and until when a connection that it has refused may be missing."""
+        """The overflow state of each client list, by IP version and list number.
+
+        Each value has the last overflow counter, the list's capacity, and the time until which the list counts as
+        full.
+        """
 
     def check(self, now: float, *, measure: bool) -> None:
-        """Start the work that is due."""
+        """Start the jobs that refresh and, with `measure`, count the client lists, if they are due."""
         tables = {version: each for version, each in self._tables.items() if each.works and each.client_lists}
         if not tables:
             self._refresh_at = math.inf
@@ -74,7 +88,10 @@ class ListKeeper:
         self._measure_at = started + max(MEASURE_S, (monotonic() - started) / MEASURE_SHARE)
 
     def _has_refused(self, key: tuple[int, int], counter: int, size: int) -> bool:
-        """A refused connection that is still open is listed, or refused again, at its node's next refresh."""
+        """Whether a client list has overflowed so recently that an open connection may be missing from it.
+
+        That lasts for about one refresh interval, in which the connection is either added or overflows the list again.
+        """
         before, its_size, until = self._refused.get(key, (0, size, -math.inf))
         if size > its_size:
             until = -math.inf
@@ -85,7 +102,10 @@ class ListKeeper:
 
 
 def _refreshes(version: int, table: Table) -> Iterator[tuple[bytes, list[bytes]] | None]:
-    """Each open connection's next hop and note, and None for each pause. This node and its Pods die with it, so they need none."""
+    """Yield the next hop of each open connection, and the packet that renews it in that neighbour's client list.
+
+    Clients on this node or in its Pods are skipped, because they die with the node. None lets other jobs run.
+    """
     next_hops, outside = table.entries.next_hops(), {None, *table.entries.interfaces}
     with closing(KernelRoutes()) as routes:
         for ends in conntrack.waiting_clients(version, next_hops):

@@ -10,31 +10,34 @@ from typing import Annotated, Final, NamedTuple, TypeAlias
 Packed: TypeAlias = Annotated[bytes, (4, 16)]
 """An IPv4 or IPv6 address. All addresses of one entry have the same IP version."""
 Scope: TypeAlias = Annotated[bytes, (0, 4, 16)]
-"""The ServiceAddress for which a command about an endpoint holds. Empty means all of them.
+"""The packed Service address to which a command about an endpoint is limited. Empty means no limit.
 
-The speaker always gives one, because an EndpointSlice may list any address, also that of another namespace's Pod.
+The speaker always gives one, because an EndpointSlice may list any address, even that of another namespace's Pod.
 """
 InterfaceIndex: TypeAlias = Annotated[int, range(1, 2**31)]
 Version: TypeAlias = Annotated[int, (4, 6)]
 Port: TypeAlias = Annotated[int, range(2**16)]
 Death: TypeAlias = Annotated[int, range(1, 2**63)]
-"""The number that the speaker has given to one verdict on a node."""
+"""The ID that the speaker assigns each time a node is declared dead."""
 
 BUCKETS: Final = 4096
 MAX_MAPS: Final = 64
 """The most BucketMaps of one IP version."""
 HOP_BITS: Final = 10
-"""The size of a NeighbourNumber."""
+"""The width in bits of the number by which a BucketMap refers to a neighbour node."""
 CLIENT_LISTS: Final = 64
-"""The most client lists of one IP version."""
+"""The most client lists (nftables sets that record other nodes' TCP connections) of one IP version."""
 FULL_LIST_SIZE: Final = 65_535
-"""The most connections of one client list."""
+"""The maximum capacity of a client list, an nftables set that records other nodes' TCP connections."""
 NODE_NUMBERS: Final = range(1, 0x8000)
-"""Each node has one of these in the whole cluster. A packet carries that of the node at which its search began."""
+"""The range of the numbers that identify nodes across the cluster.
+
+A relayed packet carries the number of the node that began the search for its connection.
+"""
 
 
 class Segment(NamedTuple):
-    """Packets that arrive on this interface may be relayed, and proofs are answered there. Key: all fields."""
+    """Enables relaying, and replies to relay probes, for packets that arrive on this interface. Key: all fields."""
 
     interface: InterfaceIndex
     address: Packed
@@ -43,7 +46,10 @@ class Segment(NamedTuple):
 
 
 class ServiceAddress(NamedTuple):
-    """An address of a Service, with or without a next hop. Only its connections are counted, deleted or reset."""
+    """Registers a Service's address. Conntrack entries are counted or deleted by address only for registered ones.
+
+    The address need not have a NextHop.
+    """
 
     address: Packed
     present: bool = True
@@ -55,14 +61,17 @@ class NextHop(NamedTuple):
     interface: InterfaceIndex
     address: Packed
     via: Packed
-    """In a removal, any address of the same IP version."""
+    """The neighbour's address. With `present=False`, any address of the same IP version will do."""
     large: bool = False
     """Whether the relay group may have more than `ttl.SMALL_GROUP` members."""
     present: bool = True
 
 
 class Avoided(NamedTuple):
-    """A TCP SYN to `address` is relayed if kube-proxy picks `endpoint`, and there is a next hop. Key: both."""
+    """Relay a TCP SYN for `address` to the next hop, if there is one, when kube-proxy picks the Pod `endpoint`.
+
+    Key: address, endpoint.
+    """
 
     endpoint: Packed
     present: bool = True
@@ -70,7 +79,10 @@ class Avoided(NamedTuple):
 
 
 class SingleDatagrams(NamedTuple):
-    """A UDP datagram to this port is relayed like a SYN if kube-proxy picks an Avoided endpoint. Key: both."""
+    """Relay UDP datagrams for this address and port to another node when kube-proxy picks an `Avoided` endpoint.
+
+    Key: address, port.
+    """
 
     address: Packed
     port: Port
@@ -86,7 +98,7 @@ class Dropped(NamedTuple):
 
 
 class Rejected(NamedTuple):
-    """A TCP packet of an unknown connection to `address` gets a reset if kube-proxy picks `endpoint`. Key: both."""
+    """Reset an unknown TCP connection to `address` when kube-proxy picks `endpoint`. Key: address, endpoint."""
 
     endpoint: Packed
     present: bool = True
@@ -94,16 +106,19 @@ class Rejected(NamedTuple):
 
 
 class InGrace(NamedTuple):
-    """A silent node may have connections to this address. So TCP packets of unknown ones are dropped, and cause no reset."""
+    """Drop TCP packets of unknown connections to `address` instead of resetting them.
+
+    The connections may belong to an unreachable node that is still in its grace period.
+    """
 
     address: Packed
     present: bool = True
 
 
 class ClientList(NamedTuple):
-    """Other nodes' TCP connections to `address` are noted in the list with this number. Key: address.
+    """Record other nodes' TCP connections to `address` in the client list (an nftables set) with this number.
 
-    While there is any such entry, this node also tells each address's next hop of its own connections.
+    While any such entry exists, this node also reports its own connections to each address's next hop. Key: address.
     """
 
     address: Packed
@@ -112,13 +127,16 @@ class ClientList(NamedTuple):
 
 
 class ClientListSize(NamedTuple):
-    """Each client list has room for so many connections, from the next Commit on. Until then, the lists keep their size."""
+    """Set how many connections each client list can hold, from the next Commit on."""
 
     size: Annotated[int, range(1, FULL_LIST_SIZE + 1)]
 
 
 class Origin(NamedTuple):
-    """A search that began at the proven neighbour with this number returns to `via`. Key: IP version, number."""
+    """Maps a verified neighbour's node number to its address `via`. Key: IP version, number.
+
+    A relayed packet whose connection no node has is sent back by it, to the node that began the search.
+    """
 
     number: Annotated[int, NODE_NUMBERS]
     via: Packed
@@ -126,26 +144,29 @@ class Origin(NamedTuple):
 
 
 class OwnNumber(NamedTuple):
-    """This node's number, from the next Commit on. It is part of the rules, so a change writes them again."""
+    """Set the number that identifies this node in relayed packets, from the next Commit on.
+
+    The number is part of the rules' text, so a change rewrites the rules.
+    """
 
     number: Annotated[int, NODE_NUMBERS]
 
 
 class SpreadAddress(NamedTuple):
-    """Connections to `address` that arrive on `interface` are spread by a BucketMap. Key: interface, address."""
+    """Spread connections to `address` that arrive on `interface` over several nodes. Key: interface, address."""
 
     interface: InterfaceIndex
     address: Packed
     number: Annotated[int, range(MAX_MAPS + 1)] = 0
-    """That of the map. With 0 there is none, and only `without_endpoint` has an effect."""
+    """The number of the BucketMap to use. With 0 there is none, and only `without_endpoint` has an effect."""
     by_client: bool = False
-    """The hash leaves out the client's port."""
+    """Hash only the client's address and not its port, so that all its connections reach the same node."""
     without_endpoint: bool = False
-    """This node's kube-proxy would drop a new connection, so it is always passed on."""
+    """This node has no endpoint and its kube-proxy would drop new connections, so they are always relayed."""
     lingering: bool = False
-    """New connections are no longer spread, but open ones are still searched."""
+    """New connections are no longer spread, but packets of open ones are still relayed to the node that has them."""
     awaiting_map: bool = False
-    """The map is being computed. Packets of unknown connections are dropped meanwhile, instead of causing a reset."""
+    """The BucketMap is still being computed. Meanwhile, packets of unknown connections are dropped and not reset."""
     present: bool = True
 
 
@@ -159,7 +180,7 @@ class OtherPort(NamedTuple):
 
 
 class ServicePort(NamedTuple):
-    """A port of any Service of a SpreadAddress. Key: all fields."""
+    """A port that one of the Services of a SpreadAddress exposes. Key: all fields."""
 
     address: Packed
     protocol: Annotated[int, range(256)]
@@ -168,26 +189,27 @@ class ServicePort(NamedTuple):
 
 
 class PortsListed(NamedTuple):
-    """New connections to this SpreadAddress are spread only if they have a ServicePort."""
+    """Spread new connections to `address` only on the ports that have a ServicePort entry."""
 
     address: Packed
     present: bool = True
 
 
 class BucketMap(NamedTuple):
-    """This node's hops for each bucket. Key: version, number."""
+    """For each hash bucket of clients, the neighbours to which this node relays packets. Key: version, number."""
 
     version: Version
     number: Annotated[int, range(1, MAX_MAPS + 1)]
     hops: Annotated[bytes, (0, 4 * BUCKETS)] = b""
-    """32 bits for each bucket, in the host's order: the numbers of three neighbours, or 0. Empty in a removal.
+    """32 bits for each bucket, in host byte order, holding three neighbour numbers (0 for none).
 
-    From the lowest bits on they are the hop to the target, the first hop from there, and the hop round the group.
+    From the lowest bits up: the bucket's target node, the first node of the bucket's relay group, and the next node in
+    that group. An empty value removes the map.
     """
 
 
 class NeighbourNumber(NamedTuple):
-    """A proven neighbour as BucketMaps name it. Key: IP version, number."""
+    """Assigns the verified neighbour `via` the number by which BucketMaps refer to it. Key: IP version, number."""
 
     number: Annotated[int, range(1, 2**HOP_BITS)]
     via: Packed
@@ -195,10 +217,10 @@ class NeighbourNumber(NamedTuple):
 
 
 class Commit(NamedTuple):
-    """Apply the entries since the last Commit in one transaction. The answer is Applied.
+    """Apply the entries sent since the last Commit in one transaction. The reply is `Applied`.
 
-    With `replace` they are the whole state. Until the first such Commit, entries are ignored, an earlier
-    speaker's stay in the kernel, and only the rules are written.
+    With `replace`, they replace the whole state. Until the first Commit with `replace`, entries are ignored and only
+    the rules are written, so the previous speaker's set elements stay in the kernel.
     """
 
     serial: int
@@ -219,11 +241,11 @@ class DeleteFlows(NamedTuple):
 
     endpoint: Packed
     udp: bool = False
-    """Delete all such UDP entries too."""
+    """Also delete all UDP conntrack entries from `address` to `endpoint`."""
     tcp: bool = False
-    """Delete the other TCP entries too. Established connections are reset first, as by ResetConnections."""
+    """Also delete the TCP entries that have seen a reply. Open connections are reset first, as by ResetConnections."""
     unreplied_udp: bool = False
-    """Delete at least the UDP entries that have seen no reply."""
+    """Also delete the UDP entries that have seen no reply, even if `udp` is false."""
     address: Scope = b""
 
     def merged(self, other: "DeleteFlows") -> "DeleteFlows":
@@ -235,29 +257,32 @@ class DeleteFlows(NamedTuple):
 
 
 class DeleteClosed(NamedTuple):
-    """Delete the entries of closed or unanswered TCP connections that a later connection's packets have met. The answer is FlowsDeleted."""
+    """Delete the closed or unreplied TCP conntrack entries that a later connection with the same ports has hit.
+
+    The reply is `FlowsDeleted`.
+    """
 
     serial: int = 0
 
 
 class ListConnections(NamedTuple):
-    """Remember the TCP connections that are open now. ResetConnections for this death hits no others."""
+    """Take a snapshot of the open TCP connections. A ResetConnections with the same `death` resets only those."""
 
     death: Death
 
 
 class ResetConnections(NamedTuple):
-    """Reset the listed connections that lead to an endpoint, whichever address their clients chose.
+    """Reset the connections to `endpoint` in the snapshot of ListConnections, whatever their address before DNAT.
 
-    The answers are ConnectionsReset, if there are such connections.
+    The replies are `ConnectionsReset` events, if there are such connections.
     """
 
     death: Death
     endpoint: Packed
     port: Port = 0
-    """0 stands for all ports."""
+    """The endpoint's port, or 0 for all ports."""
     except_ports: tuple[Port, ...] = ()
-    """Connections from these ports are left alone."""
+    """Connections from these client ports are not reset."""
 
 
 class RefuseConnections(NamedTuple):
@@ -266,33 +291,37 @@ class RefuseConnections(NamedTuple):
     death: Death
     endpoint: Packed
     port: Port = 0
-    """0 stands for all ports."""
+    """The endpoint's port, or 0 for all ports."""
 
 
 class DeleteUnanswered(NamedTuple):
-    """Delete the unreplied TCP entries for which kube-proxy has picked an endpoint. Commands share passes over the table."""
+    """Delete the unreplied TCP conntrack entries that are DNATed to `endpoint`. Pending commands share one scan."""
 
     endpoint: Packed
     port: Port = 0
-    """0 stands for all ports."""
+    """The endpoint's port, or 0 for all ports."""
 
 
 class StopResets(NamedTuple):
-    """End the resets and refusals of one endpoint. Without `endpoint`, end all of this death, and forget its connections."""
+    """Cancel the ResetConnections and RefuseConnections of one endpoint.
+
+    Without `endpoint`, cancel all that belong to the node failure `death`, and discard its snapshot of connections.
+    """
 
     death: Death
     endpoint: Scope = b""
     port: Port = 0
 
     def covers(self, work: tuple[int, bytes, int]) -> bool:
-        """Whether it ends the work with this death, endpoint and port."""
+        """Whether this command cancels `work`, a reset or refusal given as (death, endpoint, port)."""
         return work == self if self.endpoint else work[0] == self.death
 
 
 class ProbeClients(NamedTuple):
-    """Send keepalive probes to the listed clients of the node with this number, and then forget them.
+    """Send TCP keepalive probes to the recorded clients of the dead node `node`, so that their ACKs get a reset.
 
-    The answers are ConnectionsReset with the fields of `order`. With `stop`, the probes end, and the clients stay listed.
+    The clients are then removed from the client lists. The replies are `ConnectionsReset` events with the fields of
+    `order`. With `stop`, probing is cancelled and the clients stay recorded.
     """
 
     node: Annotated[int, NODE_NUMBERS]
@@ -300,12 +329,15 @@ class ProbeClients(NamedTuple):
 
     @property
     def order(self) -> tuple[int, bytes, int]:
-        """The first fields of the answers. No endpoint has that address."""
+        """The (death, endpoint, port) that identify the `ConnectionsReset` replies to this command.
+
+        The endpoint is 0.0.0.0, which no Pod has, and the port holds the node's number.
+        """
         return 0, bytes(4), self.node
 
 
 class ReadCounters(NamedTuple):
-    """Ask for Counters. It is cheap."""
+    """Request a `Counters` event with the relay's packet counters, which are cheap to read."""
 
     serial: int = 0
     follow: bool = False
@@ -313,7 +345,7 @@ class ReadCounters(NamedTuple):
 
 
 class CountConnections(NamedTuple):
-    """Ask for Connections. It reads the whole conntrack table."""
+    """Request a `Connections` event with the number of established connections. It scans the whole conntrack table."""
 
     serial: int = 0
 
@@ -364,34 +396,41 @@ class Reason(StrEnum):
     """The kernel lacks a module, or refused the rules for another reason."""
     NO_KUBE_PROXY = "NoKubeProxyRules"
     IPVS = "KubeProxyIPVS"
-    """It turns off only parts. Earlier releases give it for the whole relay."""
+    """kube-proxy runs in IPVS mode, which disables parts of the relay. In earlier releases it disables all of it."""
     CILIUM = "CiliumReplacement"
     ANTREA = "AntreaProxyAll"
     CALICO = "CalicoEBPF"
     RELAY_OFF = "RelayOff"
     NO_RING = "NoRing"
-    """These two are given only for the resets."""
+    """RELAY_OFF and NO_RING are only used to explain why connection resets are unavailable."""
 
 
 OTHER_PROXIES: Final = frozenset({Reason.CILIUM, Reason.ANTREA, Reason.CALICO})
-"""Another proxy forwards the packets, whether or not kube-proxy has rules."""
+"""The reasons which mean that another proxy forwards Service traffic, whether or not kube-proxy has rules."""
 IPVS_MODE: Final = "ipvs"
-"""IPVS picks a backend after the rules have seen the packet. So only the second chance works in this `proxy_mode`."""
+"""The `proxy_mode` of kube-proxy's IPVS mode.
+
+IPVS picks a backend after the relay's rules have seen the packet. So connection relaying works, but Pod avoidance and
+spreading do not.
+"""
 
 
 class ResetLimit(StrEnum):
     """Why some connections to a dead node get no reset, although the rules work."""
 
     NO_CONNTRACK = "ConntrackUnreadable"
-    """No connection that this node forwards to a dead node is found."""
+    """Conntrack cannot be read, so the connections that this node forwards to a dead node cannot be found."""
     FLOWTABLE = "Flowtable"
-    """An offloaded connection skips the forward hook, where its reset is made."""
+    """A connection that is offloaded to a flowtable skips the forward hook, where its reset would be generated."""
     CILIUM = "CiliumDatapath"
-    """The connections between Pods may have no conntrack entry."""
+    """With Cilium's data path, connections between Pods may have no conntrack entry."""
 
 
 class Available(NamedTuple):
-    """The rules of this IP version are in the kernel, so proofs can be sent. Sent at the start and after Unavailable."""
+    """The relay's rules of this IP version are in the kernel, so relay probes can be sent.
+
+    The event is sent at the start, after `Unavailable`, and when a field changes.
+    """
 
     version: Version
     proxy_mode: str
@@ -401,7 +440,7 @@ class Available(NamedTuple):
     tee: bool = False
     """The kernel lacks `dup`, so the rules use the xtables target TEE."""
     proxy_missing: bool = False
-    """kube-proxy's rules have just gone, as when it changes its mode. The relay's stay for a while."""
+    """kube-proxy's rules have just disappeared, as when it changes its mode. The relay keeps its own for a while."""
     reset_limits: tuple[ResetLimit, ...] = ()
 
 
@@ -434,31 +473,37 @@ class FlowsDeleted(NamedTuple):
 
 
 class ConnectionsReset(NamedTuple):
-    """So many more clients have got a reset. The first fields are those of the ResetConnections, or 0 for a DeleteFlows."""
+    """Reports how many more connections were reset.
+
+    `death`, `endpoint` and `port` repeat the ResetConnections command. For a DeleteFlows, `death` and `port` are 0.
+    """
 
     death: int
     endpoint: Packed
     port: Port
     connections: int
     unanswered: int = 0
-    """So many have got none, because they answered no probe, or the rules could not be changed."""
+    """How many connections were not reset, because the client answered no probe or the rules could not be changed."""
 
 
 class Counters(NamedTuple):
-    """Packets of both IP versions since the process started. The numbers never fall."""
+    """The relay's packet counters since its process started, summed over both IP versions. They never decrease."""
 
     relayed: int = 0
-    """Second chance: packets of a connection that this node does not have, handed to the next hop."""
+    """Packets that were relayed to the next hop because this node does not have their connection."""
     second_choices: int = 0
-    """SYNs and single datagrams that were relayed because kube-proxy picked an avoided endpoint, or none for a spread address."""
+    """SYNs and UDP datagrams that were relayed so that another node's kube-proxy picks the endpoint.
+
+    The local kube-proxy had picked a Pod on an unreachable node, or no Pod for a spread address.
+    """
     unknown: int = 0
     """Packets whose connection no node of the relay group had."""
     dropped: int = 0
-    """First packets that were dropped because of a Dropped entry."""
+    """First packets of flows that were dropped because kube-proxy picked a dead node's Pod (see `Dropped`)."""
     spread: int = 0
-    """Packets that were handed to the target of their bucket, or passed on for lack of an endpoint."""
+    """Packets that spreading sent to their hash bucket's target node, or relayed for lack of a local endpoint."""
     held: int = 0
-    """Tagged packets whose connection no node had. They were dropped, so that they cause no reset."""
+    """Packets whose connection no node had, and that were dropped instead of reset because it may still be open."""
     refused: int = 0
     """SYNs that got a reset because of a RefuseConnections."""
 
@@ -468,22 +513,22 @@ class Connections(NamedTuple):
 
     serial: int
     established: int
-    """-1 if conntrack cannot be read."""
+    """The number of established connections, or -1 if conntrack cannot be read."""
 
 
 class ListUsage(NamedTuple):
-    """One client list."""
+    """The fill level of one client list, an nftables set that records other nodes' TCP connections."""
 
     version: Version
     number: Annotated[int, range(CLIENT_LISTS)]
     clients: int
     size: int
     full: bool
-    """It has no room now, or had none for a connection that may still be open."""
+    """Whether the list is full now, or recently had no room for a connection that may still be open."""
 
 
 class ClientListUsage(NamedTuple):
-    """All client lists. Sent with `ReadCounters.follow`, after a change."""
+    """The fill levels of all client lists. Sent after each change, once a ReadCounters has set `follow`."""
 
     lists: tuple[ListUsage, ...] = ()
 

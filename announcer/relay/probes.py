@@ -1,7 +1,8 @@
-"""The ICMP echo messages that probe other nodes. Kernels answer them, so they hold through a speaker's restart.
+"""The ICMP echo messages that probe other nodes. Kernels answer them, so they work while a speaker restarts.
 
-An echo shows that a node's kernel is alive. A proof shows that a relayed packet arrives there and is forwarded.
-A path proof shows the same for a client on a second network, whose packets a strict reverse path filter would drop.
+An echo shows that a node's kernel is alive. A relay probe (`Kind.PROOF`) shows that a relayed packet arrives there and
+is forwarded. A path probe (`Kind.PATH`) shows the same for a client on a secondary network, whose packets a strict
+reverse path filter would drop.
 """
 
 import struct
@@ -13,15 +14,19 @@ ECHO_REQUEST: Final = {4: 8, 6: 128}
 ECHO_REPLY: Final = {4: 0, 6: 129}
 
 FOREIGN: Final[dict[int, IPv4Address | IPv6Address]] = {4: IPv4Address("192.0.0.8"), 6: IPv6Address("100::8")}
-"""The source of a proof on the wire: the dummy address of RFC 7600, and one of the discard prefix of RFC 6666."""
+"""The source of relay probes: the IPv4 dummy address (RFC 7600), or an IPv6 discard address (RFC 6666)."""
 
 _MESSAGE: Final = struct.Struct("!BBHHH8s8s")
-"""Type, code, checksum, identifier, sequence number, tag, token. The other node's address follows, and a path proof's source."""
+"""The layout of a probe's ICMP message: type, code, checksum, identifier, sequence number, tag, token.
+
+The probed node's address follows, and for `Kind.PATH` also the probe's source address.
+"""
 TAG_OFFSET: Final = 8
 PROVEN: Final = b"prviingP"
-"""The tag of a proof's answer. Only the rules write it: if the sender's rules are gone, a proof is echoed unchanged.
+"""The payload tag of the reply to a relay probe.
 
-It is either proof's tag with two words swapped, so the checksum stays valid.
+Only the relay's nftables rules write it: if the sender's rules are gone, the probe is echoed unchanged. It equals the
+tag of `Kind.PROOF` or `Kind.PATH` with two 16-bit words swapped, so the checksum stays valid.
 """
 _OPENER: Final = b"vipringO"
 _BARE_ACK: Final = struct.pack("!HHIIBBHHH", 49152, 9, 0, 0, 5 << 4, 0x10, 1024, 0, 0)
@@ -30,7 +35,7 @@ _ICMP: Final = {4: 1, 6: 58}
 
 
 class Kind(Enum):
-    """The value is the tag that starts the payload. The rules know a proof by it."""
+    """The type of a probe. Its value starts the ICMP payload, where the nftables rules match it."""
 
     ECHO = b"vipringE"
     PROOF = b"vipringP"
@@ -49,15 +54,15 @@ class Probe(NamedTuple):
 
     kind: Kind
     address: bytes
-    """The other node's, packed."""
+    """The packed IP address of the probed node."""
     sequence: int
-    """16 bits."""
+    """The probe's 16-bit sequence number."""
     endpoint: EndpointAddress | None = None
-    """With this, the echo is a TCP SYN to an endpoint on the other node. A SYN-ACK or a reset answers it."""
+    """If set, the probe is a TCP SYN to this Pod on the probed node. A SYN-ACK or a reset counts as the reply."""
     service: bytes | None = None
-    """A Service's address, as the destination of a proof's firewall test. An answer has none."""
+    """The Service address for the `firewall_test` packet that precedes a relay probe. None in a reply."""
     source: bytes = b""
-    """The source address of a path proof."""
+    """For `Kind.PATH`, the probe's source address on the secondary network."""
 
 
 def version_of(address: bytes) -> int:
@@ -66,9 +71,10 @@ def version_of(address: bytes) -> int:
 
 
 def requests(probe: Probe, identifier: int, token: bytes) -> list[bytes]:
-    """The echo requests of a probe, in order. `token` is 8 random bytes.
+    """Build the ICMP echo requests of a probe, in sending order. `token` is 8 random bytes.
 
-    Conntrack never sees a proof. So a plain request goes first, and a stateful firewall then admits the proof's answer.
+    A relay probe leaves no conntrack entry. So a plain request precedes it, which makes a stateful firewall admit the
+    reply.
     """
     tags = [_OPENER, probe.kind.value] if probe.kind is Kind.PROOF else [probe.kind.value]
     return [_request(probe.address, (identifier, probe.sequence & 0xFFFF, tag, token)) for tag in tags]
@@ -76,22 +82,25 @@ def requests(probe: Probe, identifier: int, token: bytes) -> list[bytes]:
 
 def _request(address: bytes, fields: tuple[int, int, bytes, bytes]) -> bytes:
     version = version_of(address)
-    checksum = 0  # The kernel fills in that of ICMPv6.
+    checksum = 0  # The kernel fills in the checksum of ICMPv6.
     if version == 4:
         checksum = -int.from_bytes(_MESSAGE.pack(ECHO_REQUEST[4], 0, 0, *fields) + address) % 0xFFFF
     return _MESSAGE.pack(ECHO_REQUEST[version], 0, checksum, *fields) + address
 
 
 def proof(probe: Probe, own: bytes, request: bytes) -> bytes:
-    """The IP packet of a proof from this node's address `own`. `request` is the last of its `requests`.
+    """Build the IP packet of a relay probe from this node's address `own`. `request` is the last of `requests()`.
 
-    The route of such a packet stays with the neighbour when the rules change its destination. So they need no `dup` for it.
+    Such a packet stays routed to the neighbour when the rules rewrite its destination, so they need no `dup` for it.
     """
     return _icmp_packet(own, probe.address, request[:2] + bytes(2) + request[4:])
 
 
 def path_proof(probe: Probe, own: bytes, identifier: int, token: bytes) -> bytes:
-    """The IP packet of a path proof, to this node's address `own`. Send it by way of the neighbour, just after a proof."""
+    """Build the IP packet that tests relaying for a secondary network, from `probe.source` to this node (`own`).
+
+    Send it with the neighbour as next hop, just after an ordinary relay probe.
+    """
     version = version_of(own)
     fields = identifier, probe.sequence & 0xFFFF, Kind.PATH.value, token
     message = _MESSAGE.pack(ECHO_REQUEST[version], 0, 0, *fields) + probe.address + probe.source
@@ -99,7 +108,7 @@ def path_proof(probe: Probe, own: bytes, identifier: int, token: bytes) -> bytes
 
 
 def _icmp_packet(source: bytes, destination: bytes, message: bytes) -> bytes:
-    """Fills in the checksum of `message`, which must be 0."""
+    """Wrap an ICMP message in an IP packet and fill in its checksum, which must be 0 in `message`."""
     version = version_of(source)
     pseudo_header = b"" if version == 4 else source + destination + struct.pack("!HH", len(message), _ICMP[6])
     checksum = (-int.from_bytes(pseudo_header + message) % 0xFFFF).to_bytes(2)
@@ -107,19 +116,19 @@ def _icmp_packet(source: bytes, destination: bytes, message: bytes) -> bytes:
 
 
 def firewall_test(address: bytes) -> bytes:
-    """An IP packet with a TCP ACK from the foreign source, to send just before a proof. It never leaves the node.
+    """Build a TCP ACK that tests whether this node's output firewall passes relayed packets.
 
-    Output firewalls often pass all ICMP, but only tracked TCP, or only packets to other nodes. So `address` should be
-    a Service's. The rules send a proof only after this packet got through.
+    Send it just before a relay probe, which the rules let out only if the test got through. The test has the source
+    `FOREIGN` and never leaves the node. Output firewalls often pass all ICMP, but only tracked TCP, or only packets to
+    other nodes. So `address` should be a Service's.
 
-    The test uses port 9 and one Service's address for each interface, so it misses rules for other ports or
-    addresses.
+    The test uses port 9 and one Service's address for each interface, so it misses rules for other ports or addresses.
     """
     return ip_packet(FOREIGN[version_of(address)].packed, address, _TCP, 1, _BARE_ACK)
 
 
 def ip_packet(source: bytes, destination: bytes, protocol: int, ttl: int, payload: bytes) -> bytes:
-    """The kernel fills in the checksum of an IPv4 header."""
+    """Build an IPv4 or IPv6 packet. The checksum of an IPv4 header is left for the kernel to fill in."""
     if version_of(source) == 4:
         header = struct.pack("!BxH4xBB2x", 0x45, 20 + len(payload), ttl, protocol)
     else:

@@ -17,16 +17,18 @@ from announcer.relay.probettl import PROBE_TTL, TTL_OPTIONS
 _READS_A_CALL: Final = 256
 _RECEIVE_BYTES: Final = 128
 MAX_OPEN_SYNS: Final = 128
-"""Beyond this, the oldest unanswered SYN is given up.
-Each holds a file descriptor. With a lower value, a slow Pod's answer is missed sooner."""
+"""The most SYN probes in flight. Beyond it, the oldest is abandoned.
+
+Each holds a file descriptor. With a lower value, a slow Pod's reply is missed sooner.
+"""
 _SYN_TIMEOUT_MS: Final = 900
-"""The kernel gives up a SYN instead of retransmitting it."""
+"""The TCP_USER_TIMEOUT of a SYN probe. It is below 1 s, so that the kernel never retransmits the SYN."""
 
 
 class ProbeSocket:
-    """A non-blocking socket for one IP version, 4 or 6. Raises OSError if it cannot be opened.
+    """Sends ICMP and TCP SYN probes for one IP version without blocking. Raises OSError if it cannot be opened.
 
-    `refusals`: a SYN that is refused counts as answered.
+    With `refusals`, a SYN that gets a reset counts as answered.
     """
 
     def __init__(self, version: int, *, refusals: bool = True) -> None:

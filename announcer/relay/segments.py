@@ -36,7 +36,10 @@ class LocalSegment(NamedTuple):
 
 
 class Listing(NamedTuple):
-    """The segments at one moment. `addresses` also has those on interfaces that are down or otherwise left out."""
+    """A snapshot of this node's layer 2 segments, and of the interface state from which they were derived.
+
+    `addresses` also has the addresses of interfaces that are down or otherwise left out.
+    """
 
     segments: list[LocalSegment]
     addresses: frozenset[netlink.AddressSet]
@@ -44,22 +47,25 @@ class Listing(NamedTuple):
     """The name of each interface on which clients may arrive, with or without an address."""
     table: LinkTable | None = None
     assessed: Mapping[int, Assessment] = MappingProxyType({})
-    """By IP version."""
+    """The result of checking which interfaces are usable for announcements, by IP version."""
 
     @property
     def depends_on_routes(self) -> bool:
-        """Whether `routes_have_changed` can be true."""
+        """Whether the segments were derived from routes too, so that a route change can make this snapshot outdated."""
         return any(found.by_routes for found in self.assessed.values())
 
     def routes_have_changed(self) -> bool:
-        """Read the routes again if the segments depend on them. `is_outdated_by` misses such a change."""
+        """Whether a route change has made this snapshot outdated, which `is_outdated_by` does not detect.
+
+        The routes are read only if the segments depend on them.
+        """
         return self.table is not None and any(
             found.by_routes and read_assessment(self.table, version) != found
             for version, found in self.assessed.items()
         )
 
     def is_outdated_by(self, datagram: bytes) -> bool:
-        """Whether the kernel's notices may change the segments. Those about a Pod's interface do not."""
+        """Whether the netlink notifications in `datagram` may change the segments. Pod interfaces are ignored."""
         for notice in netlink.parse(datagram):
             match notice:
                 case netlink.LinkSet(link) if carries_announcements(link, _OF_PODS):
@@ -88,7 +94,7 @@ def local_segments() -> list[LocalSegment]:
 
 
 def listing() -> Listing:
-    """The `local_segments`, and what they depend on. Raises OSError."""
+    """Read this node's segments from the kernel, with the interfaces and addresses behind them. Raises OSError."""
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as route:
         route.settimeout(_TIMEOUT_S)
         links = [
@@ -124,7 +130,7 @@ def listing() -> Listing:
 
 
 SEGMENTS: Final = Subject(listing, lambda last, datagram: last is None or last.is_outdated_by(datagram))
-"""For `announcer.host.watch.subscribe`."""
+"""Pass this to `announcer.host.watch.subscribe` to watch the node's layer 2 segments."""
 
 
 def _has_prefix(address: IPv4Interface | IPv6Interface) -> bool:
@@ -132,7 +138,7 @@ def _has_prefix(address: IPv4Interface | IPv6Interface) -> bool:
 
 
 def _matters(notice: netlink.AddressSet, interfaces: Mapping[int, str]) -> bool:
-    """A host address may have an on-link route."""
+    """Whether an address can affect the node's segments. Even a /32 or /128 can, if it has an on-link route."""
     return _has_prefix(notice.address) or (
         notice.interface in interfaces and not notice.address.is_link_local
     )

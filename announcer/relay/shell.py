@@ -1,6 +1,7 @@
-"""The relay's process: the only one that keeps NET_ADMIN. It reads the speaker's commands and the kernel's answers.
+"""The relay's process, the only one that keeps NET_ADMIN. It applies the speaker's commands to netfilter.
 
-It touches nothing before its first command. It exits when the speaker hangs up or dies, and leaves the rules in place.
+It changes nothing before its first command. It exits when the speaker closes the channel or dies, and leaves the rules
+in place.
 """
 
 import math
@@ -46,11 +47,17 @@ from announcer.relay.table import Table
 CHECK_S: Final = 4.0
 """How often the node's rules and interfaces are checked for a change. Derived: a flushed table must be back within 5 s."""
 WAITING_CHECK_S: Final = 2.0
-"""The same while no table works. A higher value delays a booting speaker, which waits for kube-proxy's rules."""
+"""The interval between checks of the node's rules while the relay works for neither IP version.
+
+A higher value delays a starting speaker, which waits for kube-proxy's rules.
+"""
 PROXY_CHECK_S: Final = 0.25
-"""The same while kube-proxy's rules have just gone. They must be found again before the speaker gives up its addresses."""
+"""The interval between checks of the node's rules just after kube-proxy's have disappeared.
+
+Their return must be detected before the speaker gives up its addresses.
+"""
 COUNTERS_GAP_S: Final = 1.0
-"""Checks and Commits read the counters at most this often. Derived: with CHECK_S, they are at most 5 s old."""
+"""The minimum interval between automatic counter reads. Derived: with CHECK_S, counters are at most 5 s old."""
 QUICK_COUNT_S: Final = 0.3
 COUNT_SHARE: Final = 0.1
 """If a count of connections takes longer than QUICK_COUNT_S, requests are skipped so that counting takes this share of the time."""
@@ -73,22 +80,22 @@ class _Shell:
         others = OtherProxies()
         self._tables = {version: Table(version, self._channel.send, others) for version in (4, 6)}
         self._check_at: float | None = None
-        """None before the first Commit, and after Remove."""
+        """When to check the node's rules and interfaces next. None before the first Commit, and after Remove."""
         self._changes = HostChanges()
         self._has_worked = False
         """Whether there was a command or a job since memory was last released."""
         self._heap = Heap()
         self._counters_at = math.inf
-        """Infinite unless the speaker follows the counters."""
+        """The earliest time for the next automatic read of the counters. Infinite unless the speaker has subscribed."""
         self._sent_counters = Counters()
         self._staged: set[int] = set()
         """The IP versions that the next Commit changes."""
         self._deletions: dict[tuple[bytes, bytes], DeleteFlows] = {}
-        """The DeleteFlows that no job has begun, by address and endpoint."""
+        """The pending DeleteFlows commands, by Service address and endpoint."""
         self._deleting: Generator[None, None, Event] | None = None
-        """The latest job that has begun some."""
+        """The most recently started job that executes DeleteFlows commands."""
         self._count_at = -math.inf
-        """Earlier requests for a count are skipped. Infinite while one is under way."""
+        """CountConnections requests are ignored before this time. Infinite while a count is running."""
         self._jobs: deque[Generator[None, None, Event]] = deque()
         self._resetter = Resetter(self._channel.send, self._working_versions, self._prepare_resets)
         self._refuser = Refuser(self._resetter.jobs, self._prepare_refusals)
@@ -119,7 +126,7 @@ class _Shell:
                 self._check()
 
     def renew(self) -> None:
-        """Give the rules their whole lifetime, so that the next speaker has as long as possible to start."""
+        """Renew the rules' expiry timers before exit, so that the next speaker has as long as possible to start."""
         if self._check_at is not None:
             for table in self._tables.values():
                 table.sync(monotonic(), renew=True)
@@ -178,7 +185,8 @@ class _Shell:
             table.commit(replace=replace)
         staged, self._staged = self._staged, set()
         if len(staged) == 1 and not replace and self._check_at is not None:
-            # A verdict has several Commits in a row. The other table can wait for its usual check.
+            # A node failure causes several Commits in a row, so sync only the changed IP version. The other one can
+            # wait for its periodic check.
             self._sync([self._tables[staged.pop()]])
         else:
             self._check_at = math.inf
@@ -186,7 +194,7 @@ class _Shell:
 
     def _check(self) -> None:
         tables, now = self._tables.values(), monotonic()
-        # Without nf_tables, each question would run the node's modprobe.
+        # Skip the query if all tables have failed: without nf_tables, each one would run the node's modprobe.
         may_ask = not all(table.has_failed for table in tables)
         changed = may_ask and self._changes.take(sum(table.element_writes for table in tables))
         self._check_at = math.inf
@@ -197,7 +205,7 @@ class _Shell:
             self._heap.trim(now)
 
     def _sync(self, tables: Iterable[Table]) -> None:
-        """Bring these tables up to date. Then bring the next check forward if needed, and follow the counters."""
+        """Write these tables' changes to the kernel, schedule the next check, and send changed counters if subscribed."""
         for table in tables:
             table.sync(monotonic())
         interval_s = CHECK_S if self._working_versions() else WAITING_CHECK_S
@@ -224,9 +232,10 @@ class _Shell:
         return counted
 
     def _step(self) -> None:
-        """Do a little of the work on conntrack. Deleting goes before counting.
+        """Advance the current conntrack job by one step. Deletions have priority over counts.
 
-        A pass ends before the next begins. Otherwise a Service whose endpoints keep changing would hold up the others' deletions.
+        One deletion scan ends before the next begins. Otherwise a Service whose endpoints keep changing would hold up
+        the deletions of other Services.
         """
         if self._deletions and self._deleting not in self._jobs:
             asked, self._deletions = self._deletions, {}

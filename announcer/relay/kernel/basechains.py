@@ -12,18 +12,18 @@ from announcer.relay.ruleset import hooks
 from announcer.relay.ruleset.rules import TABLE
 
 _NUMBERS: Final = {"prerouting": 0, "forward": 2, "output": 3}
-"""enum nf_inet_hooks in linux/netfilter.h."""
+"""The numbers of the netfilter hooks, from enum nf_inet_hooks in linux/netfilter.h."""
 
 
 def present(kernel: Netfilter, version: int) -> frozenset[hooks.Hook]:
-    """Those that the relay's table has."""
+    """The optional base chains that currently exist in the relay's nftables table."""
     return frozenset(each for each in hooks.ALL if nftables.has_chain(kernel, version, TABLE, each.chain))
 
 
 def change(
     kernel: Netfilter, version: int, before: frozenset[hooks.Hook], after: frozenset[hooks.Hook]
 ) -> None:
-    """Turn one choice of chains into another, in one transaction."""
+    """Add and delete optional base chains in one transaction, to get from the set `before` to the set `after`."""
     requests = [nftables.chain_deletion(version, each.chain) for each in before - after]
     for each in after - before:
         place = attribute(1, _NUMBERS[each.hook].to_bytes(4)) + attribute(

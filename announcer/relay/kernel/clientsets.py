@@ -1,4 +1,7 @@
-"""Replaces and deletes the sets of announcer/relay/ruleset/clientrules.py. Failures raise OSError."""
+"""Saves, restores and deletes client lists, the nftables sets that record other nodes' TCP connections.
+
+announcer/relay/ruleset/clientrules.py declares them. Failures raise OSError.
+"""
 
 from collections.abc import Collection, Mapping
 from contextlib import closing, suppress
@@ -10,18 +13,18 @@ from announcer.relay.kernel.netlink import Netfilter
 from announcer.relay.ruleset import clientrules
 
 _PARTS: Final = 8
-"""A set is filled in so many transactions, because one that does not fit adds nothing."""
+"""The number of transactions in which a set is refilled. A transaction that overflows the set adds nothing."""
 
 
 def lists_among(sizes: Mapping[str, int]) -> dict[str, int]:
-    """Those of a table's sets that are client lists."""
+    """Filter a mapping from set names to sizes, keeping only the client lists (the sets `clients_NN`)."""
     return {name: size for name, size in sizes.items() if name.startswith(clientrules.PREFIX)}
 
 
 def save(version: int, sizes: Mapping[str, int]) -> dict[str, dict[bytes, int]]:
-    """At most so many elements of each set, each with its remaining milliseconds.
+    """Read up to `sizes[name]` elements of each nftables set, each with its remaining lifetime in milliseconds.
 
-    They are not renewed, or a cluster whose namespaces keep changing would never forget a client.
+    Lifetimes are not reset. Otherwise a cluster whose namespaces keep changing would never expire a client.
     """
     saved = {}
     for name, size in sizes.items():
@@ -33,7 +36,7 @@ def save(version: int, sizes: Mapping[str, int]) -> dict[str, dict[bytes, int]]:
 
 
 def restore(kernel: Netfilter, version: int, saved: Mapping[str, Mapping[bytes, int]]) -> None:
-    """Add what `save` has returned, as far as new connections have left room. Never raises."""
+    """Add the elements that `save` returned back to their sets, as far as there is still room. Never raises."""
     for name, keys in saved.items():
         rest = iter(keys.items())
         with suppress(OSError):
@@ -42,7 +45,7 @@ def restore(kernel: Netfilter, version: int, saved: Mapping[str, Mapping[bytes, 
 
 
 def delete_unused(kernel: Netfilter, version: int, lists: Collection[int]) -> None:
-    """Delete all other lists. No rule or element may name them."""
+    """Delete the client lists whose numbers are not in `lists`. No rule or map element may still refer to them."""
     unused = lists_among(nftables.set_sizes(kernel, version)).keys() - set(map(clientrules.name, lists))
     if unused:
         nftables.delete_sets(kernel, version, unused)

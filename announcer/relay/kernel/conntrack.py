@@ -1,6 +1,7 @@
-"""Lists, counts and deletes conntrack entries: linux/netfilter/nfnetlink_conntrack.h.
+"""Lists, counts and deletes conntrack entries by netlink (linux/netfilter/nfnetlink_conntrack.h).
 
-A large table takes seconds to read. So these are generators that pause often, and a Commit never waits for them.
+A large table takes seconds to read. So the scans are generators that yield often, and never delay a change of the
+rules.
 """
 
 import struct
@@ -22,29 +23,35 @@ _SEEN_REPLY, _ASSURED, _DNAT = 0x2, 0x4, 0x20
 _TCP, _UDP = b"\x06", b"\x11"
 _ESTABLISHED: Final = b"\x03"
 _HALF_CLOSED: Final = (b"\x04", b"\x05")
-"""FIN_WAIT and CLOSE_WAIT."""
+"""Conntrack's TCP states FIN_WAIT and CLOSE_WAIT."""
 _CLIENT_FLAGS, _CLOSED_FIRST = 4, 0x04
 _CLOSED: Final = (b"\x07", b"\x08")
-"""TIME_WAIT and CLOSE."""
+"""Conntrack's TCP states TIME_WAIT and CLOSE."""
 _ADDRESSES: Final = {4: (1, 2), 6: (3, 4)}
-"""The attributes of a tuple's source and destination."""
+"""The netlink attribute types of a conntrack tuple's source and destination address, by IP version."""
 _ENTRIES_A_STEP: Final = 200
-"""Entries that are read between two pauses. With a higher value, a Commit waits longer for its turn."""
+"""How many conntrack entries a scan reads before it yields. A higher value delays the speaker's commands."""
 _TUPLES: Final = {4: struct.Struct("8x4s4x4s8xc7x4s4x4s"), 6: struct.Struct("8x16s4x16s8xc7x4s4x4s")}
-"""A tuple's addresses, protocol and padded ports, in the kernel's order. Decoding each attribute would take twice as long."""
+"""The layout of an encoded conntrack tuple by IP version: addresses, protocol and padded ports.
+
+It relies on the kernel's attribute order, because decoding each attribute would take twice as long.
+"""
 _RECORDS_A_STEP: Final = 5000
 
 
 class Connection(NamedTuple):
-    """A TCP entry. Each end is an address, a port, and two bytes of padding, as in the keys of a set."""
+    """The conntrack entry of a TCP connection.
+
+    `endpoint`, `client` and `server` are each an address, a port and two bytes of padding, as in nftables set keys.
+    """
 
     endpoint: bytes
     """The server after kube-proxy's DNAT."""
     client: bytes
     server: bytes
-    """As the client sees it."""
+    """The address and port that the client connected to, before DNAT."""
     number: bytes
-    """The entry's id. A later entry with the same ports may get it too, so compare the endpoint as well."""
+    """The conntrack entry's ID. A later entry with the same ports may reuse it, so compare `endpoint` as well."""
     zone: bytes
 
     @property
@@ -54,7 +61,7 @@ class Connection(NamedTuple):
 
     @property
     def key(self) -> bytes:
-        """The ends of the client's packets after DNAT."""
+        """The connection's nftables set key: the source and destination of the client's packets after DNAT."""
         return self.client + self.endpoint
 
     @property
@@ -72,17 +79,17 @@ _RECORDS: Final = {4: struct.Struct("8s8s8s4s2s"), 6: struct.Struct("20s20s20s4s
 
 
 class Listing:
-    """Connections in 30 bytes each, or 66 with IPv6."""
+    """A compact snapshot of conntrack's TCP connections, with 30 bytes for each, or 66 for IPv6."""
 
     def __init__(self) -> None:
         self._records = {version: bytearray() for version in _RECORDS}
 
     def add(self, version: int, connection: Connection) -> None:
-        """Add one."""
+        """Append a connection to the snapshot."""
         self._records[version] += b"".join(connection)
 
     def leading_to(self, endpoints: Collection[bytes]) -> Iterator[Connection | None]:
-        """Those whose endpoint has one of these addresses, and None for each pause."""
+        """Yield the connections that lead to `endpoints` after DNAT, and None at times to let other jobs run."""
         for version in set(map(version_of, endpoints)):
             for number, fields in enumerate(_RECORDS[version].iter_unpack(self._records[version]), 1):
                 if not number % _RECORDS_A_STEP:
@@ -92,7 +99,7 @@ class Listing:
 
 
 def is_readable(kernel: Netfilter) -> bool:
-    """Whether the kernel answers a question for one entry. That needs the module nf_conntrack_netlink."""
+    """Whether conntrack can be queried by netlink, which needs the module nf_conntrack_netlink."""
     try:
         kernel.ask(Request(_GET, 4, _tuple_of(bytes(16), 4)))
     except OSError as error:
@@ -105,7 +112,7 @@ def count_connections(
 ) -> Generator[None, None, Connections]:
     """Count the established TCP connections to these addresses, which are given by IP version."""
     count = 0
-    # IPVS writes its backend into an entry's reply tuple, but sets no bit for that.
+    # IPVS writes its backend into an entry's reply tuple without setting the DNAT status bit.
     status = _ASSURED if kubeproxy.uses_ipvs() else _DNAT | _ASSURED
     try:
         for version, known in addresses.items():
@@ -120,7 +127,10 @@ def count_connections(
 
 
 def waiting_clients(version: int, addresses: Container[bytes]) -> Iterator[tuple[bytes, bytes] | None]:
-    """The client and the server of each connection to these addresses that the server has not closed, and None for each pause."""
+    """Yield (client, server) for each TCP connection to `addresses` that the server has not closed.
+
+    None is yielded at times to let other jobs run.
+    """
     for fields in _entries(version, _ASSURED, _ASSURED, addresses=addresses):
         if fields is None:
             yield None
@@ -140,7 +150,7 @@ def is_established(fields: Mapping[int, bytes]) -> bool:
 
 
 def _tcp_state(fields: Mapping[int, bytes]) -> bytes:
-    """The kernel omits the state of an entry that is offloaded to a flowtable."""
+    """The TCP state of a conntrack entry. One that is offloaded to a flowtable has none, and counts as established."""
     return attributes(attributes(fields[_PROTOCOL_INFO])[1])[1] if _PROTOCOL_INFO in fields else _ESTABLISHED
 
 
@@ -149,9 +159,10 @@ def delete_flows(
     addresses: Mapping[int, Container[bytes]],
     reset: Callable[[Connection], None],
 ) -> Generator[None, None, FlowsDeleted]:
-    """Obey these commands in one pass. Their keys are their address and endpoint. Only entries to `addresses` count.
+    """Execute the DeleteFlows commands in `asked` with one scan of the conntrack table.
 
-    `reset` gets the open TCP connections, and must delete their entries.
+    `asked` is keyed by Service address and endpoint. Only entries to `addresses` are considered. Open TCP connections
+    are passed to `reset`, which must delete their entries.
     """
 
     def is_meant(command: DeleteFlows | None, protocol: bytes, fields: Mapping[int, bytes]) -> bool:
@@ -181,9 +192,9 @@ def delete_flows(
 
 
 def list_connections(versions: Iterable[int]) -> Generator[None, None, Listing]:
-    """All TCP entries whose handshake is complete. After an error, those that were read until then.
+    """Take a snapshot of all TCP conntrack entries whose handshake is complete.
 
-    announcer/relay/resetting/resetlimits.py reports a table that cannot be read.
+    After a read error the snapshot is partial. announcer/relay/resetting/resetlimits.py reports an unreadable table.
     """
     listing = Listing()
     for version in versions:
@@ -197,7 +208,7 @@ def list_connections(versions: Iterable[int]) -> Generator[None, None, Listing]:
 
 
 def delete_unanswered(endpoints: Collection[tuple[bytes, int]]) -> Generator[None, None, None]:
-    """Delete the unreplied TCP entries that DNAT leads to these addresses and ports. Port 0 stands for all."""
+    """Delete the unreplied TCP conntrack entries that are DNATed to these addresses and ports. Port 0 matches all."""
     with suppress(OSError), closing(Netfilter()) as kernel:
         for version in {version_of(address) for address, _ in endpoints}:
             for fields in _entries(version, _DNAT, _DNAT | _SEEN_REPLY):
@@ -212,9 +223,9 @@ def delete_unanswered(endpoints: Collection[tuple[bytes, int]]) -> Generator[Non
 
 
 def reply_if_open(kernel: Netfilter, connection: Connection) -> tuple[bytes, bytes] | None:
-    """The source and destination of the server's packets before NAT.
+    """The connection's reply tuple: the source and destination of the server's packets before NAT.
 
-    None unless this very entry still exists, and its client may be waiting for the server.
+    Returns None if the conntrack entry is gone or replaced, or if the connection is not open.
     """
     fields = _find(kernel, connection)
     if fields is None or not _is_open(fields):
@@ -224,7 +235,7 @@ def reply_if_open(kernel: Netfilter, connection: Connection) -> tuple[bytes, byt
 
 
 def delete(kernel: Netfilter, connection: Connection, *, if_unanswered: bool = False) -> None:
-    """Delete this very entry, if it still exists."""
+    """Delete the connection's conntrack entry if it still exists. With `if_unanswered`, only if it saw no reply."""
     with suppress(FileNotFoundError):
         fields = _find(kernel, connection)
         if fields is not None and not (if_unanswered and _is_answered(fields)):
@@ -232,9 +243,10 @@ def delete(kernel: Netfilter, connection: Connection, *, if_unanswered: bool = F
 
 
 def delete_closed(versions: Iterable[int]) -> Generator[None, None, FlowsDeleted]:
-    """Delete the closed or unanswered TCP entries that packets did not fit. Until they expire, such packets get no reset.
+    """Delete the closed or unreplied TCP conntrack entries that another connection's packets have collided with.
 
-    Other closed entries stay, because they keep SNAT from reusing a port that a Pod still has in TIME_WAIT.
+    While such an entry exists, those packets get no reset. Other closed entries stay, because they keep SNAT from
+    reusing a port that a Pod still has in TIME_WAIT.
     """
     deleted = 0
     for version in versions:
@@ -252,7 +264,10 @@ def delete_closed(versions: Iterable[int]) -> Generator[None, None, FlowsDeleted
 
 
 def _tuple_of(key: bytes, version: int) -> bytes:
-    """A set's key has a source and a destination. Each is an address, a port, and two bytes of padding."""
+    """Encode an nftables set key as the netlink attribute of a TCP conntrack entry's original tuple.
+
+    The key has a source and a destination. Each is an address, a port, and two bytes of padding.
+    """
     ends = key[: len(key) // 2], key[len(key) // 2 :]
     addresses = b"".join(map(attribute, _ADDRESSES[version], (end[:-4] for end in ends)))
     ports = attribute(1, _TCP) + b"".join(map(attribute, (2, 3), (end[-4:-2] for end in ends)))
@@ -264,13 +279,13 @@ def _is_answered(fields: Mapping[int, bytes]) -> bool:
 
 
 def _is_open(fields: Mapping[int, bytes]) -> bool:
-    """A client that has closed only its own direction still waits."""
+    """Whether a TCP conntrack entry has seen a reply and is not closed. A half-closed one counts as open."""
     return _is_answered(fields) and _tcp_state(fields) not in _CLOSED
 
 
 def _find(kernel: Netfilter, connection: Connection) -> Mapping[int, bytes] | None:
     version = connection.version
-    # A kernel without zones refuses that attribute.
+    # Omit the default zone 0, because a kernel without conntrack zones rejects the attribute.
     zone = attribute(_ZONE, connection.zone) if any(connection.zone) else b""
     try:
         (entry,) = kernel.ask(
@@ -296,23 +311,26 @@ def _entries(
     protocols: Container[bytes] = (_TCP,),
     addresses: Container[bytes] | None = None,
 ) -> Iterator[Mapping[int, bytes] | None]:
-    """The entries to `addresses`, or to any, whose bits of status in `mask` are these. None stands for a pause."""
+    """Yield the conntrack entries whose status bits under `mask` equal `status`, optionally only to `addresses`.
+
+    None is yielded at times to let other jobs run.
+    """
     only = attribute(_STATUS, status.to_bytes(4)) + attribute(_STATUS_MASK, mask.to_bytes(4))
     unpack = _TUPLES[version].unpack_from
     with closing(Netfilter()) as kernel:
         for number, entry in enumerate(kernel.dump(Request(_GET, version, only)), 1):
             if not number % _ENTRIES_A_STEP:
                 yield None
-            # The original tuple comes first. Its protocol has the same place in tuples without ports.
+            # The original tuple is the first attribute. Its protocol is at the same offset even if it has no ports.
             _, address, protocol, _, _ = unpack(entry, 4)
             if protocol in protocols and (addresses is None or address in addresses):
                 fields = attributes(entry)
-                # Kernels before 5.15 ignore the filter.
+                # Check the status again, because kernels before 5.15 ignore the dump's status filter.
                 if int.from_bytes(fields[_STATUS]) & mask == status:
                     yield fields
 
 
 def _delete(kernel: Netfilter, version: int, fields: Mapping[int, bytes]) -> None:
-    # The id spares a newer entry with the same ports.
+    # Passing the entry's ID prevents the deletion of a newer entry with the same ports.
     which = b"".join(attribute(kind, fields[kind]) for kind in (_ID, _ZONE) if kind in fields)
     kernel.ask(Request(_DELETE, version, attribute(_ORIGINAL | NESTED, fields[_ORIGINAL]) + which))

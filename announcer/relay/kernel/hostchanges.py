@@ -1,6 +1,7 @@
-"""Tells whether the node's rules or interfaces have changed, without reading them.
+"""Detects changes of the node's netfilter rules or interfaces, without reading them.
 
-It does not subscribe to nftables' notices, because the kernel would then encode every rule that kube-proxy writes.
+It does not subscribe to nftables notifications, because the kernel would then encode every rule that kube-proxy
+writes.
 """
 
 from announcer.host.notices import LINKS, Notices
@@ -9,7 +10,7 @@ from announcer.relay.kernel.netlink import FAMILY, Netfilter
 
 
 class HostChanges:
-    """One serves both IP versions. It opens its sockets at the first call."""
+    """Detects changes of the node's netfilter rules and interfaces, for both IP versions. Opens its sockets lazily."""
 
     def __init__(self) -> None:
         self._links = Notices(LINKS)
@@ -17,7 +18,7 @@ class HostChanges:
         self._rules: object = None
 
     def take(self, own_transactions: int) -> bool:
-        """Whether anything may have changed since the last call. Call it before reading the rules. Never raises.
+        """Whether rules or interfaces may have changed since the last call. Call it before reading them. Never raises.
 
         `own_transactions` is the total of this process's transactions that are to be ignored.
         """

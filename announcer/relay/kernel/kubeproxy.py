@@ -24,14 +24,20 @@ _INFO: Final = struct.Struct("32s48xI")
 """struct ipt_getinfo: the table's name, and the size of its rules."""
 _ENTRIES: Final = struct.Struct("32sI0Q")
 _ONLY_IN_IPTABLES_MODE: Final = b"kubernetes externally-visible service portals"
-"""The comment of the jumps to KUBE-EXTERNAL-SERVICES in the table `filter`, which is far smaller than `nat`."""
+"""A rule comment that identifies kube-proxy's iptables mode.
+
+It is on the jumps to KUBE-EXTERNAL-SERVICES in the table `filter`, which is far cheaper to read than `nat`.
+"""
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def proxy_mode(kernel: Netfilter, version: int) -> str | None:
-    """nftables, iptables-nft, iptables-legacy, IPVS, or None if kube-proxy has no rules. Raises OSError."""
-    # kube-proxy leaves its iptables rules behind when it changes to IPVS mode, so this question comes first.
+    """Detect kube-proxy's mode: nftables, iptables-nft, iptables-legacy or ipvs.
+
+    Returns None if kube-proxy has no rules. Raises OSError.
+    """
+    # Check for IPVS first, because kube-proxy leaves its iptables rules behind when it changes to IPVS mode.
     if uses_ipvs():
         return IPVS_MODE
     if rules_of(kernel, version, "kube-proxy", "services"):
@@ -47,8 +53,8 @@ def proxy_mode(kernel: Netfilter, version: int) -> str | None:
 def uses_ipvs() -> bool:
     """Whether kube-proxy runs in IPVS mode, or has done so since the node booted.
 
-    The interface exists before kube-proxy has added all Services. With many of them, a booting speaker may
-    therefore announce before all are forwarded.
+    This tests for kube-ipvs0, which exists before kube-proxy has added all Services. With many Services, a starting
+    speaker may therefore announce addresses that are not forwarded yet.
     """
     return index_of(IPVS) is not None
 
@@ -62,13 +68,16 @@ def legacy_table_has(version: int, table: _SearchedTable, text: bytes, *, beside
 
 
 def legacy_sizes(version: int) -> object:
-    """A value that differs whenever a result of `legacy_table_has` does. Raises OSError."""
+    """A cheap fingerprint of the iptables-legacy tables that `legacy_table_has` searches. Raises OSError.
+
+    It changes whenever a result of that function does.
+    """
     tables = _legacy_tables(version)
     return tables, [_legacy_info(version, each) for each in _SEARCHED_TABLES if each in tables]
 
 
 def _legacy_tables(version: int) -> set[str]:
-    """Asking for a table that is not among these would run the node's modprobe, and create the table."""
+    """The names of the loaded iptables-legacy tables. Querying any other would run modprobe and create the table."""
     try:
         return set(read_short(_LEGACY_TABLES[version]).decode().split())
     except OSError:
@@ -81,13 +90,16 @@ def _legacy_info(version: int, table: str) -> bytes:
 
 @lru_cache(maxsize=4)
 def _has_legacy_rules(version: int, info: bytes, text: bytes) -> bool:
-    """The rules are read again only when their number or size changes."""
+    """Whether the iptables-legacy table that `info` describes contains `text`.
+
+    The result is cached, so the rules are read again only when their number or size changes.
+    """
     table, size = _INFO.unpack(info)
     return text in _legacy_option(version, _GET_ENTRIES, _ENTRIES.pack(table, size) + bytes(size))
 
 
 def _legacy_option(version: int, option: int, question: bytes) -> bytes:
-    """getsockopt(2) with input, which Python's method cannot pass."""
+    """Call getsockopt(2) with `question` as the input buffer, which `socket.getsockopt` cannot do."""
     buffer = ctypes.create_string_buffer(question, len(question))
     length = ctypes.c_uint(len(question))
     with closing(socket.socket(FAMILY[version], socket.SOCK_DGRAM)) as asker:

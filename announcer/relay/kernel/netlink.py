@@ -25,7 +25,7 @@ _TIMEOUT_S: Final = 5.0
 
 
 class Request(NamedTuple):
-    """`kind` is the subsystem's number times 256 plus the message's number."""
+    """A netlink request to netfilter. `kind` is the subsystem's number times 256, plus the message type."""
 
     kind: int
     version: int
@@ -39,7 +39,7 @@ def name(kind: int, text: str) -> bytes:
 
 
 class Netfilter:
-    """A blocking netlink socket. Answers are returned as their attributes' bytes."""
+    """A blocking netlink socket to netfilter. Each reply is returned as its undecoded attributes."""
 
     def __init__(self) -> None:
         self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_NETFILTER)
@@ -69,7 +69,8 @@ class Netfilter:
         self._sequence += 1
         data = b"".join(map(self._encode, requests))
         if len(data) > _RECEIVE_BYTES:
-            # A transaction is one datagram. In a user namespace only the first option works, up to net.core.wmem_max.
+            # Enlarge the send buffer, because a transaction is one datagram. In a user namespace only SO_SNDBUF works,
+            # up to net.core.wmem_max.
             for option in (socket.SO_SNDBUF, SO_SNDBUFFORCE):
                 with suppress(PermissionError):
                     self._socket.setsockopt(socket.SOL_SOCKET, option, len(data))

@@ -41,7 +41,7 @@ _DELETE_OBJECT: Final = 0xA14
 _COUNTER_OBJECT: Final = 1
 OWN_TABLE: Final = name(1, TABLE)
 _ELEMENTS_A_MESSAGE: Final = 600
-"""Their attribute has a length of 16 bits, and an element has up to 108 bytes."""
+"""The most set elements in one netlink message. Their list has a 16-bit length, and each takes up to 108 bytes."""
 DROP, _JUMP, GOTO = (code.to_bytes(4, signed=True) for code in (0, -3, -4))
 _NO_LIBRARY: Final = 2
 
@@ -55,9 +55,9 @@ class LibraryCrashedError(OSError):
 
 
 def run_script(script: str) -> None:
-    """Run nft commands for one IP version as one transaction. Raises NoLibraryError too.
+    """Run nft commands for one IP version as one transaction. Raises OSError or NoLibraryError.
 
-    A short-lived fork loads the library, so that its megabytes do not stay in this process.
+    A short-lived fork loads libnftables, so that its megabytes do not stay in this process.
     """
     reader, writer = os.pipe()
     with open(reader, "rb") as errors:
@@ -97,7 +97,10 @@ def _call_library(script: str) -> int:
 def write(
     kernel: Netfilter, version: int, changes: Iterable[Change | Request], timeouts: Mapping[str, float]
 ) -> None:
-    """Change elements in one transaction. Renew the one element of each set in `timeouts`, for so many seconds."""
+    """Apply changes of set elements in one transaction.
+
+    `timeouts` maps the names of single-element sets to seconds. Each such element is renewed for that long.
+    """
     requests: list[Request] = []
     for change in changes:
         if isinstance(change, Request):
@@ -118,7 +121,7 @@ def write(
 
 
 def expiring(version: int, set_name: str, keys: Mapping[bytes, int]) -> Iterator[Request]:
-    """The requests that add elements, each for so many milliseconds."""
+    """Build the requests that add expiring elements to a set. `keys` maps each key to its timeout in milliseconds."""
     encoded = [
         attribute(1 | NESTED, attribute(1 | NESTED, attribute(1, key)) + attribute(4, ms.to_bytes(8)))
         for key, ms in keys.items()
@@ -127,7 +130,10 @@ def expiring(version: int, set_name: str, keys: Mapping[bytes, int]) -> Iterator
 
 
 def _encoded(elements: Sequence[tuple[bytes, bytes]], *, jumps: bool = False) -> list[bytes]:
-    """All keys of a set have one length, and all values one that is a multiple of 4. So their headers are built once."""
+    """Encode (key, value) pairs as netlink set elements. With `jumps`, the values are names of chains to jump to.
+
+    The headers are built only once. So all keys must have the same length, and so must all values, a multiple of 4.
+    """
     if not elements:
         return []
     if jumps:
@@ -169,7 +175,7 @@ def new_rule(version: int, chain: str, expressions: bytes) -> Request:
 
 
 def expression(kind: str, data: bytes) -> bytes:
-    """One expression of a rule."""
+    """Encode one expression of an nftables rule as a netlink attribute."""
     return attribute(1 | NESTED, name(1, kind) + attribute(2 | NESTED, data))
 
 
@@ -201,7 +207,10 @@ def delete_table(kernel: Netfilter, version: int) -> None:
 
 
 def fingerprint(kernel: Netfilter, version: int) -> list[bytes]:
-    """The relay's table and its rules, or nothing. A table that was loaded from a saved ruleset has another handle."""
+    """Dump the relay's table and its rules, to detect changes by other programs. Empty if the table is missing.
+
+    A table that was reloaded from a saved ruleset also differs, because it has another handle.
+    """
     try:
         return kernel.ask(Request(_GET_TABLE, version, OWN_TABLE)) + list(
             kernel.dump(Request(_GET_RULE, version, OWN_TABLE))
@@ -222,7 +231,10 @@ def counters(kernel: Netfilter, version: int) -> dict[str, int]:
 
 @lru_cache(maxsize=32 + 2 * CLIENT_LISTS)
 def _counter(message: bytes) -> tuple[str, int] | None:
-    """Most counters stand still, so their messages repeat."""
+    """Decode an nftables object as (counter name, packets), or None if it is no counter.
+
+    The result is cached, because most counters do not change between reads.
+    """
     fields = attributes(message)
     if int.from_bytes(fields[3]) != _COUNTER_OBJECT:
         return None
@@ -238,7 +250,7 @@ def has_set(kernel: Netfilter, version: int, set_name: str) -> bool:
 
 
 def set_sizes(kernel: Netfilter, version: int) -> dict[str, int]:
-    """The size of each set of the relay's table, or 0."""
+    """The declared capacity of each set in the relay's table, or 0 for a set that declares none."""
     try:
         found = [attributes(each) for each in kernel.dump(Request(_GET_SET, version, OWN_TABLE))]
     except FileNotFoundError:
@@ -261,7 +273,7 @@ def has_element(kernel: Netfilter, version: int, set_name: str, key: bytes) -> b
 
 
 def read(kernel: Netfilter, version: int, set_name: str) -> Change:
-    """The change that gives a set the elements that this one of the relay's table has."""
+    """Read a set of the relay's table, as a `Change` that flushes the set and adds its current elements."""
     return Change(set_name, True, [], list(elements(kernel, version, set_name)))
 
 
@@ -274,13 +286,13 @@ def elements(kernel: Netfilter, version: int, set_name: str) -> Iterator[tuple[b
 
 
 def lifetimes(kernel: Netfilter, version: int, set_name: str) -> Iterator[tuple[bytes, int]]:
-    """The keys of a set with a timeout, each with the milliseconds that remain to it."""
+    """Yield each key of a set with timeouts, with its remaining lifetime in milliseconds."""
     for element in map(attributes, undecoded_elements(kernel, version, set_name)):
         yield attributes(element[1])[1], int.from_bytes(element.get(5, b""))
 
 
 def undecoded_elements(kernel: Netfilter, version: int, set_name: str) -> Iterator[bytes]:
-    """The attributes of each element."""
+    """Yield the raw netlink attributes of each element of a set in the relay's table."""
     for message in kernel.dump(Request(_GET_ELEMENTS, version, OWN_TABLE + name(2, set_name))):
         listed, start = attributes(message).get(3, b""), 0
         while start < len(listed):

@@ -1,6 +1,7 @@
-"""Finds another proxy that forwards the Services' packets, before kube-proxy or without it. It only reads.
+"""Detects a service proxy that bypasses or replaces kube-proxy: Calico eBPF, Antrea or Cilium. It only reads.
 
-A match turns the relay off, so each mark is one that the network plugin has only in that mode (docs/internals/relay.md).
+A match turns the relay off, so each test looks for something that the network plugin has only while it proxies
+Services (docs/internals/relay.md).
 """
 
 import math
@@ -15,16 +16,19 @@ from announcer.relay.messages import Reason
 
 FIRST_PAUSE_S: Final = 2.0
 LONGEST_PAUSE_S: Final = 600.0
-"""Reading the kernel's symbols takes about 0.1 s, so the pause between two readings doubles up to this."""
+"""The limit of the doubling interval between reads of /proc/kallsyms, each of which takes about 0.1 s."""
 
 _ANTREA_NOTRACK: Final = b"Antrea: do not track request packets destined to external IPs"
 """antrea pkg/agent/route/route_linux.go: the comment of the rule by which proxyAll bypasses kube-proxy."""
 _CILIUM_PROGRAMS: Final = (b"_cil_sock4_post_", b"_cil_sock6_post_")
-"""cilium pkg/socketlb/socketlb.go attaches `post_bind` only for the replacement. The kernel may cut a name to 15 bytes."""
+"""The names of the eBPF programs that Cilium attaches only when it replaces kube-proxy.
+
+See `post_bind` in cilium pkg/socketlb/socketlb.go. The kernel may truncate a name to 15 bytes.
+"""
 
 
 class OtherProxies:
-    """One serves both IP versions."""
+    """Detects whether Calico, Antrea or Cilium proxies Services on this node. One instance serves both IP versions."""
 
     def __init__(self) -> None:
         self._cilium_host: int | None = None
@@ -33,7 +37,7 @@ class OtherProxies:
         self._pause_s = FIRST_PAUSE_S
 
     def find(self, kernel: Netfilter, version: int, now: float) -> Reason | None:
-        """The proxy, if there is one. Raises OSError."""
+        """Return which proxy handles Services in place of kube-proxy, or None. Raises OSError."""
         if index_of(CALICO_EBPF) is not None:
             return Reason.CALICO
         if _has_antrea(kernel, version):
@@ -42,16 +46,20 @@ class OtherProxies:
 
     @property
     def hint(self) -> str:
-        """What may replace a missing kube-proxy, after `find` has found nothing. A kernel can hide Cilium's programs."""
+        """A hint for the user if neither kube-proxy nor another proxy was found. Empty unless Cilium runs on the node.
+
+        A kernel can hide Cilium's eBPF programs, so `find` may have missed them.
+        """
         return "" if self._cilium_host is None else "Cilium runs on this node, and may replace it"
 
     @property
     def valid_until(self) -> float:
-        """Until then, the result of `find` changes only with the node's rules or interfaces."""
+        """The time until which the result of `find` stays valid, unless the node's rules or interfaces change."""
         return math.inf if self._cilium_host is None else self._read_at
 
     def _has_cilium(self, now: float) -> bool:
-        # The symbols are those of the whole machine, whose Cilium may serve another network namespace.
+        # Require Cilium's interface too: /proc/kallsyms also lists the programs of a Cilium in another network
+        # namespace.
         if (index := index_of(CILIUM)) != self._cilium_host:
             self._cilium_host, self._read_at, self._pause_s = index, now, FIRST_PAUSE_S
         if index is None:
@@ -71,7 +79,7 @@ def _has_antrea(kernel: Netfilter, version: int) -> bool:
 
 
 def _has_cilium_program() -> bool:
-    """The kernel lists the names of compiled eBPF programs here, and reading them needs no capability."""
+    """Whether /proc/kallsyms lists an eBPF program of Cilium's kube-proxy replacement. Needs no capability."""
     with suppress(OSError), open("/proc/kallsyms", "rb") as symbols:
         programs = (line for line in symbols if line.endswith(b"[bpf]\n"))
         return any(name in line for line in programs for name in _CILIUM_PROGRAMS)

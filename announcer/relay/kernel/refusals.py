@@ -11,18 +11,25 @@ _MODULES: Final = {
     r"\bcounter name\b": "nft_objref",
     r"^counter (?!name)": "nft_counter",
 }
-"""The expressions that are not part of nf_tables itself in Linux 5.10."""
+"""The kernel module that each nft expression needs, for those that nf_tables itself lacks in Linux 5.10."""
 _NOT_FOUND: Final = "No such file or directory"
 _SHOWN: Final = 100
 
 
 def missing(module: str) -> str:
-    """The kernel gives the same error for a module that is not installed, and for one that SELinux keeps it from loading."""
+    """The error text for an unavailable kernel module.
+
+    It names two causes, because the kernel gives the same error if the module is not installed and if SELinux blocks
+    its loading.
+    """
     return f"the module {module} is missing, or must be loaded at boot"
 
 
 def explain(output: str, version: int) -> str:
-    """The first error. The library prints its text, the line of the script, and marks below the refused part."""
+    """Summarise the first error in the output of libnftables as one line.
+
+    The library prints three lines: the message, the line of the script, and carets below the rejected part.
+    """
     message, line, marks = (*output.splitlines(), "", "", "")[:3]
     message = message.rpartition("Error: ")[2].removeprefix("Could not process rule: ")
     if "^" not in marks:
@@ -31,6 +38,6 @@ def explain(output: str, version: int) -> str:
     modules = [module for pattern, module in _MODULES.items() if re.search(pattern, refused)]
     if modules and message.startswith(_NOT_FOUND):
         return missing(" or ".join(modules).format(version=version))
-    # Each node has another tag, and equal faults should read the same.
+    # Mask the node-specific urgent pointer value, so that the same error has the same text on every node.
     refused = re.sub(r"(urgptr (?:set )?)0x\w+", r"\1TAG", refused)
     return f"{message}: `{refused[:_SHOWN]}`"

@@ -1,7 +1,8 @@
 """Relays with the xtables target TEE on a kernel without nft_dup, such as Talos's: docs/decisions/066-tee.md.
 
-Both call the same kernel function, but TEE's gateway is a constant. So each neighbour has a chain, and each map of
-addresses has a verdict map beside it. libnftables cannot write TEE, so those chains go by netlink, with the elements.
+TEE and `dup` call the same kernel function, but TEE's gateway is a constant. So each neighbour has its own chain, and
+each map of gateways is mirrored by a verdict map. libnftables cannot write TEE, so those chains are written by
+netlink, together with the set elements.
 """
 
 import errno
@@ -25,36 +26,42 @@ _DROP: Final = nftables.verdict(nftables.DROP)
 _DUP: Final = "dup"
 _TARGET: Final = name(1, "TEE")
 _PREFIX: Final = "tee_to_"
-"""The gateway follows in hex, so that all these chains have names of one length."""
+"""The name prefix of the per-gateway TEE chains. The gateway follows in hex, so all names have the same length."""
 _COPY_PREFIX: Final = "notify_"
-"""The same for the chains that do not drop the original. A longer name would not fit a full message of elements."""
+"""The name prefix of the per-gateway TEE chains that copy a packet without dropping the original.
+
+With a longer prefix, a full batch of map elements would not fit into one netlink message.
+"""
 _COPIED: Final = "iif_next_hops"
-"""The only map from which a `dup` without a drop takes its gateway."""
+"""The only gateway map that is used by `dup` rules which keep the original packet."""
 _LOOPBACK: Final = {4: bytes([127, 0, 0, 1]), 6: (1).to_bytes(16)}
 _KEY_TYPES: Final = {
     "iif_next_hops": "type ifname . {address}",
     "search_origins": "typeof tcp urgptr",
     "neighbours": "type classid",
 }
-"""The maps from which a `dup` takes its gateway."""
+"""The key type of each nftables map in which a `dup` rule looks up its gateway."""
 _KEY_SETS: Final = {"iif_next_hops": "iif_addresses"}
-"""The table has this set of a map's keys already."""
+"""The maps for which the table already has a set of their keys, each with the name of that set."""
 _MARK: Final = "tee_search_origins"
 _DUP_BY_MAP: Final = re.compile(r"dup to (?P<key>.+) map @(?P<map>\w+)(?P<counter> counter name \w+)? drop")
 _COPY_BY_MAP: Final = re.compile(rf"dup to (.+) map @{_COPIED}$", re.MULTILINE)
 
 
 class Tee:
-    """Adapts the scripts and the elements of one IP version's table. `found` is its `nftables.fingerprint`."""
+    """Converts the rules and set elements of one IP version's relay table from `dup` to the xtables target TEE.
+
+    `found` is the table's current content, from `nftables.fingerprint`.
+    """
 
     def __init__(self, version: int, found: list[bytes]) -> None:
         self._version = version
         self._with_rules = dict.fromkeys(map(_chain_of, found[1:]))
         self._chains = {each for each in self._with_rules if each.startswith((_PREFIX, _COPY_PREFIX))}
-        """The gateways' chains in the kernel."""
+        """The names of the per-gateway TEE chains that exist in the kernel."""
 
     def script(self, text: str) -> str:
-        """A script of announcer/relay/ruleset/rules.py without `dup`."""
+        """Rewrite an nft script of announcer/relay/ruleset/rules.py so that it uses TEE chains instead of `dup`."""
         words = WORDS[self._version]
         ip, table = words.ip, f"{words.ip} {TABLE}"
         # "flush table" would empty the gateways' chains too, and nothing would be relayed until the next transaction.
@@ -64,7 +71,8 @@ class Tee:
             self._chains = set()
         text = _DUP_BY_MAP.sub(_by_verdict_map, text.replace(f"flush table {table}\n", flush))
         text = _COPY_BY_MAP.sub(rf"\1 vmap @tee_copy_{_COPIED}", text)
-        # These two go to nodes that may have no chain. A proof has the route to its neighbour already.
+        # Relay probes and their replies may go to nodes that have no TEE chain. A probe is already routed to its
+        # neighbour, so it is just accepted. A reply is copied to loopback and routed again.
         text = text.replace(f"dup to ct original {ip} daddr", "accept")
         text = text.replace(
             f"dup to {ip} daddr", f"{ip} dscp set cs1 jump {_chain(_LOOPBACK[self._version])}"
@@ -75,7 +83,7 @@ class Tee:
     def applied(
         self, changes: Iterable[Change], gateways: Collection[bytes], *, whole: bool
     ) -> Iterator[Change | Request]:
-        """One transaction: the changes, the same in the verdict maps, and a chain for each of the maps' `gateways`."""
+        """Yield one transaction: `changes`, their mirrors in the verdict maps, and the TEE chains of `gateways`."""
         version = self._version
         wanted = {_chain(each): _tee(each) + _DROP for each in (*gateways, _LOOPBACK[version])}
         wanted |= {_chain(each, _COPY_PREFIX): _tee(each) for each in gateways}
@@ -85,7 +93,7 @@ class Tee:
             yield nftables.chain_flush(version, chain)
             yield nftables.new_rule(version, chain, wanted[chain])
         if whole:
-            # The map `neighbours` goes with spreading, but these stay.
+            # The map `neighbours` is deleted when spreading ends, but its TEE mirrors remain, so flush them.
             yield from _beside(Change("neighbours", True, [], []))
         for change in changes:
             yield change
@@ -95,7 +103,10 @@ class Tee:
             yield nftables.chain_deletion(version, chain)
 
     def fingerprint(self, found: list[bytes]) -> list[bytes]:
-        """The same for any gateways, as long as each has its one rule. `found` is an `nftables.fingerprint`."""
+        """Normalise `found`, a result of `nftables.fingerprint`, so that it does not depend on the current gateways.
+
+        The result still changes if a gateway's chain does not have exactly one TEE rule.
+        """
         if not found:
             return []
         table, *rules = found
@@ -109,7 +120,10 @@ class Tee:
 
 
 def where_needed(kernel: Netfilter, version: int, *, keep_elements: bool) -> Tee | None:
-    """None if the kernel has `dup`. A kept table stays with TEE. Raises OSError, also if the kernel has neither."""
+    """Return a `Tee` adapter if the kernel lacks the nftables expression `dup`, else None.
+
+    With `keep_elements`, a table that already uses TEE keeps it. Raises OSError, also if the kernel supports neither.
+    """
     if not (keep_elements and nftables.has_set(kernel, version, _MARK)):
         if _is_known(kernel, version, nftables.expression(_DUP, b"")):
             return None
@@ -119,7 +133,10 @@ def where_needed(kernel: Netfilter, version: int, *, keep_elements: bool) -> Tee
 
 
 def _is_known(kernel: Netfilter, version: int, without_gateway: bytes) -> bool:
-    """Whether the kernel has an expression, or can load it. It refuses this one either way, so nothing changes."""
+    """Whether the kernel supports an nftables expression, or can load its module.
+
+    The trial expression `without_gateway` is invalid on purpose, so the transaction fails and changes nothing.
+    """
     try:
         kernel.transaction(
             [
@@ -158,14 +175,17 @@ def _declarations(version: int) -> str:
 
 
 def _by_verdict_map(dup: re.Match[str]) -> str:
-    """A verdict ends its rule. So a counter goes first, after a test of the key."""
+    """Rewrite a matched `dup to … map` statement as a lookup in the verdict map of TEE chains.
+
+    A verdict ends the rule, so any counter is put before it, guarded by a test that the key exists.
+    """
     key, addresses, counter = dup["key"], dup["map"], dup["counter"]
     counted = f"{key} @{_key_set(addresses)}{counter} " if counter else ""
     return f"{counted}{key} vmap @tee_{addresses}"
 
 
 def _beside(change: Change) -> Iterator[Change]:
-    """The same change in the verdict map, and in the set of its keys."""
+    """Mirror a change of a gateway map into its TEE verdict maps, and into the set of its keys."""
     jumps = [(key, _chain(gateway).encode()) for key, gateway in change.add]
     yield change._replace(name=f"tee_{change.name}", add=jumps, jumps=True)
     if change.name == _COPIED:
@@ -188,7 +208,10 @@ def _chain_of(rule: bytes) -> str:
 
 
 def _tee(gateway: bytes) -> bytes:
-    """Revision 1 takes a struct xt_tee_tginfo: 16 bytes of address, 16 of an interface's name, and 8 for the kernel."""
+    """Encode the nftables expression that calls the xtables target TEE with this gateway.
+
+    Revision 1 takes a struct xt_tee_tginfo: 16 bytes of address, 16 of an interface's name, and 8 for the kernel.
+    """
     return nftables.expression(
         "target", _TARGET + attribute(2, (1).to_bytes(4)) + attribute(3, gateway.ljust(40, b"\0"))
     )

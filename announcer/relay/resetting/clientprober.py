@@ -18,23 +18,29 @@ from announcer.relay.ruleset.elements import Change
 
 ATTEMPTS: Final = 4
 WAIT_S: Final = 0.55
-"""After each attempt. Linux acknowledges only two such probes a second, and other nodes may end the grace period later."""
+"""The wait after each round of keepalive probes.
+
+Linux acknowledges only two such probes a second, and other nodes may end the dead node's grace period later.
+"""
 _A_STEP: Final = 200
 _A_TRANSACTION: Final = 1000
 _KEY_BYTES: Final = {4: 20, 6: 44}
 
 
 class ClientProber:
-    """Each list has a job of its own, so a full one keeps no other namespace waiting."""
+    """Sends TCP keepalive probes to a dead node's recorded clients, so that their connections get reset.
+
+    Each client list has its own job, so a full one does not delay other namespaces.
+    """
 
     def __init__(self, report: Callable[[ConnectionsReset], None], jobs: Jobs) -> None:
         self._report = report
         self._jobs = jobs
         self._orders: dict[int, ProbeClients] = {}
-        """The latest command for each node. The jobs of an earlier one end."""
+        """The latest command for each node number. Jobs end when their command has been replaced."""
 
     def obey(self, command: ProbeClients, lists: Mapping[int, Collection[int]]) -> None:
-        """Queue the work of a command. `lists` has the numbers of each IP version's lists."""
+        """Start or cancel the probing of a node's clients. `lists` has the numbers of the client lists, by IP version."""
         self._orders[command.node] = command
         if command.stop:
             return
@@ -51,7 +57,10 @@ class ClientProber:
                     return
 
     def _probe(self, command: ProbeClients, kernel: Netfilter, version: int, list_name: str) -> Job:
-        """Each attempt reads the list again. That needs no memory, and finds what an earlier reading has missed."""
+        """Probe the dead node's clients in one client list ATTEMPTS times, then remove them from the list.
+
+        Each attempt reads the list again. That needs no memory, and finds entries that an earlier read missed.
+        """
         prefix, count = clientrules.key_prefix(command.node), 0
 
         def listed() -> Iterator[bytes | None]:
@@ -83,14 +92,20 @@ class ClientProber:
 
 
 def _delete_stale_entries(versions: Collection[int]) -> Job:
-    """A client's answer gets no reset while it meets an earlier entry with its ports. The first answers show which those are."""
+    """Between rounds of keepalive probes, delete the stale conntrack entries that the clients' ACKs have hit.
+
+    An ACK gets no reset while it matches an old entry with the same ports. The first ACKs reveal those entries.
+    """
     for _ in range(ATTEMPTS - 2):
         yield from conntrack.delete_closed(versions)
         yield WAIT_S
 
 
 def _forget(kernel: Netfilter, version: int, list_name: str, keys: bytearray) -> Job:
-    """An element that has just expired fails its transaction. The others of that one then wait for their own timeout."""
+    """Delete the concatenated `keys` from a client list, in batches.
+
+    A batch fails if one of its elements has just expired. The rest of that batch is then left to expire.
+    """
     size = _KEY_BYTES[version]
     for start in range(0, len(keys), size * _A_TRANSACTION):
         some = bytes(keys[start : start + size * _A_TRANSACTION])

@@ -1,4 +1,4 @@
-"""Runs the long work of the relay's process in small steps, so that a Commit never waits for it."""
+"""Runs the long tasks of the relay's process in small steps, so that they never delay a change of the rules."""
 
 import heapq
 import itertools
@@ -13,7 +13,7 @@ Job: TypeAlias = Iterator[float | None]
 
 
 class Jobs:
-    """Call `step` whenever `next_deadline` has come. Jobs that are due take turns."""
+    """A cooperative round-robin scheduler for generators. Call `step` whenever `next_deadline` is reached."""
 
     def __init__(self) -> None:
         self._queue: list[tuple[float, int, Job]] = []
@@ -24,7 +24,7 @@ class Jobs:
         heapq.heappush(self._queue, (monotonic() + after_s, next(self._numbers), job))
 
     def next_deadline(self) -> float:
-        """When `step` is due, in monotonic seconds. Infinite at rest."""
+        """When `step` is due, in monotonic seconds. Infinite if no job is queued."""
         return self._queue[0][0] if self._queue else math.inf
 
     def step(self) -> None:

@@ -10,13 +10,14 @@ from announcer.relay.resetting.jobs import Job
 from announcer.relay.ruleset import resetrules
 
 _SEND_BUFFER: Final = 2**24
-"""A probe for a client that is gone stays in it until ARP gives up."""
+"""The send buffer size in bytes. It is large because a probe for a vanished client stays in it until ARP fails."""
 
 
 def send(version: int, ends: Iterable[tuple[bytes, bytes] | None], attempt: int) -> Job:
-    """Send one attempt's untracked probes to each client in its server's name, and pause for each None. Never raises.
+    """Send one round of untracked keepalive probes to each client, from its server's address. Never raises.
 
-    Each pair is a client and a server, as `resetrules.probes` takes them. Without NET_RAW, nothing is sent.
+    `ends` has (client, server) pairs as `resetrules.probes` takes them. For each None, the job lets others run.
+    Without NET_RAW, nothing is sent.
     """
     return send_packets(
         version, (pair and (pair[0][:-4], resetrules.probes(*pair, attempt)) for pair in ends)
@@ -26,9 +27,10 @@ def send(version: int, ends: Iterable[tuple[bytes, bytes] | None], attempt: int)
 def send_tracked(
     version: int, connections: Iterable[tuple[bytes, bytes, resetrules.Ends] | None], attempt: int
 ) -> Job:
-    """The same for connections in this node's conntrack table, each with its reply tuple.
+    """Send one round of probes to clients in this node's conntrack table, given as (client, server, reply tuple).
 
-    Their SYN-ACKs pass a firewall on this node that admits only tracked packets, as kube-router does for a NetworkPolicy.
+    The SYN-ACK probes match the conntrack entry. So they pass a firewall on this node that admits only tracked
+    packets, as kube-router's does for a NetworkPolicy.
     """
     return send_packets(
         version,
@@ -40,7 +42,10 @@ def send_tracked(
 
 
 def send_packets(version: int, probes: Iterable[tuple[bytes, list[bytes]] | None]) -> Job:
-    """Route packets towards the address before them, whatever their destination is. NAT may have yet to set that."""
+    """Send raw IP packets, given as (address, packets) pairs. For each None, the job lets others run.
+
+    The packets are routed towards `address` and not by their own destination, which NAT may still rewrite.
+    """
     kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK
     with suppress(OSError), closing(socket.socket(FAMILY[version], kind, socket.IPPROTO_RAW)) as sender:
         with suppress(PermissionError):

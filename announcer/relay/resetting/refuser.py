@@ -14,11 +14,14 @@ from announcer.relay.ruleset import synrules
 from announcer.relay.ruleset.elements import Change
 
 _RETRIES_S: Final = (0.1, 0.4, 0.5, 0.0)
-"""Each attempt that fails is followed by one of these waits."""
+"""The delay after each successive failure to write the nftables sets."""
 
 
 class Refuser:
-    """`prepare` is called before elements are added, with their IP version and the seconds that they last."""
+    """Maintains the nftables sets of the endpoints whose new TCP connections are refused with a reset.
+
+    `prepare` is called before elements are added, with their IP version and their lifetime in seconds.
+    """
 
     def __init__(self, jobs: Jobs, prepare: Callable[[int, float], None]) -> None:
         self._jobs = jobs
@@ -28,7 +31,7 @@ class Refuser:
         """The IP versions whose sets a queued job will write."""
 
     def obey(self, command: ResetCommand) -> None:
-        """Queue the work of a command. Those that come together share a transaction."""
+        """Queue the set update for a RefuseConnections or StopResets. Pending commands share a transaction."""
         if isinstance(command, RefuseConnections):
             self._since[command] = monotonic()
             self._change(command)
@@ -43,7 +46,7 @@ class Refuser:
         self._changed.add(version_of(command.endpoint))
 
     def _write(self) -> Job:
-        """The speaker sends each command once, so a failed transaction is repeated."""
+        """Write the changed sets to the kernel. Failures are retried, because the speaker sends each command only once."""
         for wait_s in _RETRIES_S:
             for version in tuple(self._changed):
                 with suppress(OSError), closing(Netfilter()) as kernel:

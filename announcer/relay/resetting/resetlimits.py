@@ -12,7 +12,7 @@ from announcer.relay.kernel.netlink import Netfilter, Request
 from announcer.relay.messages import ResetLimit
 
 CONNTRACK_PAUSE_S: Final = 300.0
-"""Between two questions to conntrack. While its module is missing, each makes the kernel run modprobe."""
+"""The interval between tests of whether conntrack is readable. While its module is missing, each runs modprobe."""
 
 _MODULE: Final = "/sys/module/nf_conntrack_netlink"
 _GET_FLOWTABLE: Final = 0xA17
@@ -20,14 +20,14 @@ _FLOWTABLE_USE: Final = 4
 
 
 class ResetLimits:
-    """Remembers conntrack's last answer."""
+    """Detects what prevents some connection resets on this node. Caches whether conntrack is readable."""
 
     def __init__(self) -> None:
         self._readable = True
         self._ask_at = -math.inf
 
     def find(self, kernel: Netfilter, now: float) -> tuple[ResetLimit, ...]:
-        """The limits that apply. Never raises."""
+        """Return the conditions that currently prevent some connection resets. Never raises."""
         if now >= self._ask_at or (not self._readable and os.path.exists(_MODULE)):
             self._readable, self._ask_at = conntrack.is_readable(kernel), now + CONNTRACK_PAUSE_S
         found = {
@@ -39,7 +39,7 @@ class ResetLimits:
 
 
 def _uses_flowtable(kernel: Netfilter) -> bool:
-    """Whether a rule of any family adds connections to one. nf_tables answers this itself, and loads no module."""
+    """Whether any nftables rule offloads connections to a flowtable. The query loads no kernel module."""
     with suppress(OSError):
         flowtables = list(kernel.dump(Request(_GET_FLOWTABLE, 0)))
         return any(any(attributes(each)[_FLOWTABLE_USE]) for each in flowtables)
@@ -47,5 +47,9 @@ def _uses_flowtable(kernel: Netfilter) -> bool:
 
 
 def _has_cilium() -> bool:
-    """Even beside kube-proxy, Cilium translates its Pods' ClusterIPs, and tunnels them past netfilter (cilium bpf/bpf_lxc.c)."""
+    """Whether Cilium runs on this node, so that connections of Pods may bypass conntrack.
+
+    Even beside kube-proxy, Cilium translates its Pods' ClusterIPs, and tunnels them past netfilter (cilium
+    bpf/bpf_lxc.c).
+    """
     return index_of(CILIUM) is not None

@@ -29,15 +29,21 @@ from announcer.relay.ruleset import resetrules
 from announcer.relay.ruleset.elements import Change
 
 WAITS_S: Final = (0.1, 0.5, 0.6, 0.6)
-"""Each attempt is followed by one of these waits. Linux acknowledges only two such probes a second."""
+"""The wait after each round of keepalive probes. Linux acknowledges only two such probes a second."""
 BATCH: Final = 1000
-"""The connections of one transaction. With a higher value, the first reset of a batch comes later."""
+"""The most connections in one nftables transaction. A higher value delays the first reset of a batch."""
 MAX_UNDER_WAY: Final = 30_000
-"""Further connections wait. The kernel's set has room for 65,535."""
+"""How many connections may be in the course of being reset before others wait. The nftables set holds 65,535."""
 MAX_LISTINGS: Final = 4
-"""Each is a copy of the conntrack table. Further deaths use the latest, and so miss the connections opened since."""
+"""The most snapshots of the conntrack table that are kept at once.
+
+Further node failures reuse the latest snapshot, and so miss the connections opened since.
+"""
 SWEEP_SHARE: Final = 0.25
-"""The search for unanswered entries takes at most this share of the time. Before Linux 5.15, it reads the whole table."""
+"""The largest fraction of time spent scanning for unreplied conntrack entries.
+
+Before Linux 5.15, each scan reads the whole table.
+"""
 _A_STEP: Final = 200
 _ALL_PORTS: Final = range(2**16)
 
@@ -51,9 +57,10 @@ class _Origin(NamedTuple):
 
 
 class Resetter:
-    """Call `step` whenever `next_deadline` has come. `versions` gives the IP versions whose rules are in the kernel.
+    """Resets the TCP connections to a dead node's endpoints. Call `step` whenever `next_deadline` is reached.
 
-    `prepare` is called with an IP version before connections are added to its set.
+    `versions` returns the IP versions whose rules are in the kernel. `prepare` is called with an IP version before
+    connections are added to its nftables set.
     """
 
     def __init__(
@@ -68,16 +75,16 @@ class Resetter:
         self.jobs: Final = Jobs()
         self._running: set[str] = set()
         self._listings: dict[int, conntrack.Listing | None] = {}
-        """By death. None until a pass over the table has ended."""
+        """The conntrack snapshot for each node failure ID. A value is None until its scan has finished."""
         self._orders: dict[_Origin, frozenset[int]] = {}
-        """Those that wait for their listing, each with the clients' ports to leave out."""
+        """The ResetConnections commands that wait for their conntrack snapshot, each with the client ports to exclude."""
         self._unanswered: set[tuple[bytes, int]] = set()
         self._waiting: dict[Connection, _Origin] = {}
         self._under_way: dict[Connection, _Origin] = {}
         self._passed: list[Connection] = []
 
     def obey(self, command: ResetCommand) -> None:
-        """Queue the work of a command. announcer/relay/resetting/refuser.py does that of the others."""
+        """Queue the work of a command. RefuseConnections is ignored, because `refuser.Refuser` handles it."""
         match command:
             case ListConnections(death):
                 self._listings[death] = None
@@ -115,7 +122,7 @@ class Resetter:
             self._report(event)
 
     def next_deadline(self) -> float:
-        """When `step` is due. Infinite at rest."""
+        """When `step` is due, in monotonic seconds. Infinite if no job is queued."""
         return self.jobs.next_deadline()
 
     def step(self) -> None:
@@ -123,7 +130,7 @@ class Resetter:
         self.jobs.step()
 
     def _keep_running(self, work: Callable[[], Job]) -> None:
-        """Start a job unless it runs. Each of these ends only when nothing is left for it."""
+        """Start `work` as a job unless it is already running. `work` must loop until its queue is empty."""
 
         def job() -> Job:
             yield from work()
@@ -141,7 +148,7 @@ class Resetter:
     def _stop(self, command: StopResets) -> None:
         if not command.endpoint:
             self._listings.pop(command.death, None)
-        # The speaker repeats those that it still wants.
+        # Discard all pending DeleteUnanswered commands. The speaker repeats those that it still needs.
         self._unanswered.clear()
         self._orders = {origin: ports for origin, ports in self._orders.items() if not command.covers(origin)}
         for connection in [found for found, origin in self._waiting.items() if command.covers(origin)]:
@@ -159,7 +166,7 @@ class Resetter:
     # Jobs
 
     def _list(self) -> Job:
-        """Deaths that are reported together share a pass."""
+        """Take the conntrack snapshots that were requested. Node failures that are reported together share one scan."""
         while deaths := [death for death, listing in self._listings.items() if listing is None]:
             kept = [*dict.fromkeys(filter(None, self._listings.values()))]
             if len(kept) < MAX_LISTINGS:
@@ -180,7 +187,7 @@ class Resetter:
                     continue
                 for port in (0, connection.endpoint_port):
                     origin = _Origin(death, connection.endpoint[:-4], port)
-                    # A StopResets may have come during a pause.
+                    # Look up `_orders` again, because a StopResets may have arrived while this job had yielded.
                     if origin in orders and connection.client_port not in self._orders.get(
                         origin, _ALL_PORTS
                     ):
@@ -205,7 +212,10 @@ class Resetter:
             yield None
 
     def _reset(self, version: int, batch: list[Connection]) -> Job:
-        """Each entry is deleted once its client has sent a packet, or the attempts are used up."""
+        """Reset a batch of connections by probing their clients.
+
+        Each conntrack entry is deleted once its client has sent a packet, or after the last attempt.
+        """
         replies: dict[Connection, resetrules.Ends] = {}
         with suppress(OSError), closing(Netfilter()) as kernel:
             for connection in self._unstopped(batch):
@@ -238,7 +248,7 @@ class Resetter:
                 if connection is None:
                     yield None
                 elif not nftables.has_element(kernel, version, resetrules.SET, connection.key):
-                    # An element that has expired proves nothing.
+                    # A missing element means that the client was reset, unless the element may simply have expired.
                     answered += [connection] if monotonic() < expires else []
             yield from self._finish(kernel, answered, were_reset=True)
 
@@ -258,7 +268,7 @@ class Resetter:
                 conntrack.delete(kernel, connection)
 
     def _unstopped(self, connections: list[Connection]) -> Iterator[Connection | None]:
-        """Those that are still under way, and None for each pause."""
+        """Yield the connections whose reset is still in progress, and None at times to let other jobs run."""
         for number, connection in enumerate(connections, 1):
             if not number % _A_STEP:
                 yield None

@@ -1,7 +1,8 @@
-"""The chains that find one hop of a packet's bucket, in the elements that announcer/relay/ruleset/buckets.py writes.
+"""The nftables chains that look up the neighbour node for a packet's hash bucket.
 
-The packet's priority holds each step: the bucket, the word with its code, the code, and at last the neighbour's number.
-A key has the bucket or the code in its lowest bits, then the map's number, and then which hop is wanted.
+Each bucket has three hops (`HOPS`). `buckets.py` stores each hop as a short code, packed into 32-bit words. `meta
+priority` holds each intermediate result: the bucket, the word, the code, and finally the neighbour's number. From its
+lowest bits up, a lookup key has the bucket or the code, the BucketMap's number, and which hop is wanted.
 """
 
 from typing import Final
@@ -11,38 +12,44 @@ from announcer.relay.messages import BUCKETS, HOP_BITS, MAX_MAPS
 HOPS: Final = {
     name: (1 << HOP_BITS) - 1 << HOP_BITS * place for place, name in enumerate(("target", "first", "next"))
 }
-"""The bits of each hop, in a BucketMap and in the priority."""
+"""The bit masks of a bucket's three neighbour numbers, in `BucketMap.hops` and in `meta priority`."""
 WORD_BITS: Final = 32
 WIDTHS: Final = (2, 4, 8, 16)
-"""The bits of a code. A hop of a map gets the fewest that tell its neighbours apart."""
+"""The possible widths in bits of the codes that stand for neighbours in a packed BucketMap.
+
+Each of a map's three hops uses the smallest width that distinguishes its neighbours.
+"""
 CODES: Final = "bucket_codes"
 UNPACKED: Final = "buckets"
 
 _ALL: Final = 2**WORD_BITS - 1
 _MOST_SLOTS: Final = WORD_BITS // min(WIDTHS)
 _WORD_MAPS: Final = tuple(f"bucket_words_{each:02}" for each in range(16))
-"""The time for listing one map grows with the square of its elements, so there are several."""
+"""The names of the nftables maps that store the packed BucketMaps.
+
+There are several, because the time for listing one map grows with the square of its size.
+"""
 _MAP_NUMBERS: Final = range(1, MAX_MAPS + 1)
 _SLOTS: Final = tuple((width, slot) for width in WIDTHS for slot in range(WORD_BITS // width))
 
 
 def map_chain(number: int) -> str:
-    """The chain that selects a map. All have names of one length."""
+    """The name of the chain that selects the BucketMap `number`. All these names have the same length."""
     return f"map_{number:03}"
 
 
 def hop_flag(hop: str) -> int:
-    """The part of a key that says which of the HOPS is wanted."""
+    """The bits of a lookup key that select `hop`, which is "target", "first" or "next"."""
     return list(HOPS).index(hop) + 1 << 24
 
 
 def width_set(width: int) -> str:
-    """The set of the maps and hops whose codes have so many bits."""
+    """The name of the nftables set of the (BucketMap, hop) pairs that are packed with `width` bits a bucket."""
     return f"bucket_width_{width}"
 
 
 def word_map(key: int) -> str:
-    """The map that has the word with this key."""
+    """The name of the nftables map that stores the packed 32-bit word with this key."""
     return _WORD_MAPS[key // _MOST_SLOTS % len(_WORD_MAPS)]
 
 
@@ -59,11 +66,11 @@ CHAINS: Final = (
     "find_word",
     *map(map_chain, _MAP_NUMBERS),
 )
-"""Each stands before those to which it jumps."""
+"""The names of all chains of the bucket lookup. Each is listed before the chains to which it jumps."""
 
 
 def sets() -> str:
-    """The declarations of the SETS."""
+    """The nft declarations of the sets and maps that store the BucketMaps."""
     widths = "\n".join(f"set {width_set(width)} {{ type classid; }}" for width in WIDTHS)
     words = "\n".join(f"map {name} {{ type classid : classid; }}" for name in _WORD_MAPS)
     return f"""# A map's number and a hop, by the bits of its codes.
@@ -77,7 +84,10 @@ def sets() -> str:
 
 
 def text(add_map_number: str) -> str:
-    """The CHAINS. `add_map_number` is the rule that jumps to the `map_chain` of the packet's address."""
+    """The nft text of the chains that look up the neighbour for a packet's hash bucket.
+
+    `add_map_number` is the rule that jumps to the `map_chain` of the packet's destination address.
+    """
     selectors = "\n".join(
         f"chain {map_chain(number)} {{ meta priority set meta priority | {number * BUCKETS:#x}; }}"
         for number in _MAP_NUMBERS

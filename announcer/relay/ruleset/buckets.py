@@ -16,14 +16,20 @@ from announcer.relay.ruleset.bucketrules import HOPS, WIDTHS, WORD_BITS
 from announcer.relay.ruleset.elements import Change
 
 ROLLBACK_MAPS: Final = 8
-"""So many maps are left unpacked for an earlier release. More would slow kube-proxy during each restart of a speaker."""
+"""How many BucketMaps are also written unpacked at exit, for an earlier release to use after a rollback.
+
+More would slow down kube-proxy during each restart of a speaker.
+"""
 
 _Elements = dict[tuple[str, int], int | None]
-"""The value for a set's name and a key. Only a map has values."""
+"""nftables elements, as a mapping from (set name, key) to the value. Elements of a plain set have None."""
 
 
 class _Column(NamedTuple):
-    """One of the three hops of all buckets of a map: the code of each neighbour, and the words that hold the codes."""
+    """The packed form of one hop (target, first or next) of all buckets of a BucketMap.
+
+    `codes` gives each neighbour a code of `width` bits, and `words` holds the code of every bucket.
+    """
 
     width: int
     codes: Mapping[int, int]
@@ -34,7 +40,7 @@ _NO_COLUMNS: Final = (_Column(0, {}, b""),) * len(HOPS)
 
 
 class BucketMaps:
-    """The maps of one IP version: as staged, as committed, and as the kernel has them."""
+    """Tracks the bucket-to-neighbour maps of one IP version in three stages: staged, committed, and in the kernel."""
 
     def __init__(self) -> None:
         self._staged: dict[int, bytes] = {}
@@ -47,17 +53,17 @@ class BucketMaps:
         self._staged[entry.number] = entry.hops
 
     def commit(self, *, replace: bool) -> None:
-        """Apply the staged maps. With `replace` they are all."""
+        """Commit the staged maps. With `replace`, all other maps are removed."""
         maps = self._staged if replace else self._committed | self._staged
         self._committed, self._staged = {number: hops for number, hops in maps.items() if hops}, {}
 
     @property
     def unwritten(self) -> bool:
-        """Whether `take_changes` has any."""
+        """Whether any committed change has not yet been returned by `take_changes`."""
         return self._committed != self._written
 
     def take_changes(self, *, whole: bool) -> Iterator[Change]:
-        """The elements that differ since the last call, one map at a time. With `whole` the kernel's are unknown."""
+        """Yield the changes of set elements since the last call, map by map. With `whole`, flush and rewrite all sets."""
         written, self._written = {} if whole else self._written, self._committed
         if whole:
             self._columns = {}
@@ -85,7 +91,11 @@ class BucketMaps:
 
 
 def _pack(hops: bytes, mask: int, earlier: _Column) -> _Column:
-    """Neighbours keep their codes, so that few words change. At first the commonest gets 0, which needs no word."""
+    """Pack the neighbour number that `mask` selects from each bucket of `hops` into short codes.
+
+    Neighbours keep their codes from `earlier`, so that few elements change. Initially the most common neighbour gets
+    code 0, because all-zero words are not stored.
+    """
     column = [each & mask for each in memoryview(hops).cast("I")]
     counts = Counter(column)
     width = next(each for each in WIDTHS if len(counts) <= 1 << each)

@@ -1,4 +1,4 @@
-"""The rules by which a neighbour's kernel lists this node's clients, so that they can be reset after its death. Pure.
+"""The rules by which a neighbour records this node's TCP clients, to reset them if this node dies. Pure.
 
 When a connection begins and when it ends, this node sends a *note* to the address's next hop. That is a copy of the SYN-ACK,
 FIN or reset, with its addresses and sequence numbers, so a stateful firewall takes it for a retransmission.
@@ -16,24 +16,25 @@ from announcer.relay.ruleset.words import FROM_SEGMENT, Words
 
 MAP: Final = "client_lists"
 ENTRY_CHAIN: Final = "before_conntrack"
-"""It exists only beside a list."""
+"""The base chain that receives other nodes' connection reports. It exists only while there is a client list."""
 REFRESH_S: Final = 600
-"""The interval at which a node's process repeats the notes of its open connections. Each time it reads the conntrack table."""
+"""The interval at which a node reports its open connections to its neighbours again, which scans conntrack."""
 TIMEOUT_S: Final = 1500
-"""A connection is forgotten so long after its latest note. Derived: it must outlast one lost refresh."""
+"""How long a client list keeps a connection after its last report. Derived: must outlast one lost refresh."""
 PREFIX: Final = "clients_"
 _REPEATED: Final = "repeated_notes"
 _FEW_REPEATED: Final = 256
-"""The size of that set beside small lists."""
+"""The capacity of the set of retransmitted SYN-ACKs while client lists are smaller than FULL_LIST_SIZE."""
 _UNNUMBERED: Final = f"{TAGS.start:#x}"
-"""The urgent pointer while a packet is copied. It is the tag of the number 0, which no node has.
+"""The temporary urgent pointer of a packet while it is copied for a neighbour's client list.
 
-The notes of 0.6.0 keep it. They are addressed like the client's packets, and their acknowledgement number has a `key_prefix`.
+It is the tag of node number 0, which no node has. The copies that release 0.6.0 sends keep this value. They are
+addressed like the client's packets, and their acknowledgement number holds a `key_prefix`.
 """
 
 
 class Entries(NamedTuple):
-    """The rules that lead here from the chains of announcer/relay/ruleset/rules.py."""
+    """The rules that announcer/relay/ruleset/rules.py inserts into its base chains to maintain the client lists."""
 
     errors: str = ""
     prerouting: str = ""
@@ -42,34 +43,38 @@ class Entries(NamedTuple):
 
 
 def name(number: int) -> str:
-    """The name of a list's set, chain and counter. All have one length."""
+    """The name of a client list's nftables set, chain and counter. All these names have the same length."""
     return f"{PREFIX}{number:02}"
 
 
 def numbers(chains: Iterable[bytes]) -> frozenset[int]:
-    """The numbers of the lists with these names."""
+    """Parse the numbers of client lists from their chains' names."""
     return frozenset(int(each[len(PREFIX) :]) for each in set(chains))
 
 
 def sizes(lists: Collection[int], size: int) -> dict[str, int]:
-    """The sets that `text` declares for these lists. Not every kernel can change a set's size."""
+    """The capacity of each nftables set that `text` declares for these client lists, by name.
+
+    Not every kernel can resize a set, so an existing one with another capacity must be replaced.
+    """
     return {_REPEATED: size if size == FULL_LIST_SIZE else _FEW_REPEATED} | dict.fromkeys(
         map(name, lists), size
     )
 
 
 def key_prefix(node: int) -> bytes:
-    """What the keys of a node's connections begin with. The client and the server follow, each with its padded port.
+    """The key prefix of a node's connections in a client list. Client and server follow, each with a padded port.
 
-    It reads the same in either byte order, so it does not matter whether libnftables converts it.
+    The prefix is the same in either byte order, so it does not matter whether libnftables converts it.
     """
     return node.to_bytes(2, "big") + node.to_bytes(2, "little")
 
 
 def entries(words: Words, tag: int) -> Entries:
-    """The server's packets count, because they show that a Pod has accepted the connection, or has ended it.
+    """Build the rules that copy a connection's SYN-ACK, FIN or reset to a neighbour, which records its clients.
 
-    `tag` is this node's. Only the copy passes the output hook, so it is changed there.
+    The server's packets are used because they show that a Pod has accepted or ended the connection. `tag` identifies
+    this node. The copy is modified in the output hook, which the original does not pass.
     """
     ip = words.ip
     return Entries(
@@ -83,7 +88,7 @@ def entries(words: Words, tag: int) -> Entries:
 
 
 def text(words: Words, lists: Collection[int], size: int) -> str:
-    """The sets and chains. `lists` has the numbers of the lists, each with room for `size` connections."""
+    """The nft sets and chains of the client lists with the numbers `lists`, each with room for `size` connections."""
     ip, ttl = words.ip, words.ttl
     entry = f"""
     # Before conntrack (-200), which would call a note invalid.
@@ -121,7 +126,10 @@ def text(words: Words, lists: Collection[int], size: int) -> str:
 
 
 def _set(words: Words, set_name: str, size: int, timeout: str) -> str:
-    """Without an explicit size, the kernel allows FULL_LIST_SIZE elements, and does not allocate their table at once."""
+    """The nft declaration of a dynamic set of connections.
+
+    A size of FULL_LIST_SIZE is omitted: it is the kernel's default, and the hash table is then not preallocated.
+    """
     end = f"{words.address} . inet_service"
     limit = "" if size == FULL_LIST_SIZE else f" size {size};"
     return (
@@ -130,7 +138,11 @@ def _set(words: Words, set_name: str, size: int, timeout: str) -> str:
 
 
 def _list(words: Words, list_name: str, size: int) -> str:
-    """The set's own timeout is that of 0.6.0, which refreshes nothing after a rollback. These rules give theirs."""
+    """The nft text of one client list: its set, its overflow counter, and the chain that updates the set.
+
+    The set's default timeout of one day is for a rollback to 0.6.0, which never refreshes entries. These rules give
+    each element TIMEOUT_S instead.
+    """
     source, destination = f"{words.ip} saddr . tcp sport", f"{words.ip} daddr . tcp dport"
     key, of_client = f"meta mark . {destination} . {source}", f"meta mark . {source} . {destination}"
     return f"""

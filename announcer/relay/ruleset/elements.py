@@ -50,31 +50,34 @@ _SETS: Final = (
     clientrules.MAP,
 )
 SPREADING_SETS: Final = ("spread", *FLAGS, *PORT_SETS, FEW_NODES, "map_of", "neighbours")
-"""These exist only while the table spreads."""
+"""The nftables sets that exist only while the connections of some address are spread over several nodes."""
 JUMPS: Final = "map_of"
 CHAIN_MAPS: Final = (JUMPS, clientrules.MAP)
 """The maps whose values are the names of chains."""
 PACKET_HOST: Final = b"\0"
-"""The one element of a set that works as a switch."""
+"""The packet type `host`, which is the only element of the nftables sets that serve as on/off switches."""
 _SEGMENTS: Final = "segments"
 AWAITING: Final = "awaiting_map"
 BY_INTERFACE: Final = (_SEGMENTS, "next_hops", "large_groups", "spread", *FLAGS, JUMPS)
-"""The keys of these begin with an interface."""
+"""The names of the sets and maps whose keys begin with an interface."""
 
 
 class Change(NamedTuple):
-    """What to do to one set, in this order. Only a map's values are not empty."""
+    """A change of one nftables set or map, applied in the order flush, delete, add. A plain set has empty values."""
 
     name: str
     flush: bool
     delete: list[bytes]
     add: list[tuple[bytes, bytes]]
     jumps: bool = False
-    """The values are the names of chains, as those of CHAIN_MAPS always are."""
+    """Whether the values are names of chains to jump to. That is implied for the maps in CHAIN_MAPS."""
 
 
 class Entries:
-    """The entries of one IP version. A commit costs time in proportion to its entries, not to the whole state."""
+    """The staged and the committed nftables set elements of one IP version.
+
+    A commit costs time in proportion to the staged entries, not to the whole state.
+    """
 
     def __init__(self) -> None:
         self._committed: dict[str, dict[bytes, bytes]] = {
@@ -90,12 +93,12 @@ class Entries:
 
     @property
     def spreading(self) -> bool:
-        """Whether any address is spread."""
+        """Whether the connections of any Service address are spread over several nodes."""
         return bool(self._committed["spread"])
 
     @property
     def in_grace(self) -> bool:
-        """Whether unknown connections to any address wait for a silent node."""
+        """Whether any address may have connections on an unreachable node that is still in its grace period."""
         return bool(self._committed["in_grace"])
 
     @property
@@ -117,7 +120,7 @@ class Entries:
 
     @property
     def interfaces(self) -> set[int]:
-        """The indexes of those on which clients arrive."""
+        """The indexes of the interfaces on which client traffic arrives."""
         return {int.from_bytes(key[:4], sys.byteorder) for key in self._committed[_SEGMENTS]}
 
     def next_hops(self) -> dict[bytes, bytes]:
@@ -195,18 +198,22 @@ class Entries:
         staged[JUMPS][key] = map_chain(entry.number).encode() if entry.present and entry.number else None
         for flag in FLAGS:
             staged[flag][key] = value if getattr(entry, flag) else None
-        # An earlier release's rules cannot read a packed map. After a rollback they wait, and cause no reset.
+        # An earlier release's rules cannot read a packed BucketMap. So flag every address with a map as awaiting it:
+        # after a rollback, those rules then drop packets of unknown connections instead of resetting them.
         staged[AWAITING][key] = value if entry.awaiting_map or entry.number else None
 
     def commit(self, *, replace: bool = False) -> list[Change]:
-        """Apply the staged entries, and return what they change, except in `segments`. With `replace` they are all."""
+        """Commit the staged entries, and return the resulting changes of all sets except `segments`.
+
+        With `replace`, all entries that were not staged are removed.
+        """
         if replace or self._staged[clientrules.MAP]:
             self._client_lists = None
         changes = []
         for name, committed in self._committed.items():
             staged, self._staged[name] = self._staged[name], {}
             if name == FEW_NODES:
-                # The origins were committed before. Each neighbour has two of them.
+                # `search_origins` was committed earlier in this loop. It has two elements for each neighbour.
                 few = 0 < len(self._committed["search_origins"]) // 2 < SMALL_GROUP
                 staged = {PACKET_HOST: b"" if few else None}
             if replace:
@@ -223,7 +230,7 @@ class Entries:
         return changes
 
     def stop_awaiting(self, numbers: Collection[int]) -> Change:
-        """Let an earlier release's rules use the maps with these numbers."""
+        """Clear `awaiting_map` for the addresses of these BucketMaps, so that they work after a rollback."""
         chains = {map_chain(number).encode() for number in numbers}
         for key, chain in self._committed[JUMPS].items():
             if chain in chains:
@@ -231,14 +238,17 @@ class Entries:
         return Change(AWAITING, True, [], list(self._committed[AWAITING].items()))
 
     def whole(self) -> list[Change]:
-        """What turns unknown elements into the committed ones, except in `segments`."""
+        """The changes that flush every set except `segments`, and refill it with the committed elements."""
         return [
             Change(name, True, [], list(self._committed[name].items())) for name in (*_SETS, *SPREADING_SETS)
         ]
 
     def segments(self, mac_of: Callable[[int], bytes | None]) -> Change:
-        """All of the map `segments`. `mac_of` takes an interface's index, and gives None if the interface is gone."""
-        # Proofs are answered from one of an interface's addresses.
+        """The change that rewrites the map `segments`, from an interface and its MAC to this node's address there.
+
+        `mac_of` takes an interface's index, and returns None if the interface is gone.
+        """
+        # Keep only one address for each interface. It is the source of the replies to relay probes.
         elements = {
             key[:4] + mac + bytes(2): key[4:]
             for key in sorted(self._committed[_SEGMENTS])

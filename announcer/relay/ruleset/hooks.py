@@ -1,6 +1,7 @@
-"""The base chains that exist only while they have work, because every packet pays for each one at its hook. Pure.
+"""The optional nftables base chains, which exist only while needed because each slows down every packet. Pure.
 
-Each has one rule, which leads to a permanent chain. So announcer/relay/kernel/basechains.py can add it within a millisecond.
+Each has one rule, a `goto` to a permanent chain. So announcer/relay/kernel/basechains.py can add it within a
+millisecond.
 """
 
 from collections.abc import Collection
@@ -10,7 +11,7 @@ from announcer.relay.ruleset import resetrules
 
 
 class Hook(NamedTuple):
-    """A base chain, and the chain to which it leads."""
+    """An optional nftables base chain, whose only rule is a `goto` to the chain `target`."""
 
     chain: str
     hook: str
@@ -44,7 +45,7 @@ ALL: Final = (AFTER_DNAT, FORWARD_RESETS, LOCAL_RESETS)
 
 
 def text(present: Collection[Hook]) -> str:
-    """The declarations of these chains."""
+    """The nft declarations of the base chains in `present`."""
     return "".join(
         f"""
     # {each.purpose}

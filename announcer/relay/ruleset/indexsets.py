@@ -9,27 +9,30 @@ from announcer.relay.ruleset.spreadrules import FLAGS
 from announcer.relay.ruleset.words import Words
 
 MARK: Final = "next_hops"
-"""Only a table that such a release wrote has this map."""
+"""The name of a map whose presence shows that a release before 0.3.0 created the table."""
 ENTRY_CHAIN: Final = "before_dnat"
-"""It has rules until today's replace them."""
+"""A base chain of releases before 0.3.0. If it has rules, the current release has not yet replaced them."""
 _CHAINS: Final = (ENTRY_CHAIN, "before_firewall", "sent", "tag")
-"""These have other names today. A chain cannot change its priority, and `tag` is a keyword up to nft 1.0.2."""
+"""The chains of releases before 0.3.0 that now have other names.
+
+They were renamed because a chain cannot change its priority, and `tag` is a keyword up to nft 1.0.2.
+"""
 _SPREADING: Final = ("spread", *FLAGS)
 
 
 def spreading_sets(words: Words) -> str:
-    """The declarations of those that exist only while the table spreads."""
+    """The nft declarations of the sets that releases before 0.3.0 use for spreading."""
     place = f"iface_index . {words.address}"
     sets = "".join(f"set {name} {{ type {place}; }}\n" for name in _SPREADING)
     return f"\n{sets}map map_of {{ type {place} : verdict; }}\n"
 
 
 def spreading_removal(table: str) -> str:
-    """The commands that delete them. `table` is a family and a name."""
+    """The nft commands that delete the spreading sets of releases before 0.3.0. `table` is a family and a name."""
     sets = "".join(f"delete set {table} {name}\n" for name in _SPREADING)
     return f"flush map {table} map_of\ndelete map {table} map_of\n{sets}"
 
 
 def chain_removal(table: str) -> str:
-    """The commands that delete that release's own chains from a table without rules, whether they exist or not."""
+    """The nft commands that delete the chains of releases before 0.3.0, if they exist, from a flushed table."""
     return "".join(f"add chain {table} {name}\ndelete chain {table} {name}\n" for name in _CHAINS)

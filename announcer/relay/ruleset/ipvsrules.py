@@ -2,15 +2,15 @@
 
 Limits:
 
-* While only some nodes use IPVS, such a node may get a second choice and pick a dead Pod again.
-* A stray packet whose search ends away from its first node can reset an open connection.
+* While only some nodes use IPVS, such a node may get a SYN that was relayed to avoid a dead Pod, and pick one again.
+* A stray packet can reset an open connection if its relaying ends on another node than where it began.
 """
 
 from announcer.relay.ruleset.words import Words
 
 
 def text(words: Words) -> str:
-    """Two chains that take the relay's copies past IPVS."""
+    """The nft text of two chains that keep IPVS from intercepting the packets that this node relays."""
     copy = f"ct state untracked {words.ip} daddr @service_addresses tcp urgptr != 0"
     return f"""
     # IPVS sees the copies of "dup" at -98, and has a table of its own. It would send a copy to the Pod of a closed

@@ -1,6 +1,7 @@
-"""Turns elements that begin with an interface's index into the kernel's, which begin with its name.
+"""Replaces the interface index in the keys of set elements with the interface's name, which the rules match.
 
-`nft list ruleset` prints an index as a name, and cannot load it again before that interface exists. A name always loads.
+`nft list ruleset` prints an index as a name, and cannot load it again before that interface exists. A name always
+loads.
 """
 
 import sys
@@ -12,11 +13,14 @@ from announcer.relay.ruleset.words import NAMED
 
 _NAME_BYTES: Final = 16
 _KEY_SETS: Final = {"next_hops": "iif_addresses", "segments": "iif_macs"}
-"""Before Linux 6.5, a rule cannot ask whether a map has a key. So a set repeats the keys of each of these maps."""
+"""The name of the set that mirrors each map's keys. Before Linux 6.5, a rule cannot test a map for a key."""
 
 
 class Names:
-    """The names under which elements were written. `name_of` takes an index, and gives None if the interface is gone."""
+    """Translates interface indexes in set keys to names, and remembers which names it has used.
+
+    `name_of` takes an index, and returns None if the interface is gone.
+    """
 
     def __init__(self, name_of: Callable[[int], bytes | None]) -> None:
         self._name_of = name_of
@@ -24,11 +28,11 @@ class Names:
 
     @property
     def outdated(self) -> bool:
-        """Whether one of those interfaces was renamed or deleted. Then write all elements again, with new Names."""
+        """Whether an interface was renamed or deleted since its lookup. Then rewrite all elements with new `Names`."""
         return any(self._look_up(index) != name for index, name in self._known.items())
 
     def applied(self, changes: Iterable[Change]) -> Iterator[Change]:
-        """The changes for the kernel. Elements of an interface that is gone are left out."""
+        """Yield the changes with interface names in place of indexes. Elements of a deleted interface are left out."""
         for change in changes:
             if change.name not in BY_INTERFACE:
                 yield change
@@ -37,7 +41,8 @@ class Names:
             add = [(named, value) for key, value in change.add if (named := self._key(key))]
             yield Change(NAMED + change.name, change.flush, delete, add)
             if change.name in _KEY_SETS:
-                # A key stays if only its value changes, as that of most next hops does after a death.
+                # Leave a key in the set of keys if only its value changes, as happens to most next hops when a node
+                # dies.
                 stay = {key for key, _ in add}.intersection(delete)
                 gone = [key for key in delete if key not in stay]
                 new = [(key, b"") for key, _ in add if key not in stay]

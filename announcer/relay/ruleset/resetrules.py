@@ -20,13 +20,16 @@ Ends: TypeAlias = tuple[bytes, bytes]
 
 SET: Final = "to_reset"
 TIMEOUT_S: Final = 3
-"""An element expires after this time, so a process that has crashed leaves none. It must outlast all attempts."""
+"""The timeout of elements in `to_reset`, so that a crash leaves none. It must outlast all probe attempts."""
 CHAIN: Final = "reset_listed"
 
 _ACKNOWLEDGED: Final = int.from_bytes(b"vipr")
 _WINDOW, _TRACKED_WINDOW = int.from_bytes(b"in"), int.from_bytes(b"ct")
 UNTRACK: Final = f"tcp ackseq & 0x7fffffff == {_ACKNOWLEDGED:#x} tcp window {_WINDOW:#x} notrack"
-"""Conntrack would call a keepalive probe invalid, or translate it. The rule knows it by two fields that the client ignores."""
+"""The rule that exempts our keepalive probes from conntrack, which would mark them invalid or apply NAT.
+
+It recognises them by fixed values in two TCP fields that the client ignores.
+"""
 NOT_FROM_PROCESS: Final = f"tcp window != {_WINDOW:#x}"
 _SEGMENT: Final = struct.Struct("!2s2sIIBBHHH")
 _TCP: Final = 6
@@ -34,7 +37,7 @@ _SYN, _ACK = 0x02, 0x10
 
 
 def text(words: Words, other_resets: str) -> str:
-    """The sets and the chains. CHAIN also has the rules `other_resets`."""
+    """The nft sets and chains that reset connections. The rules `other_resets` are inserted into the chain CHAIN."""
     end = f"{words.address} . inet_service"
     connection = f"{words.ip} saddr . tcp sport . {words.ip} daddr . tcp dport"
     return f"""
@@ -56,30 +59,35 @@ def text(words: Words, other_resets: str) -> str:
 
 
 def probes(client: bytes, server: bytes, attempt: int, reply: Ends | None = None) -> list[bytes]:
-    """The IP packets of one attempt. Each end is an address, a port, and two bytes of padding.
+    """Build the IP packets that provoke an ACK from the client: a keepalive probe, and on retries also a SYN-ACK.
 
-    `reply` is the reply tuple of this node's conntrack entry, if it has one. The SYN-ACK then passes that entry and its NAT.
+    `client` and `server` are each an address, a port, and two bytes of padding. `reply` is the reply tuple of this
+    node's conntrack entry, if it has one. The SYN-ACK then matches that entry and passes its NAT.
     """
     keepalive = _segment((server, client), attempt, _ACK, _WINDOW)
     if not attempt:
-        # Most clients answer this one. Before Linux 6.0, a host sends only about 1,000 challenge ACKs a second.
+        # Most clients answer the keepalive probe, so omit the SYN-ACK at first. Before Linux 6.0, a host sends only
+        # about 1,000 challenge ACKs a second.
         return [keepalive]
     window = _WINDOW if reply is None else _TRACKED_WINDOW
     return [keepalive, _segment(reply or (server, client), attempt, _SYN | _ACK, window)]
 
 
 def refresh(client: bytes, server: bytes, node: int) -> bytes:
-    """The note by which the node with this number renews an open connection: announcer/relay/ruleset/clientrules.py.
+    """Build the packet that renews an open connection in a neighbour's client list (see `clientrules.py`).
 
-    The process knows no sequence numbers, and a SYN-ACK is the one segment that conntrack passes without them.
+    `node` is the sender's number. The packet is a SYN-ACK, because the process knows no sequence numbers, and
+    conntrack passes no other segment without them.
     """
     return _segment((server, client), 0, _SYN | _ACK, _WINDOW, ttl=1, urgent=node)
 
 
 def _segment(ends: Ends, attempt: int, flags: int, window: int, *, ttl: int = 64, urgent: int = 0) -> bytes:
-    """The client ignores an empty segment that happens to fall into its window. So each attempt has a very different sequence number.
+    """Build an IP packet with an empty TCP segment whose sequence and acknowledgement numbers depend on `attempt`.
 
-    Conntrack on a NAT router passes only an acknowledgement of the past. So that number changes by half of its range.
+    The client ignores an empty segment that happens to fall into its window, so each attempt has a very different
+    sequence number. Conntrack on a NAT router only passes acknowledgements of data already sent, so the
+    acknowledgement number alternates by half of its range.
     """
     source, destination = (end[:-4] for end in ends)
     numbers = (attempt << 30) % 2**32, _ACKNOWLEDGED | attempt % 2 << 31

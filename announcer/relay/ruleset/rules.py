@@ -40,12 +40,15 @@ def script(
     outdated_sets: Collection[str] = (),
     on_demand: Collection[hooks.Hook] = hooks.ALL,
 ) -> str:
-    """One transaction that writes the table of an IP version.
+    """Build the nft script that writes the relay's table of one IP version in one transaction.
 
-    `tag` is one of `unknown.TAGS`. `was_spreading`: the table has sets or chains of spreading now.
-    `inherited`: it has those of announcer/relay/ruleset/indexsets.py. `ipvs`: kube-proxy runs in that mode.
-    `client_lists` has the numbers of those of announcer/relay/ruleset/clientrules.py, each of `list_size`.
-    `outdated_sets` exist with another size, and are replaced. `on_demand` are the optional base chains to have.
+    `tag`: this node's marker in relayed packets, one of `unknown.TAGS`.
+    `was_spreading`: the existing table has sets or chains of spreading.
+    `inherited`: the existing table has the sets of a release before 0.3.0 (`indexsets.py`).
+    `ipvs`: kube-proxy runs in IPVS mode.
+    `client_lists`: the numbers of the client lists (`clientrules.py`), each with the capacity `list_size`.
+    `outdated_sets`: the sets that exist with another capacity, and are replaced.
+    `on_demand`: the optional base chains to create.
 
     A new chain needs a name that the latest release declares too. Otherwise a rollback leaves it behind.
     """
@@ -62,7 +65,8 @@ def script(
             f"add chain {name} {clientrules.ENTRY_CHAIN}\ndelete chain {name} {clientrules.ENTRY_CHAIN}\n"
         )
     if keep_elements and was_spreading and not spreading:
-        # The library does not read these sets, and flushes only what it knows.
+        # Declare the spreading sets before removing them: libnftables has not read them, and flushes only sets that it
+        # knows.
         start += f"table {name} {{{spreadrules.sets(words)}}}\n"
         if inherited:
             start += f"table {name} {{{indexsets.spreading_sets(words)}}}\n"
@@ -85,13 +89,16 @@ def sets_script(version: int, *, spreading: bool) -> str:
 
 
 def _table(words: Words, body: str) -> str:
-    """A final `list set` makes the library read that set alone. It would crash on any set of nft 1.1.2 or later."""
+    """Wrap `body` in the nft declaration of the relay's table.
+
+    The final `list set` makes libnftables read only that set. It would crash on any set written by nft 1.1.2 or later.
+    """
     name = f"{words.ip} {TABLE}"
     return f"table {name} {{{body}}}\nlist set {name} live\n"
 
 
 def _sets(words: Words, *, spreading: bool) -> str:
-    """announcer/relay/ruleset/elements.py and names.py fill them."""
+    """The nft declarations of the relay's sets, maps and counters. `elements.py` and `names.py` fill the sets."""
     address = words.address
     return f"""
     # Expiry switches. Each has the one element "host" while a speaker renews it.
@@ -223,14 +230,18 @@ def _reset_unknown(words: Words) -> str:
 
 
 def _proof(words: Words, version: int, clients: clientrules.Entries) -> str:
-    """A proof leaves like a relayed packet, addressed to its sender. The neighbour's forward chain answers it."""
+    """The nft sets and chains that send and answer relay probes, which test whether a neighbour forwards packets.
+
+    A probe leaves like a relayed packet, addressed to its own sender. The neighbour's forward chain answers it.
+    """
     ip, ttl, icmp = words.ip, words.ttl, words.icmp
     foreign = probes.FOREIGN[version]
     tag = f"@th,{probes.TAG_OFFSET * 8},64"
     is_proof = f"{icmp} type echo-request {tag} 0x{probes.Kind.PROOF.value.hex()}"
     path_tag = f"0x{probes.Kind.PATH.value.hex()}"
     is_path_proof = f"{icmp} type echo-request {tag} {path_tag}"
-    # Only IPv6 sends a redirect by another interface. It quotes the proof after one option or two.
+    # The offsets at which an ICMPv6 redirect quotes a relay probe, after one option or two. Only IPv6 sends redirects
+    # out of another interface.
     starts = (88, 96) if version == 6 else ()
     no_redirect = "".join(
         f"\nicmpv6 type nd-redirect @th,{(start + probes.TAG_OFFSET) * 8},64 {path_tag} drop"

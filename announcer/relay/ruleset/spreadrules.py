@@ -25,11 +25,11 @@ from announcer.relay.ruleset.ttl import (
 from announcer.relay.ruleset.words import FROM_SEGMENT, NAMED, Words
 
 CHAIN: Final = "spreading"
-"""It has rules while the table spreads."""
+"""The entry chain of spreading. Whether it has rules shows whether the table currently spreads connections."""
 SEED: Final = 0x76697072
-"""Without a seed, each kernel would choose its own."""
+"""The fixed jhash seed, so that all nodes agree on a client's bucket. By default each kernel picks its own."""
 FLAGS: Final = ("by_client", "without_endpoint", "lingering", "awaiting_map")
-"""The fields of a SpreadAddress that each have a set."""
+"""The boolean fields of a SpreadAddress. Each has an nftables set of the addresses for which it is true."""
 PORT_SETS: Final = ("other_ports", "service_ports", "ports_listed")
 FEW_NODES: Final = "few_nodes"
 
@@ -51,13 +51,13 @@ _CHAINS: Final = (
     "reset_priority",
 )
 EARLIER_CHAIN: Final = "look_up"
-"""Releases up to 0.3.0 have it."""
+"""A spreading chain that only releases up to 0.3.0 create."""
 
 
 def removal(table: str) -> str:
-    """The commands that delete what `sets` and `text` declare, from a table without rules. `table` is its family and name.
+    """The nft commands that delete all sets and chains of spreading from a flushed table.
 
-    The table may be an earlier release's, which has other chains.
+    `table` is its family and name. It may have been written by an earlier release, which has other chains.
     """
     objects = (f"delete {kind} {table} {name}\n" for kind, names in _OBJECTS.items() for name in names)
     chains = (
@@ -72,9 +72,9 @@ def not_spread(words: Words) -> str:
 
 
 def end_rounds(words: Words, tag: int) -> str:
-    """The rules of the chain `before_mangle` for a search that has returned to this node.
+    """The rules of `before_mangle` that stop relaying a spread address's packet once it has visited a whole group.
 
-    That alone proves no whole round, because the search may have begun the round elsewhere.
+    A packet's return to this node does not prove that by itself, because its round may have begun at another node.
     """
     ttl, last_of_four = words.ttl, SECOND_CHANCE_SMALL.top - (SMALL_GROUP - 1)
     returned = f"{unknown.has_returned(tag)} iifname . {words.ip} daddr @iif_spread"
@@ -88,12 +88,12 @@ def end_rounds(words: Words, tag: int) -> str:
 
 
 def entry(words: Words) -> str:
-    """The rule that leads here from the chain `before_mangle`."""
+    """The rule of the chain `before_mangle` that jumps to the spreading chain."""
     return f"{_for_spread_address(words)} jump {CHAIN}"
 
 
 def not_forwarded(words: Words) -> str:
-    """The rules of the chain `dead_endpoint` for a packet that kube-proxy has left alone."""
+    """The rules of the chain `dead_endpoint` for a packet to a spread address that kube-proxy has not DNATed."""
     syn = f"tcp flags & syn != 0 ct state new {words.ttl} > {SECOND_CHOICE.floor}"
     return f"""{syn} {_for_spread_address(words)} goto not_forwarded
         # Its search is over, and the routes would only lead it back to the address's owner.
@@ -105,12 +105,15 @@ def _for_spread_address(words: Words) -> str:
 
 
 def second_choice(words: Words) -> str:
-    """The rule that leads here from the chain `second_choice`, after the DNAT was undone."""
+    """The rule that keeps a packet within its hash bucket's relay group when it is relayed to avoid a dead Pod.
+
+    It runs in the chain `second_choice`, after the DNAT was undone.
+    """
     return f"iifname . {words.ip} daddr @iif_spread jump choose_in_bucket"
 
 
 def sets(words: Words) -> str:
-    """The sets and the counter."""
+    """The nft declarations of the sets, maps and counter that spreading uses."""
     address = words.address
     place = f"ifname . {address}"
     flags = "\n".join(f"set {NAMED}{flag} {{ type {place}; }}" for flag in FLAGS)
@@ -135,7 +138,7 @@ def sets(words: Words) -> str:
 
 
 def text(words: Words, tag: int = unknown.TAGS.start) -> str:
-    """The chains. `tag` is this node's."""
+    """The nft text of the chains that spread connections. `tag` is this node's marker in relayed packets."""
     ttl, key = words.ttl, f"iifname . {words.ip} daddr"
     add_map_number = f"{key} vmap @iif_map_of"
     port = f"{words.ip} daddr . meta l4proto . th dport"
@@ -146,7 +149,10 @@ def text(words: Words, tag: int = unknown.TAGS.start) -> str:
     begin_here = "\n".join(f"{each} {begin_search}" for each in stays)
 
     def send(hop: str, counter: str) -> str:
-        """The rule ends without effect if the bucket has no such hop, or if that neighbour is no longer proven."""
+        """The nft statement that relays a packet to the neighbour that `hop` selects, and counts it.
+
+        It has no effect if the packet's bucket has no such hop, or if that neighbour is no longer verified.
+        """
         return f"dup to {hop} map @neighbours counter name {counter} drop"
 
     to_target = f"{ttl} > {SPREADING.floor} {ttl} set {SPREADING.top} {send(_TARGET, 'spread')}"
@@ -215,7 +221,10 @@ def text(words: Words, tag: int = unknown.TAGS.start) -> str:
 
 
 def _hash(words: Words) -> str:
-    """An ICMP error quotes a reply, so the client is the destination there. Replies have no IP options."""
+    """The rules that hash a packet's client to a bucket, and store the bucket in `meta priority`.
+
+    An ICMP error quotes a reply, so the client is the quoted destination. Replies have no IP options.
+    """
     by_client, client = f"iifname . {words.ip} daddr @iif_by_client", f"{words.ip} saddr"
     error, quoted = f"meta l4proto {words.icmp}", words.quoted_client
     cases = [

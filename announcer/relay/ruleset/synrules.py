@@ -10,7 +10,7 @@ from announcer.relay.ruleset.words import Words
 
 COUNTER: Final = "refused"
 _PROBE_HOPS: Final = 8
-"""A probe may have passed so many routers before it reaches these rules."""
+"""The most routers that one of our TCP probes may pass and still be recognised by its high TTL."""
 
 
 class Stage(NamedTuple):
@@ -22,7 +22,7 @@ class Stage(NamedTuple):
     purpose: str
 
     def set_of(self, port: int) -> str:
-        """The set for an endpoint with this port. 0 stands for all ports."""
+        """The name of this stage's nftables set for an endpoint with this port. Port 0 means all ports."""
         return f"{self.name}_{'ports' if port else 'pods'}"
 
 
@@ -44,12 +44,12 @@ LONGEST_S: Final = max(stage.seconds for stage in STAGES)
 
 
 def key(endpoint: bytes, port: int) -> bytes:
-    """The element of an endpoint in `Stage.set_of`."""
+    """Encode an endpoint as an nftables set key: its address, followed by the padded port unless that is 0."""
     return endpoint + port.to_bytes(2) + bytes(2) if port else endpoint
 
 
 def sets(words: Words) -> str:
-    """The declarations."""
+    """The nft declarations of the counter and the sets for refusing SYNs."""
     return f"counter {COUNTER} {{ }}" + "".join(
         f"""
     # {stage.purpose}
@@ -60,7 +60,7 @@ def sets(words: Words) -> str:
 
 
 def rules(words: Words) -> str:
-    """Those for the end of the chain."""
+    """The nft rules that refuse SYNs with a reset, to be appended to the chain `resetrules.CHAIN`."""
     syn = f"tcp flags & (syn | ack) == syn ct state new {words.ttl} < {PROBE_TTL - _PROBE_HOPS}"
     refuse = f"counter name {COUNTER} reject with tcp reset"
     return """

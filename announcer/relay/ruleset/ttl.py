@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 SMALL_GROUP: Final = 4
 LARGE_GROUP: Final = 16
-"""The most members of a relay group: for layer 2, and for BGP."""
+"""The most nodes in a relay group: SMALL_GROUP for a layer 2 address, and LARGE_GROUP for a BGP address."""
 
 
 class Band(NamedTuple):
@@ -26,11 +26,14 @@ class Band(NamedTuple):
 
 
 SPREADING: Final = Band(37, 36)
-"""One hop, to the bucket's target."""
+"""The TTL range for the single hop to the target node of a packet's hash bucket."""
 BUCKET_SEARCH: Final = Band(36, 36 - LARGE_GROUP)
-"""Round the bucket's group. It is for packets without SYN, so it may overlap with the second choice."""
+"""The TTL range for relaying a packet through its hash bucket's relay group, to find its connection.
+
+It applies to packets without SYN, so it may overlap with `SECOND_CHOICE`, the range for Pod avoidance.
+"""
 SECOND_CHOICE: Final = Band(36, 24)
 SECOND_CHANCE_LARGE: Final = Band(8 + LARGE_GROUP, 8)
 SECOND_CHANCE_SMALL: Final = Band(8 + SMALL_GROUP, 8)
 ENDED: Final = SECOND_CHANCE_SMALL.floor - 1
-"""Below all bands."""
+"""A TTL below all relaying ranges. A packet with it is not relayed any further."""

@@ -27,16 +27,20 @@ from announcer.relay.ruleset.ttl import BUCKET_SEARCH
 from announcer.relay.ruleset.words import Words
 
 TAGS: Final = range(0x8000, 0x10000)
-"""Values of the urgent pointer, which means nothing without the flag URG. A node's tag is its number with the highest bit set.
+"""The TCP urgent pointer values that tag a relayed packet, so that no node answers it with a reset.
 
-Without that bit, the number only says where a search began.
+The field is unused without the flag URG. A node's tag is its number with the highest bit set. Without that bit, the
+number only identifies the node that began the search for the packet's connection.
 """
 MISMATCH_SETS: Final = ("invalid_packets", "ignored_packets")
-"""They have the addresses and ports of the packets that did not fit their entries."""
+"""The nftables sets that record the addresses and ports of packets that conntrack found invalid or ignored."""
 _TAGGABLE: Final = "tcp flags & (syn | urg) == 0"
 TAGGED: Final = f"{_TAGGABLE} tcp urgptr >= {TAGS.start:#x}"
 _RETURNED_TTL: Final = (BUCKET_SEARCH.top + BUCKET_SEARCH.floor) // 2
-"""A bucket's search can pass a node twice. Below this TTL it has been round a group of up to 8 nodes."""
+"""Below this TTL, a relayed packet has visited all nodes of a bucket's relay group of up to 8 nodes.
+
+Its return alone does not show that, because it can pass a node twice.
+"""
 _JUST_NOW_MS: Final = 250
 
 
@@ -48,15 +52,16 @@ class Timeouts(NamedTuple):
 
     @classmethod
     def of(cls, states: Mapping[str, int]) -> Self:
-        """From the timeout of each state, as the sysctls name it."""
+        """Build an instance from the timeout of each TCP state, named as in the sysctls nf_conntrack_tcp_timeout_*."""
         closed = max(states.get("time_wait", 0), states.get("close", 0))
         return cls(closed, tuple(sorted({each for each in states.values() if 0 < each < closed})))
 
 
 def accept_known(timeouts: Timeouts, unless_open: str = "") -> str:
-    """The rules that accept a packet of this node's connections. Only the others see the rule `unless_open`.
+    """The nft rules that accept the packets of connections that this node has.
 
-    An entry that has seen no reply proves nothing. kube-proxy may have led another node's connection to a silent Pod.
+    The rule `unless_open` is inserted after packets of clearly open connections are accepted. An unreplied conntrack
+    entry does not count as open: kube-proxy may have sent another node's connection to an unreachable Pod.
     """
     return f"""
         # An open connection: it has had a reply, and its entry lives at least as long as that of one that has just closed.
@@ -66,9 +71,10 @@ def accept_known(timeouts: Timeouts, unless_open: str = "") -> str:
 
 
 def relay_others(words: Words, chain: str, *, leave_ends: bool = False) -> str:
-    """The rules that lead the remaining packets to a chain, if they cannot begin a connection. A SYN must pass them too.
+    """The nft rules that send non-SYN TCP packets and ICMP errors of unknown connections to `chain`.
 
-    With `leave_ends`, an invalid FIN or reset gets no tag here. No conntrack takes it for a new connection.
+    SYNs must pass these rules too, to clear their ports from MISMATCH_SETS. With `leave_ends`, an invalid FIN or reset
+    is not tagged here, because conntrack never takes one for a new connection.
     """
     connection = _connection(words)
     ends = f"\ntcp flags & (fin | rst) != 0 {_TAGGABLE} ct state invalid goto {chain}" * leave_ends
@@ -81,26 +87,29 @@ def relay_others(words: Words, chain: str, *, leave_ends: bool = False) -> str:
 
 
 def tag_untagged(tag: int) -> str:
-    """The end of a rule that tags a packet, unless another node has."""
+    """The nft rule fragment that writes `tag` into a packet's urgent pointer, unless it already has a node's tag."""
     return f"{_TAGGABLE} tcp urgptr < {TAGS.start:#x} tcp urgptr set {tag:#x}"
 
 
 def begin_search(tag: int) -> str:
-    """The end of a rule that writes this node's number into a packet that has none."""
+    """The nft rule fragment that writes this node's number into a packet's urgent pointer, if that is still 0."""
     return f"{_TAGGABLE} tcp urgptr 0 tcp urgptr set {tag - TAGS.start:#x}"
 
 
 def has_returned(tag: int) -> str:
-    """Matches a packet that this node has numbered or tagged. It must stand before the rules that do so."""
+    """The nft match for a relayed packet that has come back: its urgent pointer has this node's number or tag.
+
+    It must precede the rules that write those values.
+    """
     return f"tcp urgptr & {TAGS.start - 1:#x} == {tag - TAGS.start:#x} {_TAGGABLE}"
 
 
 def text(words: Words, timeouts: Timeouts, tag: int) -> str:
-    """The sets and chains that those rules use.
+    """The nft sets and chains that decide whether a packet belongs to its conntrack entry, and tag it if not.
 
-    A packet that fits its entry has just renewed the timeout. But so has any reset, and an old entry counts down through
-    the shorter timeouts. So two sets remember the connections that did not fit, until a SYN ends their entries.
-    A packet that returns with this node's tag is accepted, because its entry may have a timeout policy of its own.
+    A packet that belongs to its entry has just renewed the timeout. But so has any reset, and an old entry counts down
+    through the shorter timeouts. So two sets remember the mismatched connections, until a SYN ends their entries. A
+    packet that returns with this node's tag is accepted, because its entry may have a timeout policy of its own.
     """
     connection, end = _connection(words), f"{words.address} . inet_service"
     kind = f"type {end} . {end}; size 16384; flags dynamic, timeout; timeout 2m;"

@@ -1,10 +1,10 @@
-"""The words of nftables that differ between IPv4 and IPv6."""
+"""The nftables keywords and expressions that differ between IPv4 and IPv6."""
 
 from typing import Final, NamedTuple
 
 
 class Words(NamedTuple):
-    """The words of one IP version."""
+    """The nftables keywords and expressions of one IP version."""
 
     ip: str
     address: str
@@ -12,24 +12,30 @@ class Words(NamedTuple):
     icmp: str
     errors: str
     quoted_client: str
-    """The destination of the packet that an ICMP error quotes."""
+    """The nft expression for the destination address of the packet that an ICMP error quotes."""
     quoted_ports: tuple[tuple[str, str], ...]
-    """Where its destination port is, each after a condition. IPv6 may have a fragment header before it."""
+    """Pairs of an nft condition and the expression for the destination port that an ICMP error quotes.
+
+    IPv6 has two pairs, because a fragment header may precede the port.
+    """
     quoted_note: str
-    """The quoted packet is TCP, and has an urgent pointer."""
+    """The nft match for an ICMP error that quotes a TCP packet with a non-zero urgent pointer."""
 
     @property
     def protocol(self) -> str:
-        """For rules that every packet passes. The kernel compares it inline, unlike "meta l4proto"."""
+        """The nft expression for the IP header's protocol field, for rules that every packet passes.
+
+        It is faster than "meta l4proto", because the kernel compares it inline.
+        """
         return "ip protocol" if self.ip == "ip" else "ip6 nexthdr"
 
     @property
     def undo_dnat(self) -> str:
-        """The end of a rule that gives a TCP packet its original destination."""
+        """The nft rule fragment that restores a TCP packet's destination address and port from before DNAT."""
         return self.undo_dnat_of("tcp")
 
     def undo_dnat_of(self, protocol: str) -> str:
-        """The same for any protocol with ports."""
+        """The nft rule fragment that restores the destination address and port from before DNAT, for `protocol`."""
         address = f"{self.ip} daddr set ct original {self.ip} daddr"
         return f"meta l4proto {protocol} {address} {protocol} dport set ct original proto-dst"
 
@@ -60,4 +66,7 @@ WORDS: Final = {
 NAMED: Final = "iif_"
 """The prefix of the sets whose keys begin with the name of the arrival interface."""
 FROM_SEGMENT: Final = "iifname . ether daddr @iif_macs"
-"""The MAC is compared because br_netfilter gives every bridged frame the type `host`."""
+"""The nft match for a packet that was sent to this node's MAC, on an interface with relaying enabled.
+
+The MAC is compared because br_netfilter gives every bridged frame the packet type `host`.
+"""
