@@ -1,3 +1,3 @@
-"""Put an address on the wire: by ARP (layer 2), or as a route (BGP, and BFD that watches the routers)."""
+"""Makes Service addresses reachable: by ARP or NDP (layer 2), or as BGP routes, with BFD to monitor routers."""
 
 import _vipring_aliases  # noqa: F401 - old import paths

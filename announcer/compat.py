@@ -1,6 +1,7 @@
-"""Released functions that announcer/child has replaced. Only old import paths load this module (_vipring_aliases).
+"""Compatibility wrappers for functions of earlier releases that announcer/child has replaced.
 
-Each one works as before, but on today's frames. New code uses the codecs in `protocol.py` of layer 2 and BFD.
+Only old import paths load this module (_vipring_aliases). The functions keep their behaviour, but use the current
+frame format. New code uses the codecs in `protocol.py` of layer 2 and BFD.
 """
 # ruff: noqa: D103
 

@@ -10,12 +10,12 @@ from announcer.layer2.process.filters import assembled, attach_filter
 _READS_A_CALL: Final = 16
 _RECEIVE_BYTES: Final = 128
 _HEADER: Final = struct.Struct("!HHHH")
-"""Type and code, checksum, identifier, sequence number."""
+"""The ICMP echo header: type and code, checksum, identifier, sequence number."""
 _REQUEST: Final = {4: 0x0800, 6: 0x8000}
 _REPLY: Final = {4: 0x0000, 6: 0x8100}
 _PORT_UNREACHABLE: Final = {4: 0x0303, 6: 0x0104}
 _QUOTED_PORT: Final = {4: 8 + 20, 6: 8 + 40}
-"""Where such an error has the source port of the datagram."""
+"""The offset of the quoted UDP source port in an ICMP "port unreachable" message, by IP version."""
 
 
 def echo_filter(version: int, identifier: int, port: int = 0) -> bytes:
@@ -24,7 +24,7 @@ def echo_filter(version: int, identifier: int, port: int = 0) -> bytes:
     It passes the echo replies with this identifier, and "port unreachable" for datagrams from this port.
     """
     return assembled(
-        # X is the start of the ICMP message. Only an IPv4 socket gets the IP header before it.
+        # Load the offset of the ICMP message into the BPF register X. Only an IPv4 raw socket receives the IP header.
         (0xB1 if version == 4 else 0x01, 0, 0, 0),
         (0x48, 0, 0, 0),
         (0x15, 0, 2, _REPLY[version]),
@@ -39,7 +39,11 @@ def echo_filter(version: int, identifier: int, port: int = 0) -> bytes:
 
 
 class EchoSocket:
-    """Sends echoes from the ring's address. `port` is the ring's. Raises OSError if it cannot be opened."""
+    """A raw socket that sends ICMP echo requests as heartbeats. Raises OSError if it cannot be opened.
+
+    `address` and `port` are this speaker's gossip endpoint. The socket also receives the "port unreachable" errors for
+    UDP datagrams sent from `port`.
+    """
 
     def __init__(self, address: str, port: int) -> None:
         self._version = 6 if ":" in address else 4
@@ -75,7 +79,7 @@ class EchoSocket:
             return
 
     def receive(self) -> list[tuple[str, bytes | None]]:
-        """The sender and the nonce of some waiting replies. None stands for "port unreachable". Never raises."""
+        """Read a batch of replies as (sender, nonce). The nonce is None for "port unreachable". Never raises."""
         found: list[tuple[str, bytes | None]] = []
         for _ in range(_READS_A_CALL):
             try:

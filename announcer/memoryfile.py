@@ -17,7 +17,7 @@ def memory_file(name: str, content: bytes) -> BinaryIO:
 def _create(name: str) -> int:
     if hasattr(os, "memfd_create"):
         return os.memfd_create(name)
-    # A Python that was built for an old C library lacks the function, as conda-forge's does.
+    # A Python that was built for an old C library, such as conda-forge's, lacks `os.memfd_create`.
     import ctypes
 
     descriptor: int = ctypes.CDLL(None, use_errno=True).memfd_create(name.encode(), _MFD_CLOEXEC)
