@@ -16,6 +16,9 @@ LABEL_MAX_SIZE: Final = 255
 PUSH_PULL_SCALE_THRESHOLD: Final = 32
 """Members up to which push/pull runs at its plain interval (memberlist util.go)."""
 
+SMALL_RING: Final = 32
+"""Beyond this many members, a ring with the fast lane follows the rules for large rings (decision 102)."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SwimConfig:

@@ -138,6 +138,8 @@ class SwimNode:
         self._spreading = Spreading(
             context, self._queue, self._transmitter, self._membership, self._exchanges, now
         )
+        if self._lane is not None:
+            self._membership.on_refuted = self._spreading.refuted
         self._curious_at = now
         self._told = self._membership.me.incarnation
         self._introduced = False

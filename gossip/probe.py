@@ -8,6 +8,7 @@ from gossip.context import Context
 from gossip.exchange import Exchanges
 from gossip.member import Member, MemberState
 from gossip.outputs import PingPayload, StreamPurpose
+from gossip.partners import PartnerRounds
 from gossip.state import Membership
 from gossip.timers import TimerKind
 from gossip.transmit import Transmitter
@@ -24,6 +25,10 @@ _MOVED: Final = 0.1
 
 _IDLE_TICKS: Final = 3
 """While heartbeats show that all is well, only one of so many ticks sends a probe. That still measures the round trips."""
+
+_ANY_MEMBER_EVERY: Final = 100
+"""In a large ring, the first of so many probes in a round goes to any member, and the others go to partners.
+A lower value causes more ARP broadcasts. Without such probes, most pairs of members would never test their path."""
 
 
 class _Probe:
@@ -76,6 +81,7 @@ class Prober:
         self.is_idle: Callable[[], bool] = lambda: False
         """As `FastLane.is_idle`."""
         self._idle_ticks = 0
+        self._partners = PartnerRounds(membership.partners, context.rng)
         self._current: _Probe | None = None
         self._index = 0
         self._moved_s = 0.0
@@ -182,8 +188,16 @@ class Prober:
             self._index += 1
             # Whom the fast lane found dead is still a suspect to memberlist's rules, and who finds it silent confirms it.
             if member is not membership.me and (member.state.present or member.suspicion is not None):
-                self._begin(member, now)
+                self._begin(self._or_partner(member), now)
                 return
+
+    def _or_partner(self, member: Member) -> Member:
+        """The member to probe in this one's turn. In a large ring, a partner usually replaces one that is not suspected."""
+        membership = self._membership
+        replaceable = membership.partners.in_use and member.state is MemberState.ALIVE
+        if replaceable and (self._index - 1) % _ANY_MEMBER_EVERY:
+            return membership.members[self._partners.take()]
+        return member
 
     def _begin(self, member: Member, now: float) -> None:
         config = self._context.config

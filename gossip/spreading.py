@@ -1,13 +1,15 @@
 """How news travels without being asked for: gossip to a few members at a time, and exchanges of state with one (memberlist state.go)."""
 
 import math
+from collections.abc import Iterable
 from typing import Final
 
-from gossip.config import PUSH_PULL_SCALE_THRESHOLD
+from gossip.config import PUSH_PULL_SCALE_THRESHOLD, SMALL_RING
 from gossip.context import Context
 from gossip.exchange import Exchanges
 from gossip.member import Member, MemberState
 from gossip.outputs import StreamPurpose
+from gossip.partners import PartnerRounds
 from gossip.queue import BroadcastQueue
 from gossip.state import Membership
 from gossip.timers import TimerKind
@@ -16,6 +18,9 @@ from gossip.transmit import Transmitter
 _RESYNC_AFTER_JOIN: Final = 10
 """Gossip intervals from a join to another exchange of state: when many join at once, gossip alone leaves one of a
 thousand newcomers unknown to some member until the next regular exchange."""
+
+_RESYNC_AFTER_REFUTATION_S: Final = 0.5
+"""A margin: by then, the members of a healed partition have sent their refutations to their own side."""
 
 
 class Spreading:
@@ -36,6 +41,9 @@ class Spreading:
         self._membership = membership
         self._exchanges = exchanges
         self._phase = now + context.rng.random() * context.config.gossip_interval_s
+        self._partners = PartnerRounds(membership.partners, context.rng)
+        self._merging = False
+        """The next state exchange follows a refutation."""
 
     def start(self, now: float) -> None:
         """Begin with exchanges of state after a random part of their interval."""
@@ -47,9 +55,20 @@ class Spreading:
     def joined(self, now: float) -> None:
         """This node has joined others: exchange state once more soon."""
         config = self._context.config
-        if config.push_pull_interval_s > 0:
+        if config.push_pull_interval_s > 0 and not self._merging:
             soon = now + min(_RESYNC_AFTER_JOIN * config.gossip_interval_s, config.push_pull_interval_s)
             self._context.timers.set((TimerKind.PUSH_PULL, 0), soon)
+
+    def refuted(self, now: float) -> None:
+        """This node has refuted an accusation. In a large ring, exchange state soon with the member that returned last.
+
+        After a partition, all members refute at once, and each notifies only those that it considers alive. Gossip needs
+        many seconds for hundreds of refutations, but any member of the other side knows all of that side's.
+        """
+        large = len(self._membership.order) > SMALL_RING
+        if large and self._context.config.push_pull_interval_s > 0 and not self._merging:
+            self._merging = True
+            self._context.timers.set((TimerKind.PUSH_PULL, 0), now + _RESYNC_AFTER_REFUTATION_S)
 
     def arm(self, now: float) -> None:
         """Wake at the next tick of the gossip interval if there is something to say."""
@@ -62,7 +81,14 @@ class Spreading:
 
     def gossip(self, now: float) -> None:
         """Tell some members what is queued."""
+        for member in self._recipients(now):
+            if not self._transmitter.gossip(member):
+                return
+
+    def _recipients(self, now: float) -> Iterable[Member]:
         config, me = self._context.config, self._membership.me
+        if self._membership.partners.in_use:
+            return (self._membership.members[self._partners.take()] for _ in range(config.gossip_nodes))
         horizon = now - config.gossip_to_the_dead_time_s
 
         def wanted(member: Member) -> bool:
@@ -70,9 +96,7 @@ class Spreading:
                 return member.since >= horizon
             return member is not me and member.state.present
 
-        for member in self._membership.pick(config.gossip_nodes, wanted):
-            if not self._transmitter.gossip(member):
-                return
+        return self._membership.pick(config.gossip_nodes, wanted)
 
     def push_pull(self, now: float) -> None:
         """Exchange state with one member."""
@@ -80,6 +104,12 @@ class Spreading:
         scale = push_pull_scale(len(members.order))
         self._context.timers.set((TimerKind.PUSH_PULL, 0), now + scale * config.push_pull_interval_s)
         peers = members.pick(1, lambda member: member.state is MemberState.ALIVE and member is not members.me)
+        if self._merging:
+            self._merging = False
+            # A further exchange brings the refutations that were late.
+            self.joined(now)
+            if members.last_joined is not None and members.last_joined.state.present:
+                peers = [members.last_joined]
         for peer in peers:
             self._exchanges.open(StreamPurpose.SYNC, peer.endpoint, now, timeout_s=config.tcp_timeout_s)
 

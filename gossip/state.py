@@ -24,6 +24,7 @@ from gossip.outputs import (
     MemberUpdated,
     Refuted,
 )
+from gossip.partners import Partners
 from gossip.queue import BroadcastQueue
 from gossip.suspicion import Suspicion
 from gossip.timers import TimerKind
@@ -61,6 +62,10 @@ class Membership:
         """Every member in random order: probing walks it, gossip draws from it."""
         self.former: OrderedDict[str, MemberView] = OrderedDict()
         """Members that died and were forgotten, the latest last."""
+        self.partners = Partners(name)
+        """Empty without the fast lane."""
+        self.last_joined: Member | None = None
+        """The member that joined or returned most recently."""
         self.leaving = False
         self._goodbye_unsaid = False
         self._forgotten: OrderedDict[str, int] = OrderedDict()
@@ -72,6 +77,8 @@ class Membership:
         """Told of each member, with the time, that came to life, died, left, or has another meta or address."""
         self.on_met: Callable[[Member], None] | None = None
         """Told of each member that came to life, or has another meta or address: it may run another program."""
+        self.on_refuted: Callable[[float], None] | None = None
+        """Called with the time of each refutation by this node."""
         self._meta_since = now - context.config.meta_min_interval_s
         self._meta_wanted: bytes | None = None
 
@@ -418,6 +425,7 @@ class Membership:
             self.on_met(member)
         self._changed(member, now)
         if not before.present:
+            self.last_joined = member
             self.former.pop(member.name, None)
             self._forgotten.pop(member.name, None)
             self._context.emit(MemberJoined(member.view()))
@@ -437,6 +445,8 @@ class Membership:
         return member.state is MemberState.DEAD and reclaim > 0 and now - member.since > reclaim
 
     def _changed(self, member: Member, now: float) -> None:
+        if self._context.config.fast_lane is not None:
+            self.partners.changed(member)
         if self.on_change is not None:
             self.on_change(member, now)
 
@@ -460,6 +470,8 @@ class Membership:
         # Queued by our address, not our name, so that it displaces no other message about us (memberlist state.go).
         self._announce_self(me.endpoint.host)
         self._context.emit(Refuted(me.incarnation, accuser, earlier_life))
+        if self.on_refuted is not None:
+            self.on_refuted(now)
 
     def own_alive(self) -> bytes:
         """What this node says of itself, as a message."""

@@ -2,7 +2,7 @@
 
 import bisect
 import hashlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from itertools import islice
 from typing import Final, TypeAlias
@@ -20,6 +20,11 @@ def _place(name: str) -> _Place:
 def is_later(name: str, other: str) -> bool:
     """Whether a name comes after another, counted from the first hash and not round the circle."""
     return _place(name) > _place(other)
+
+
+def in_order_after(name: str, others: Iterable[str]) -> list[str]:
+    """Sort names as they follow `name` round the circle."""
+    return sorted(others, key=lambda other: (not is_later(other, name), _place(other)))
 
 
 class Circle:

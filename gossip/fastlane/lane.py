@@ -335,6 +335,7 @@ class FastLane:
     def heard(self, name: str, now: float) -> None:
         """A member has answered or pinged this node."""
         if name in self._circle:
+            self._verdicts.heard.pop(name, None)
             self._verdicts.heard[name] = now
 
     def watchers(self, name: str) -> tuple[str, ...]:

@@ -1,10 +1,11 @@
 """When a watcher accuses a silent member, and when enough watchers agree that it is dead."""
 
+from itertools import takewhile
 from typing import Final
 
 from gossip.context import Context
 from gossip.fastconfig import FastLaneConfig
-from gossip.fastlane.circle import WATCHERS, Circle
+from gossip.fastlane.circle import WATCHERS, Circle, in_order_after
 from gossip.fastlane.direct import Direct
 from gossip.fastlane.healing import Healing
 from gossip.fastlane.linkproof import LinkProof
@@ -40,7 +41,7 @@ class Verdicts:
         healing: Healing,
     ) -> None:
         self.heard: Final[dict[str, float]] = {}
-        """When each vipring member last answered or pinged this node."""
+        """When each vipring member last answered or pinged this node, the latest last."""
         self.link: Final = LinkProof()
         self._config = config
         self._context = context
@@ -118,13 +119,9 @@ class Verdicts:
 
     def _jury(self, name: str, now: float) -> list[Member]:
         """The members to ask for agreement: the next ones after this member that were heard recently."""
-        jury: list[Member] = []
-        for other in self._circle.after(name):
-            if other != self._me.name and self.is_fresh(other, now):
-                jury.append(self._membership.members[other])
-                if len(jury) == WATCHERS:
-                    break
-        return jury
+        fresh = takewhile(lambda other: self.is_fresh(other, now), reversed(self.heard))
+        jury = in_order_after(name, set(fresh) - {name, self._me.name})[:WATCHERS]
+        return [self._membership.members[other] for other in jury]
 
     def is_fresh(self, name: str, now: float) -> bool:
         """Whether a member was heard recently."""
