@@ -4,7 +4,7 @@ All nodes on a segment pick the same few addresses. So `vipring status` can tell
 one of them has no address.
 """
 
-import heapq
+from itertools import groupby, islice
 from typing import Final
 
 from announcer.layer2.messages import MembersHeard
@@ -16,8 +16,8 @@ from announcer.layer2.wire.frame import Address, unpacked
 SAMPLE: Final = 3
 """Addresses for each interface. With several, two nodes' samples overlap although one of them has missed a member."""
 EVERY_S: Final = 1.0
-"""The minimum interval between two looks, each of which reads all members.
-A lower value costs CPU time in a large ring. A higher one leaves /status outdated for longer."""
+"""The minimum interval between two looks.
+A lower value costs CPU time. A higher one leaves /status outdated for longer."""
 
 
 class HeardMembers:
@@ -43,6 +43,7 @@ class HeardMembers:
         return [MembersHeard(samples)]
 
     def _sample(self, interface: int, now: float) -> tuple[Address, ...]:
-        members = self._members.alive_on(interface)
-        senders = {member.address for member in members if now - member.heard < UNHEARD_S}
-        return tuple(map(unpacked, heapq.nsmallest(SAMPLE, senders - {self._sender.nowhere})))
+        members = self._members.alive_on(interface, above=self._sender.nowhere)
+        senders = (member.address for member in members if now - member.heard < UNHEARD_S)
+        distinct = (address for address, _ in groupby(senders))
+        return tuple(map(unpacked, islice(distinct, SAMPLE)))

@@ -11,10 +11,11 @@ from announcer.layer2.segment.evidence import MemberQuestions
 from announcer.layer2.segment.interfaces import InterfaceView
 from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.segment.requesters import Requesters
+from announcer.layer2.segment.ringmembers import MANY
 from announcer.layer2.unsigned import UnsignedFrames
 from announcer.layer2.wire import signed
 from announcer.layer2.wire.frame import DropReason, Said
-from announcer.layer2.wire.signed import FLAG_GO, FLAG_PERIODIC, Kind, Trailer
+from announcer.layer2.wire.signed import FLAG_GO, FLAG_PERIODIC, FLAG_STARTING, Kind, Trailer
 
 
 class MemberFrames:
@@ -88,12 +89,40 @@ class MemberFrames:
         assert isinstance(answer, Said)
         return signer.sign(answer, Kind.ANSWER, to=question.name, flags=flags, nonce=question.proof)
 
-    def receive(self, interface: int, heard: Said, trailer: Trailer, now: float) -> None:
-        """Handle a frame that has a trailer and is not a probe."""
+    def receive(self, interface: int, frame: bytes, heard: Said, trailer: Trailer, now: float) -> bool:
+        """Handle a frame that has a trailer and is not a probe. False if it has left nothing to send or to schedule."""
+        signer = self._neighbours.sender.signer
+        assert signer is not None
         if trailer.kind is Kind.ANSWER:
             self._receive_answer(interface, heard, trailer, now)
+        elif not signer.verifies(heard, trailer):
+            self._unsigned.hear(interface, heard, now, marked=True)
+        elif trailer.kind is Kind.HELLO:
+            busy = self._receive_hello(interface, heard, trailer, now)
+            if not busy and not trailer.flags:
+                self._neighbours.repeated.remember(interface, trailer.name, frame)
+            return busy
         else:
+            # The frame may have changed the key that this node uses for the member. Only a verified hello corrects that.
+            self._neighbours.repeated.forget(trailer.name)
             self._receive_news(interface, heard, trailer, now)
+        return True
+
+    def _receive_hello(self, interface: int, heard: Said, trailer: Trailer, now: float) -> bool:
+        """Handle a verified hello. False for a routine one on a large segment, where dozens arrive each second."""
+        hellos, name = self._neighbours.hellos, trailer.name
+        # If two speakers that start together both relied on the flag, neither would re-announce after a partition.
+        starting = trailer.flags & FLAG_STARTING and not hellos.is_starting(now)
+        if starting:
+            self._reunion.started(name, now)
+        silent = self._reunion.greeted(name, now)
+        missed = hellos.receive(interface, name, heard, welcome=bool(trailer.flags & FLAG_GO), now=now)
+        # A large ring leaves the decision on an unheard member to its hello, which the join may have overtaken.
+        new = starting and self._neighbours.ring.living > MANY
+        if silent or (missed and not new):
+            self._claims.cut_ended(now)
+            return True
+        return hellos.greetings_wait or self._neighbours.members.members_on(interface) < MANY
 
     def _receive_answer(self, interface: int, heard: Said, trailer: Trailer, now: float) -> None:
         """Handle a reply with a trailer. It counts as a member's answer only if it signs an outstanding probe's
@@ -132,25 +161,11 @@ class MemberFrames:
             self._claims.found(address, trailer, now)
 
     def _receive_news(self, interface: int, heard: Said, trailer: Trailer, now: float) -> None:
-        """Handle a hello, an announcement or an offer."""
-        signer = self._neighbours.sender.signer
-        assert signer is not None
-        if not signer.verifies(heard, trailer):
-            self._unsigned.hear(interface, heard, now, marked=True)
-            return
+        """Handle a verified announcement or offer."""
         address, name = heard.sender_ip, trailer.name
         at_home = self._neighbours.selection.is_home(interface, address)
-        if trailer.kind is not Kind.HELLO:
-            self._neighbours.hellos.meet([name], now)
+        self._neighbours.hellos.meet([name], now)
         match trailer.kind:
-            case Kind.HELLO:
-                welcome = bool(trailer.flags & FLAG_GO)
-                silent = self._reunion.greeted(name, now)
-                if (
-                    self._neighbours.hellos.receive(interface, name, heard, welcome=welcome, now=now)
-                    or silent
-                ):
-                    self._claims.cut_ended(now)
             case Kind.ANNOUNCEMENT if at_home:
                 self._requesters.share(address)
                 self._claims.announced(address, trailer, now)

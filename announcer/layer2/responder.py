@@ -227,6 +227,7 @@ class ResponderCore:
         match command:
             case Introduce(name=name, keys=keys):
                 self._neighbours.hellos.introduce(Signer(name, keys, self._wire), now)
+                self._neighbours.repeated.clear()
             case Members():
                 self._set_members(command, now)
             case Able(able=able, names=names, prefixes=prefixes):
@@ -302,6 +303,7 @@ class ResponderCore:
             if self._heal_probes.back(command.names, now):
                 self._claims.cut_ended(now)
         else:
+            self._neighbours.repeated.forget(*command.names)
             self._heal_probes.gone(command.names, now, left=command.left)
 
     def _change_table(self, command: Renew | Add | Remove | HandOver, now: float) -> None:
@@ -582,7 +584,7 @@ class ResponderCore:
             self._link.handle_timer(now)
         for index, proven in self._link.take_changes():
             if proven:
-                self._neighbours.hellos.request_greetings(index)
+                self._neighbours.hellos.request_greetings(index, now)
             else:
                 self._claims.link_lost(index, now)
             self._outputs += self._lost.tell(self._interfaces[index].name, proven=proven)
@@ -607,6 +609,8 @@ class ResponderCore:
 
         `reply` is the result of the fast path.
         """
+        if self._neighbours.repeated.hear(interface, frame, now):
+            return DropReason.SIGNED
         heard = self._wire.parse(frame)
         if isinstance(heard, DropReason):
             return reply
@@ -627,8 +631,7 @@ class ResponderCore:
                     lives=now <= self._renewed + self._lease_s,
                 )
             else:
-                self.busy = True
-                self._members.receive(interface, heard, trailer, now)
+                self.busy |= self._members.receive(interface, frame, heard, trailer, now)
                 reply = DropReason.SIGNED
             if self.busy and isinstance(reply, DropReason):
                 self._drain_outputs(now)
@@ -722,6 +725,7 @@ class ResponderCore:
         if address in self._table:
             return
         self._table[address] = self._counts.tally(address, self._table)
+        self._neighbours.hellos.answering()
         self.pings.announced(address)
         self._members.sightings.forget(address)
         self._requesters.share(address)

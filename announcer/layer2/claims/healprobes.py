@@ -9,12 +9,12 @@ side of a partition has fewer live members, so each of them probes at the full r
 sends a hello to the others.
 """
 
-from collections import deque
-from collections.abc import Callable, Iterable
+from collections import OrderedDict, deque
+from collections.abc import Callable, Collection, Iterable
 from typing import Final
 
 from announcer.layer2.segment.membertable import MemberTable
-from announcer.layer2.segment.ringmembers import RingMembers
+from announcer.layer2.segment.ringmembers import MANY, RingMembers
 from announcer.layer2.segment.sender import Sender
 from announcer.layer2.wire.signed import NONCE_BYTES
 
@@ -34,8 +34,11 @@ REBOOTED_S: Final = 300.0
 """A member that left gracefully and rejoins the ring within this time was not partitioned.
 With a lower value, a node's reboot makes the others re-announce all their addresses."""
 MAX_LEFT: Final = 4_096
-"""The most graceful leaves that are remembered within REBOOTED_S.
+"""The most graceful leaves that are remembered within REBOOTED_S, and the most starts.
 Any further member causes a re-announcement when it rejoins."""
+JOINS_WITHIN_S: Final = 10.0
+"""A new member that joins the ring within this time after its start was heard was not partitioned.
+With a lower value, a slow join re-announces all addresses. With a higher one, a partition is more likely to fit in between."""
 KEPT_S: Final = 86_400.0
 """How long a dead member is probed. Derived: the ring pings it equally long (gossip/fastlane/healing.py)."""
 
@@ -55,6 +58,11 @@ class _Lost:
         self.nonce = b""
 
 
+def _expire(times: OrderedDict[bytes, float], before: float) -> None:
+    while times and next(iter(times.values())) < before:
+        times.popitem(last=False)
+
+
 class HealProbes:
     """Probes the members that have died or left. Times are monotonic seconds, and names are hashed."""
 
@@ -66,8 +74,10 @@ class HealProbes:
         self._sender = sender
         self._entropy = entropy
         self._lost: dict[bytes, _Lost] = {}
-        self._left: dict[bytes, float] = {}
+        self._left: OrderedDict[bytes, float] = OrderedDict()
         """When each member left gracefully, until it rejoins or that is longer ago than REBOOTED_S."""
+        self._started: OrderedDict[bytes, float] = OrderedDict()
+        """When the start of each new member was heard, oldest first."""
         self._rotation: deque[bytes] = deque()
         self._due = 0.0
 
@@ -78,9 +88,10 @@ class HealProbes:
         over all addresses.
         """
         probing = bool(self._rotation)
-        self._left = {name: at for name, at in self._left.items() if now - at <= REBOOTED_S}
+        _expire(self._left, now - REBOOTED_S)
         for name in names:
             self._left.pop(name, None)
+            self._started.pop(name, None)
             if left and len(self._left) < MAX_LEFT:
                 self._left[name] = now
             if name not in self._lost and self._members.find_signing(name):
@@ -91,14 +102,30 @@ class HealProbes:
             first = now + self._interval_s() * self._entropy(1)[0] / 256
             self._due = min(self._due, first) if probing else first
 
-    def back(self, names: Iterable[bytes], now: float) -> bool:
-        """These members are alive in the ring.
+    def started(self, name: bytes, now: float) -> None:
+        """A member's verified hello says that it is starting. So it has not started inside a partition.
 
-        True if a partition may have healed: one of them had not just left gracefully.
+        That does not count for a dead member, whose previous speaker may have announced addresses inside one.
+        """
+        _expire(self._started, now - JOINS_WITHIN_S)
+        if name not in self._lost and len(self._started) < MAX_LEFT:
+            self._started.setdefault(name, now)
+
+    def back(self, names: Collection[bytes], now: float) -> bool:
+        """These members are alive in the ring, which has recorded that already.
+
+        True if a partition may have healed: one of them had neither just left gracefully nor just started.
+
+        In a large ring, a member that was never heard does not count, because it is usually on another segment.
+        If it is on this one, its first hello shows the healed partition.
         """
         healed = False
+        large = self._ring.living - len(names) >= MANY
         for name in names:
-            healed = now - self._left.pop(name, float("-inf")) > REBOOTED_S or healed
+            restarted = now - self._left.pop(name, float("-inf")) <= REBOOTED_S
+            new = now - self._started.pop(name, float("-inf")) <= JOINS_WITHIN_S
+            elsewhere = large and not self._members.was_heard(name)
+            healed |= not (restarted or new or elsewhere)
             if self._lost.pop(name, None) is not None:
                 self._rotation.remove(name)
         return healed

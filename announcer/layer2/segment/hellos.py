@@ -6,10 +6,12 @@ needed. A *greeting* is a unicast hello in response to a hello.
 
 from collections.abc import Iterable
 from collections.abc import Set as AbstractSet
+from itertools import islice
+from math import inf
 from typing import Final
 
 from announcer.layer2.segment.membertable import HELLO_S, MemberTable, SegmentMember
-from announcer.layer2.segment.ringmembers import RingMembers
+from announcer.layer2.segment.ringmembers import MANY, RingMembers
 from announcer.layer2.segment.selection import InterfaceSelection
 from announcer.layer2.segment.sender import Sender
 from announcer.layer2.segment.witnesses import Witnesses
@@ -40,6 +42,19 @@ Every member answers each of them, so a lower value lets a conflicting host caus
 REUNITED_S: Final = 1.0
 """The minimum interval between hellos for dead members that reply again.
 After a partition there may be many, so a lower value causes a burst of broadcasts."""
+STARTING_S: Final = 1.0
+"""A speaker's hellos say for at most this long that it is starting (decision 101).
+With a lower value, the responder may not know its interfaces in time. With a higher one, a short partition can pass for a start."""
+GREETING_GAP_S: Final = 0.0004
+"""On a large segment, the members spread their greetings so that they arrive this far apart on average.
+A socket holds only a few hundred frames, and an overflow would also drop replies to the receiver's probes."""
+GREETING_DELAY_S: Final = 0.4
+"""The longest delay of a greeting. It must be below MEET_S, or the receiver repeats its request."""
+_GREETINGS_AT_ONCE: Final = 32
+"""Delayed greetings that are sent before pending requests are read again."""
+MEETERS: Final = 8
+"""On a large segment, about this many members send early hellos for a member that they have never heard.
+That member may be on another segment. If it is not, its own hellos reach the others."""
 
 
 class Hellos:
@@ -65,6 +80,10 @@ class Hellos:
         self._seek_at: float | None = None
         self._sought_until = 0.0
         self._last_call = float("-inf")
+        self._starting = True
+        self._greetings: dict[tuple[int, bytes], bytes] = {}
+        """By interface and name, the MACs of the members to greet at `_greet_at`."""
+        self._greet_at: float | None = None
 
     def introduce(self, signer: Signer, now: float) -> None:
         """Set this node's identity and keys, and send a hello."""
@@ -72,17 +91,25 @@ class Hellos:
             self._introduced = now
         self._sender.signer = signer
         for index in self._selection.interfaces:
-            self._send_hello(index, welcome=True)
+            self.request_greetings(index, now)
         self._hello_at = now + HELLO_S
+
+    def is_starting(self, now: float) -> bool:
+        """Whether this speaker has just started, and has not answered for any address yet."""
+        return self._starting and now - self._introduced < STARTING_S
+
+    def answering(self) -> None:
+        """This speaker has begun to answer for an address."""
+        self._starting = False
 
     def start(self, now: float) -> None:
         """An interface is in use. Begin the periodic hellos, unless they have begun."""
         if self._hello_at is None:
             self._hello_at = now + HELLO_S
 
-    def request_greetings(self, interface: int) -> None:
+    def request_greetings(self, interface: int, now: float) -> None:
         """Broadcast a hello that requests greetings. Members may have arrived while the link was silent."""
-        self._send_hello(interface, welcome=True)
+        self._sender.hello(interface, None, welcome=True, starting=self.is_starting(now))
 
     def reunited(self, interface: int, now: float) -> None:
         """A dead member has replied. Broadcast a hello, because the other members may not have probed it yet."""
@@ -98,12 +125,23 @@ class Hellos:
         Two members that have never heard each other cannot hand addresses over. If their link is down for
         longer than SOUGHT_S, both may answer until the next hello, up to HELLO_S after it returns.
         """
-        if self._hello_at is not None and any(not self._members.find(name) for name in names):
+        if self._hello_at is not None and any(self._should_meet(name, now) for name in names):
             self._hello_at = min(self._hello_at, now + MEET_S)
             self._meet_s = MEET_S
             if now - self._introduced < YOUNG_S:
                 self._seek_at = self._seek_at or now + SEEK_S
                 self._sought_until = now + SOUGHT_S
+
+    def _should_meet(self, name: bytes, now: float) -> bool:
+        if self._members.was_heard(name):
+            return False
+        fewest = min(filter(None, map(self._members.members_on, self._selection.interfaces)), default=0)
+        return fewest < MANY or now - self._introduced < YOUNG_S or self._position(name) * fewest < MEETERS
+
+    def _position(self, name: bytes) -> float:
+        """This node's position from 0 to 1 among all that react to a member. It differs from member to member."""
+        own = self._sender.signer.hash if self._sender.signer is not None else b""
+        return (int.from_bytes(own) ^ int.from_bytes(name)) / 2**32
 
     def call(self, interfaces: Iterable[int], now: float) -> None:
         """An unknown host replies on these interfaces. Request greetings from all members, but only within YOUNG_S.
@@ -144,19 +182,39 @@ class Hellos:
         away = self._ring.take_rejoined(name) or recorded.silence_s > YOUNG_S
         # The same hello arrives once for each key.
         if (welcome and recorded.silence_s > ONE_HELLO_S) or recorded.first or away:
-            self._sender.greet(interface, name, frame.sender_mac)
+            self._greet(interface, name, frame.sender_mac, now)
         return recorded.first and self._ring.is_alive(name)
+
+    def _greet(self, interface: int, name: bytes, mac: bytes, now: float) -> None:
+        members = self._members.members_on(interface)
+        if members < MANY:
+            self._sender.greet(interface, name, mac)
+            return
+        self._greetings[interface, name] = mac
+        if self._greet_at is None:
+            self._greet_at = now + self._position(name) * min(members * GREETING_GAP_S, GREETING_DELAY_S)
+
+    @property
+    def greetings_wait(self) -> bool:
+        """Whether a delayed greeting has not been sent yet."""
+        return self._greet_at is not None
 
     def next_deadline(self) -> float | None:
         """When the next hello is due (monotonic seconds)."""
         if self._sender.signer is None or self._hello_at is None:
             return None
-        return self._hello_at if self._seek_at is None else min(self._hello_at, self._seek_at)
+        return min(self._hello_at, self._seek_at or inf, self._greet_at or inf)
 
     def handle_timer(self, now: float) -> None:
         """Send the hellos that are due."""
         if self._sender.signer is None:
             return
+        if self._greet_at is not None and now >= self._greet_at:
+            for (index, name), mac in list(islice(self._greetings.items(), _GREETINGS_AT_ONCE)):
+                del self._greetings[index, name]
+                if index in self._selection.interfaces:
+                    self._sender.greet(index, name, mac)
+            self._greet_at = now if self._greetings else None
         if self._seek_at is not None and now >= self._seek_at:
             seek = now < self._sought_until and self._members.misses_members()
             self._seek_at = now + SEEK_S if seek else None

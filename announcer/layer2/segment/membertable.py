@@ -3,11 +3,14 @@
 A segment is the set of members whose signed frames are heard on an interface. A prefix does not define it.
 """
 
-from collections.abc import Container, Mapping
+from bisect import bisect_right
+from collections.abc import Container, Iterator, Mapping
 from collections.abc import Set as AbstractSet
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 from announcer.layer2.segment.interfaces import MAX_INTERFACES
+from announcer.layer2.segment.memberindex import Entry, MemberIndex
 from announcer.layer2.segment.ringmembers import RingMembers
 
 HELLO_S: Final = 30.0
@@ -66,8 +69,27 @@ class MemberTable:
         self._successors: Mapping[str, str] = {}
         self._expected: dict[int, tuple[float, set[bytes]]] = {}
         """For an interface that came back: the deadline for its earlier neighbours, and those not heard yet."""
+        self._indexes: dict[int, MemberIndex] = {}
+        self._unheard = set(ring.alive)
+        """The live members that were heard on no interface in use."""
+        ring.on_change = self._reindex
 
     # Changes
+
+    def _reindex(self, *names: bytes) -> None:
+        """Update the indexes after these members have changed in the ring or in `_heard`."""
+        for name in names:
+            alive = self._ring.is_alive(name)
+            for interface, members in self._heard.items():
+                if interface not in self._indexes:
+                    self._indexes[interface] = MemberIndex()
+                known = members.get(name)
+                entry = None if known is None else Entry(known.mac, known.address, known.signs, alive)
+                self._indexes[interface].put(name, entry)
+            if alive and not self.was_heard(name):
+                self._unheard.add(name)
+            else:
+                self._unheard.discard(name)
 
     def record(self, interface: int, name: bytes, member: SegmentMember, *, welcome: bool) -> Recorded | None:
         """Store the sender of a hello. None if the hello is ignored, or the table is full.
@@ -84,11 +106,10 @@ class MemberTable:
         first = known is None or name in expected
         expected.discard(name)
         if known is None and len(members) >= MAX_NEIGHBOURS:
-            members = self._heard[interface] = {
-                other: neighbour
-                for other, neighbour in members.items()
-                if self._ring.is_alive(other) or now - neighbour.heard < HELLO_S * 2
-            }
+            for other in members.keys() - self._ring.alive:
+                if now - members[other].heard >= HELLO_S * 2:
+                    del members[other]
+                    self._reindex(other)
             if len(members) >= MAX_NEIGHBOURS:
                 return None
         if known is not None and known.mac != member.mac and known.address != member.address:
@@ -96,15 +117,27 @@ class MemberTable:
             if name in second or len(second) < MAX_NEIGHBOURS:
                 second[name] = known
         members[name] = member
+        if known is None or member != (known.mac, known.address, now, known.signs):
+            self._reindex(name)
         if member.signs:
             self._unsigned.pop((interface, member.mac), None)
         else:
             self._unsigned[interface, member.mac] = name
         return Recorded(first, 0.0 if known is None else now - known.heard)
 
+    def refresh(self, interface: int, name: bytes, now: float) -> SegmentMember:
+        """A known member has repeated its hello. Return its new record."""
+        members = self._heard[interface]
+        mac, address, _, signs = members[name]
+        members[name] = member = SegmentMember(mac, address, now, signs)
+        return member
+
     def interface_gone(self, index: int, interface_name: str) -> None:
         """An interface is no longer in use. Its neighbours are kept under its name, or its successor's."""
-        self._set_aside(self._successors.get(interface_name, interface_name), self._heard.pop(index, {}))
+        members = self._heard.pop(index, {})
+        self._set_aside(self._successors.get(interface_name, interface_name), members)
+        self._indexes.pop(index, None)
+        self._reindex(*members)
         self._expected.pop(index, None)
         self._second_ports.pop(index, None)
 
@@ -113,6 +146,7 @@ class MemberTable:
         if interface_name in self._heard_before:
             self._heard[index] = self._heard_before.pop(interface_name) | self._heard.get(index, {})
             self._expected[index] = now + EXPECTED_S, set(self._heard[index])
+            self._reindex(*self._heard[index])
 
     def succeed(self, successors: Mapping[str, str]) -> bool:
         """Expect the neighbours of replaced interfaces on their `successors`, by name.
@@ -144,6 +178,7 @@ class MemberTable:
                 del self._expected[index]
                 for name in names:
                     self._heard[index].pop(name, None)
+                self._reindex(*names)
 
     def forget_members(self, names: AbstractSet[bytes]) -> None:
         """These members are gone for good. Forget where they were heard, on the interfaces in use."""
@@ -151,8 +186,13 @@ class MemberTable:
         for members in (*self._heard.values(), *self._second_ports.values()):
             for name in names:
                 members.pop(name, None)
+        self._reindex(*names)
 
     # One member
+
+    def was_heard(self, name: bytes) -> bool:
+        """Whether a member was heard on an interface in use."""
+        return any(name in members for members in self._heard.values())
 
     def find(self, name: bytes, ring_address: bytes | None = None) -> list[tuple[int, SegmentMember]]:
         """The interfaces on which a member was heard, each with its MAC and address.
@@ -183,9 +223,9 @@ class MemberTable:
 
     def member_with(self, mac: bytes, now: float) -> bytes | None:
         """The member (hashed name) that has or had this MAC."""
-        for members in self._heard.values():
-            for name, neighbour in members.items():
-                if neighbour.mac == mac and now - neighbour.heard < KEPT_S:
+        for interface, members in self._heard.items():
+            for name in self.index(interface).by_mac.get(mac, ()):
+                if now - members[name].heard < KEPT_S:
                     return name
         return None
 
@@ -201,35 +241,39 @@ class MemberTable:
         """All members that were heard on the interface, alive or dead."""
         return self._heard.get(interface, {})
 
-    def alive_on(self, interface: int) -> list[SegmentMember]:
-        """The live members on the interface, sorted by name."""
-        members = self.on(interface)
-        return [members[name] for name in sorted(members.keys() & self._ring.alive)]
+    def index(self, interface: int) -> MemberIndex:
+        """The indexes of the interface's members, for reading only."""
+        return self._indexes.get(interface) or MemberIndex()
+
+    def alive_on(self, interface: int, *, above: bytes) -> Iterator[SegmentMember]:
+        """The live members on the interface whose addresses are `above` this one, lowest address first."""
+        members, ordered = self.on(interface), self.index(interface).by_address
+        first = bisect_right(ordered, above, key=itemgetter(0))
+        return (members[ordered[at][1]] for at in range(first, len(ordered)))
 
     def members_on(self, interface: int) -> int:
         """How many live members were heard on the interface."""
-        return len(self.on(interface).keys() & self._ring.alive)
+        return len(self.index(interface).alive)
+
+    def _eligible_on(self, interface: int) -> Iterator[bytes]:
+        ineligible = self._ring.ineligible_at(interface)
+        return (name for name in self.index(interface).alive if name not in ineligible)
 
     def expects_members(self, interface: int) -> bool:
         """Whether a live, eligible member was heard on the interface."""
-        return bool((self.on(interface).keys() & self._ring.alive) - self._ring.ineligible_at(interface))
+        return any(self._eligible_on(interface))
 
     def hears_members(self, interface: int, now: float) -> bool:
         """Whether such a member sent a hello there recently, or may not have had time since the interface came back."""
         until, _ = self._expected.get(interface, (now, set()))
         members = self.on(interface)
-        return self.expects_members(interface) and (
-            now < until
-            or any(
-                now - members[name].heard < UNHEARD_S
-                for name in members.keys() & self._ring.alive - self._ring.ineligible_at(interface)
-            )
+        return any(
+            now < until or now - members[name].heard < UNHEARD_S for name in self._eligible_on(interface)
         )
 
     def hears_signatures(self, interface: int) -> bool:
         """Whether the signatures of a live member arrive on the interface."""
-        members = self.on(interface)
-        return any(members[name].signs for name in members.keys() & self._ring.alive)
+        return self.index(interface).signing > 0
 
     def left_behind(self, *, living: bool) -> set[str]:
         """The names of unused interfaces on which members were heard.
@@ -239,9 +283,9 @@ class MemberTable:
         return {
             name
             for name, members in self._heard_before.items()
-            if not living or members.keys() & self._ring.alive
+            if not living or not self._ring.alive.isdisjoint(members)
         }
 
     def misses_members(self) -> bool:
         """Whether a live member was never heard on any interface of this node."""
-        return any(not self.find(name) for name in self._ring.alive)
+        return bool(self._unheard)

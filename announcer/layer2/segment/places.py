@@ -17,6 +17,7 @@ class Places:
     def __init__(self) -> None:
         self._names: dict[bytes, str] = {}
         self._at: dict[bytes, bytes] = {}
+        self._addresses: dict[bytes, bytes] = {}
         self._plain: dict[bytes, bytes] = {}
         """The MAC of each plain member, or empty if it is unknown."""
 
@@ -27,8 +28,8 @@ class Places:
         """
         for name, address in places:
             member = name_hash(name)
-            if member in self._names:
-                self._at = {at: known for at, known in self._at.items() if known != member}
+            self._forget_address(member)
+            self._addresses[member] = address
             self._names[member] = name
             if not is_nowhere(address):
                 self._at[address] = member
@@ -46,7 +47,13 @@ class Places:
         for member in members:
             self._names.pop(member, None)
             self._plain.pop(member, None)
-        self._at = {at: known for at, known in self._at.items() if known not in members}
+            self._forget_address(member)
+
+    def _forget_address(self, member: bytes) -> None:
+        address = self._addresses.pop(member, b"")
+        # Another member may have taken the address since.
+        if self._at.get(address) == member:
+            del self._at[address]
 
     def hear(self, frame: Said) -> bytes | None:
         """Return the vipring speaker that sent a request. For a plain member, record the MAC and return None."""

@@ -1,16 +1,22 @@
 """What the ring says of the other members: which are alive, and which are eligible. Sans-IO."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from collections.abc import Set as AbstractSet
+from typing import Final
 
 from announcer.layer2.segment.selection import InterfaceSelection
 from announcer.layer2.wire.frame import Network
+
+MANY: Final = 32
+"""With this many other members, the rules for large clusters apply (decisions 101 and 102)."""
 
 
 class RingMembers:
     """Names are hashed (signed.name_hash)."""
 
     def __init__(self, selection: InterfaceSelection) -> None:
+        self.on_change: Callable[[bytes], None] = lambda _: None
+        """Called for each member that has become alive, or is no longer alive."""
         self._selection = selection
         self._alive: set[bytes] = set()
         self._rejoined: set[bytes] = set()
@@ -24,12 +30,15 @@ class RingMembers:
     def set_alive(self, names: Iterable[bytes], *, alive: bool) -> None:
         """Record which members are alive in the ring."""
         if alive:
-            came = set(names) - self._alive
-            self._alive |= came
-            self._rejoined |= came
+            changed = set(names) - self._alive
+            self._alive |= changed
+            self._rejoined |= changed
         else:
-            self._alive.difference_update(names)
-            self._rejoined &= self._alive
+            changed = self._alive.intersection(names)
+            self._alive -= changed
+            self._rejoined -= changed
+        for name in sorted(changed):
+            self.on_change(name)
 
     def set_able(self, names: Iterable[bytes], *, able: bool, lost: tuple[Network, ...] = ()) -> None:
         """Record which members advertise in the ring that they are eligible or not.

@@ -17,7 +17,7 @@ from announcer.layer2.wire.frame import (
     gratuitous,
     unpacked,
 )
-from announcer.layer2.wire.signed import FLAG_GO, Kind, Signer
+from announcer.layer2.wire.signed import FLAG_GO, FLAG_STARTING, Kind, Signer
 
 _ZERO_MAC: Final = b"\x00" * 6
 GREET_ME: Final = BROADCAST
@@ -84,15 +84,24 @@ class Sender:
         self._send_to_member(interface, address, to, Kind.ANNOUNCEMENT)
 
     def hello(
-        self, interface: int, listeners: AbstractSet[bytes] | None, *, welcome: bool, seeks: bool = False
+        self,
+        interface: int,
+        listeners: AbstractSet[bytes] | None,
+        *,
+        welcome: bool,
+        seeks: bool = False,
+        starting: bool = False,
     ) -> None:
         """Broadcast a hello that the `listeners` can verify, or any member.
 
         `welcome` requests greetings, and `seeks` requests them only where signatures are stripped.
+        `starting` sets FLAG_STARTING.
         """
         if self.signer is None:
             return
         frame, flags = self._hello_frame(interface, BROADCAST), FLAG_GO if welcome else 0
+        if starting:
+            flags |= FLAG_STARTING
         if welcome or seeks:
             frame = frame._replace(target_mac=GREET_ME)
         # The member that should greet this node may use any key.

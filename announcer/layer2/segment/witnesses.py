@@ -3,6 +3,7 @@
 A *witness* is a neighbour whose reply proves the link.
 """
 
+from bisect import bisect_right
 from collections import Counter, deque
 from collections.abc import Container, Mapping
 from itertools import cycle
@@ -11,7 +12,7 @@ from typing import Final
 from announcer.layer2.segment.askedgateway import GATEWAY_MISSES, AskedGateway
 from announcer.layer2.segment.gateways import Gateway
 from announcer.layer2.segment.membertable import SEVERAL, MemberTable, SegmentMember
-from announcer.layer2.segment.ringmembers import RingMembers
+from announcer.layer2.segment.ringmembers import MANY, RingMembers
 from announcer.layer2.segment.selection import InterfaceSelection
 from announcer.layer2.segment.sender import Sender
 from announcer.layer2.wire.frame import (
@@ -22,6 +23,9 @@ from announcer.layer2.wire.frame import (
 WITNESSES: Final = 2
 """How many members are probed, beside each probe, to prove the link. The gateway is probed too.
 It replaces one of these members if it replied the last time."""
+ROUTINE_WITNESSES: Final = 4
+"""On a large segment, the routine probes go to only this many members: those whose names follow this node's.
+Each probe leaves a neighbour entry in the member's kernel. After a miss, any member may be probed."""
 _WITNESS_GAP_S: Final = 0.02
 """The minimum interval between rounds of witness probes on one interface.
 With a lower value, a takeover of many addresses sends more probes. With a higher one, claims wait longer for
@@ -117,6 +121,10 @@ class Witnesses:
         """Record a signed hello. It proves only that the link receives."""
         self._proved[interface] = now
 
+    def heard_repeated_hello(self, interface: int, now: float) -> None:
+        """As `notice` and `heard_hello` together, for a frame that was not parsed."""
+        self._noticed[interface] = self._proved[interface] = now
+
     # What is known of a link
 
     @property
@@ -192,10 +200,11 @@ class Witnesses:
         count = WITNESSES - (gateway is not None and bool(gateway.mac) and not gateway.unanswered)
         self.probe_gateway(interface, now)
         members = self._members.on(interface)
-        here = members.keys() & self._ring.alive - {but}
-        ineligible = self._ring.ineligible_at(interface)
+        excluded = self._ring.ineligible_at(interface) | ({but} if but else set())
+        eligible, others = self._members.index(interface).split(excluded)
+        ineligible = [name for name in others if name != but]
         # An ineligible member's link may be dead, so it is probed in addition to an eligible one, not instead.
-        groups = [sorted(names) for names in (here - ineligible, here & ineligible) if names]
+        groups = [names for names in (eligible, ineligible) if names]
         self._rotation[interface] += 1
         first = self._rotation[interface]
         turns = zip(range(first, first + count), cycle(groups), strict=False)
@@ -209,14 +218,16 @@ class Witnesses:
 
         With many members, the gateway's turn comes rarely, so a short partition from it can go unnoticed.
         """
-        witnesses = self._members.alive_on(interface)
+        witnesses = self._members.index(interface).alive
         gateway = self._gateways.get(interface)
         self._rotation[interface] += 1
         turn = self._rotation[interface] % (len(witnesses) + (gateway is not None) or 1)
         if turn >= len(witnesses):
             self.probe_gateway(interface, now)
             return
-        self._probe_member(interface, witnesses[turn], nonce)
+        if len(witnesses) >= MANY and (signer := self._sender.signer) is not None:
+            turn = (bisect_right(witnesses, signer.hash) + turn % ROUTINE_WITNESSES) % len(witnesses)
+        self._probe_member(interface, self._members.on(interface)[witnesses[turn]], nonce)
         if gateway is not None and (to := gateway.ask_again(now)) is not None:
             self._sender.probe_host(interface, gateway.address, to)
 

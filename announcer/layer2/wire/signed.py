@@ -51,6 +51,8 @@ FLAG_GO: Final = 1
 """Answer: the asker may have the address. Hello: the receiver is asked to say hello too."""
 FLAG_PERIODIC: Final = 2
 """Announcement: the owner repeats it at its interval, so the address has not moved."""
+FLAG_STARTING: Final = 4
+"""Hello: the sender has just started, and has not answered for any address yet."""
 
 
 class Trailer(NamedTuple):

@@ -233,7 +233,7 @@ def test_only_a_young_member_seeks_others(known: Neighbours) -> None:
 def test_a_flood_of_hellos_does_not_grow_the_table(known: Neighbours) -> None:
     for number in range(MAX_NEIGHBOURS + 100):
         known.hellos.receive(2, number.to_bytes(4, "big"), hello(ETH1.mac, RING), welcome=False, now=105.0)
-    assert len(known.members.alive_on(2)) == 2, "the living members are kept"
+    assert known.members.members_on(2) == 2, "the living members are kept"
     assert (
         sum(bool(known.members.find(number.to_bytes(4, "big"))) for number in range(5_000)) <= MAX_NEIGHBOURS
     )
