@@ -246,6 +246,7 @@ class RelayCore:
             if first and self.complete:
                 self.kube_proxy.end()
                 self._node_probes.retry_proofs(now)
+                self._node_probes.table.check_earlier_deaths(now)
             self._schedule(now)
 
     # Results

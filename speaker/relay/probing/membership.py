@@ -19,6 +19,10 @@ class Membership:
     speakers: frozenset[str] = frozenset()
     """The nodes that have a speaker Pod."""
 
+    def never_seen(self) -> frozenset[str]:
+        """The nodes with a speaker Pod that have not been in the ring since this speaker started."""
+        return self.speakers - self.present - self.lost
+
     def has_speaker(self, name: str) -> bool:
         """Whether a node should run a speaker. Former members stand in for the speakers' Pods if none is known."""
         return name in self.present or name in (self.speakers or self.lost)

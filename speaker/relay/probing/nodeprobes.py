@@ -151,11 +151,13 @@ class NodeProbes:
 
     def set_members(self, members: Mapping[str, MemberState], now: float) -> None:
         """Replace the list of ring members."""
-        self._members.ring, self._verdicts = True, None
+        had_ring, self._members.ring, self._verdicts = self._members.ring, True, None
         for name in sorted(self._members.present | members.keys()):
             state = members.get(name, MemberState.DEAD)
             if name not in (self._members.present if state.present else self._members.lost):
                 self.member_changed(name, state, now)
+        if not had_ring:
+            self.table.rebuild(now)
 
     def member_changed(self, name: str, state: MemberState, now: float) -> None:
         """A member joined, changed, is suspected or is lost. It is probed at once."""
@@ -493,6 +495,8 @@ class NodeProbes:
                 and node not in self._members.left,
             )
             self._set_state(target, State.SILENT)
+            if not target.answered and self.given_up(node):
+                self.table.selection.distrust_never_seen()
 
     def _send(self, target: Target, now: float) -> None:
         address = target.place.address.packed

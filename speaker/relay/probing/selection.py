@@ -54,7 +54,7 @@ class Selection:
         """Whether the cluster is so large that only some nodes are probed."""
         self._foreign: set[str] = set()
         self._circle = Circle()
-        """The other nodes that have or had a speaker. Its order makes the samples mutual, so both ends share neighbour entries."""
+        """The other nodes that have a speaker. Its order makes the samples mutual, so both ends share neighbour entries."""
         self._large_links: set[Link] = set()
         self._wide = False
         self._sample: frozenset[str] | None = None
@@ -72,7 +72,7 @@ class Selection:
         before, self.partial = self.partial, members.ring and len(places) >= ALL_UP_TO
         if self.partial and not before:
             # At this speaker's start, other speakers may be restarting too.
-            for name in sorted(members.speakers - members.present - members.lost):
+            for name in sorted(members.never_seen()):
                 self._assume(name, until=now + RESTART_S)
         sizes = Counter(place.link for found in places.values() for place in found)
         self._large_links = {link for link, size in sizes.items() if link and size >= ALL_UP_TO}
@@ -86,7 +86,7 @@ class Selection:
         """These nodes may have gained or lost a speaker."""
         for name in names:
             listed = name in self._nodes.current and name in self._nodes.places
-            votes = self.partial and listed and not self._members.without_speaker(name)
+            votes = self.partial and listed and self._members.has_speaker(name)
             if votes != (name in self._circle):
                 (self._circle.add if votes else self._circle.remove)(name)
                 self._sample, self._voters = None, {}
@@ -159,6 +159,8 @@ class Selection:
         del self._unneeded_since[name]
         if not healthy:
             self._stop_assuming(name)
+        elif name not in self._assumed and self._members.given_up(name):
+            self._assume(name, until=now + RESTART_S)
         return True
 
     def checks(self, name: str, state: MemberState) -> bool:
@@ -198,6 +200,14 @@ class Selection:
         for addresses in self.assumed_addresses.values():
             addresses.pop(name, None)
 
+    def distrust_never_seen(self) -> None:
+        """Stop assuming that the speakers which were absent at the start are only restarting.
+
+        After a power cut most of them are down, and probing them one shortlist at a time would delay the start.
+        """
+        for name in self._assumed_until.keys() - self._members.lost:
+            self._stop_assuming(name)
+
     def expire(self, now: float) -> bool:
         """End the assumptions whose time is over. Returns whether a verdict may have changed."""
         over = list(takewhile(lambda name: self._assumed_until[name] <= now, self._assumed_until))
@@ -206,6 +216,7 @@ class Selection:
         return self.partial and bool(over)
 
     def _add_addresses(self, name: str) -> None:
-        for _, address, link in self._nodes.places.get(name, ()) if name in self._circle else ():
+        listed = self.partial and name in self._nodes.current
+        for _, address, link in self._nodes.places.get(name, ()) if listed else ():
             if link is not None:
                 self.assumed_addresses.setdefault(link, {})[name] = address.packed

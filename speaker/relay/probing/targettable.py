@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
+from typing import Final
 
 from announcer.relay.segments import LocalSegment
 from gossip.member import MemberState
@@ -11,6 +12,10 @@ from speaker.relay.probing.nodelist import NodeList
 from speaker.relay.probing.selection import Needs, Selection
 from speaker.relay.probing.targets import Target, answering_links, assumed_target, new_target, working_links
 from speaker.relay.topology import Link
+
+MOST_NODES: Final = 384
+"""With this many probed nodes, further deaths are confirmed only if this node's own packets depend on them.
+An isolated node sees all others die, and probing them all would fill the kernel's neighbour table."""
 
 
 class TargetTable:
@@ -64,10 +69,20 @@ class TargetTable:
     def follow_member(self, name: str, state: MemberState, now: float) -> None:
         """Probes start before the assumption changes. So a dead node keeps its grace period, and a new one needs a proof."""
         self.selection.members_changed([name])
-        if name not in self.by_node and name in self.nodes.places and self.selection.checks(name, state):
+        if self._may_add(name, optional=not state.present) and self.selection.checks(name, state):
             self._start([name], now)
         self.select([name], now)
         self.selection.follow_member(name, state, now)
+
+    def check_earlier_deaths(self, now: float) -> None:
+        """Probe the absent speakers' nodes that have endpoints. The ring reports no death from before this speaker's start."""
+        for name in sorted(self._members.never_seen()):
+            if self._may_add(name, optional=True) and self.selection.needs.while_down(name):
+                self._start([name], now)
+
+    def _may_add(self, name: str, *, optional: bool) -> bool:
+        full = optional and len(self.by_node) >= MOST_NODES
+        return not full and name not in self.by_node and name in self.nodes.places
 
     def _start(self, names: Collection[str], now: float) -> None:
         """Start probing these nodes. What was assumed about each holds until its probes have a result."""

@@ -9,7 +9,7 @@ from announcer.relay.messages import InGrace, NextHop, Origin
 from announcer.relay.probes import Kind
 from election.order import digest
 from gossip.meta import Meta
-from speaker.relay.probing import selection
+from speaker.relay.probing import selection, targettable
 from speaker.relay.probing.majority import SAMPLE, SAMPLE_ABSENT, WIDE_SAMPLE
 from tests.seed import chosen_seed
 from tests.unit.speaker.relay.common import GRACE_S, ROUTED, VIP, keep_whole, members, to
@@ -125,6 +125,52 @@ def test_a_dead_node_is_probed_only_while_it_has_endpoints():
     cluster.run(30)
     assert len(probed(cluster, BYSTANDER)) == SAMPLE
     assert len(cluster[BYSTANDER].kernel.of(Origin)) == 2 * (SIZE - 3)
+
+
+def test_a_restarted_speaker_avoids_a_node_that_died_earlier():
+    cluster = large(BYSTANDER)
+    host = unprobed(cluster)[0]
+    cluster.set_service("web", VIP, on=[host, OWNER])
+    cluster.power_off(host)
+    cluster.start_all()
+    assert cluster[BYSTANDER].kernel.avoided == {pod_ip(host)}
+
+
+def test_a_start_among_nodes_that_are_still_off_does_not_try_them_all_in_turn():
+    first = ranked(ROUTED)[0]
+    cluster = Cluster(SIZE, simulated=[first])
+    cluster.set_service("web", ROUTED, on=[first])
+    for name in set(NAMES) - set(NAMES[::10]):
+        cluster[name].powered, cluster.members[name] = False, DEAD
+    assert cluster.start_all()[first].core.complete
+
+
+def test_a_node_whose_speaker_has_crashed_stays_usable():
+    cluster = large(OWNER, address=ROUTED)
+    crashed = unprobed(cluster)[0]
+    cluster.report(crashed, DEAD)
+    cluster.run(20)
+    assert crashed not in probed(cluster, OWNER)
+    assert len(cluster[OWNER].kernel.of(Origin)) == 2 * (SIZE - 1)
+
+
+def test_the_probes_after_many_deaths_are_bounded(monkeypatch):
+    monkeypatch.setattr(targettable, "MOST_NODES", 40)
+    cluster = large(OWNER, address=ROUTED)
+    for name in unprobed(cluster):
+        cluster.report(name, DEAD)
+    assert len(probed(cluster, OWNER)) == 40
+
+
+def test_nodes_that_have_lost_their_speaker_pod_do_not_count_for_the_majority():
+    cluster = large(OWNER)
+    for name in ORDER[80:]:
+        cluster.report(name, LEFT)
+        cluster[name].powered = False
+    cluster[OWNER].core.set_speakers(ORDER[:80], cluster.now)
+    cluster.power_off(ORDER[1])
+    cluster.run(1)
+    assert cluster[OWNER].kernel.dropped == {(VIP, pod_ip(ORDER[1]))}
 
 
 def test_a_host_outside_the_ring_is_watched_only_where_its_clients_arrive():
