@@ -332,7 +332,7 @@ class Election:
         if rule.nodes is None:
             return (self._eligible if among is None else self._eligible & among) - lost
         admitted = (set(rule.nodes) if among is None else among & rule.nodes) - lost
-        return admitted.difference(filter(self._ineligible, admitted - self._eligible))
+        return admitted - {node for node in admitted - self._eligible if self._ineligible(node)}
 
     def _by_preference(self, rule: Rule, nodes: Sequence[str]) -> Sequence[str]:
         """Candidates that are in the order of their digests, best first."""

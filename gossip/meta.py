@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from typing import Final, TypeAlias
+from weakref import WeakValueDictionary
 
 import msgpack
 
@@ -24,7 +25,7 @@ _IPV6_SIZE: Final = 17
 """Bytes of a prefix: those of its address, and one for its length."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, weakref_slot=True, kw_only=True)
 class Meta:
     """Encoded as four magic bytes and a msgpack map. Unknown keys are skipped, so later releases may add some."""
 
@@ -109,9 +110,14 @@ class Meta:
         return _MAGIC + body
 
     @classmethod
-    @lru_cache(maxsize=16)  # Several parts of a speaker read the metadata of the same event.
     def decode(cls, data: bytes) -> "Meta | None":
         """Decode a member's metadata. None if it is not vipring's, or is malformed. Never raises."""
+        if (meta := _DECODED.get(data)) is None and (meta := cls._parse(data)) is not None:
+            _DECODED[data] = meta
+        return meta
+
+    @classmethod
+    def _parse(cls, data: bytes) -> "Meta | None":
         if not data.startswith(_MAGIC) or len(data) > META_MAX_SIZE:
             return None
         try:
@@ -153,6 +159,10 @@ class Meta:
             waiting=body.get(b"w") is True,
             gave_up=body.get(b"wx") is True,
         )
+
+
+_DECODED: Final = WeakValueDictionary[bytes, Meta]()
+"""Many parts of a speaker read the same metadata. An entry lasts only while one of them holds its value."""
 
 
 def _numbers(said: object) -> tuple[int, ...] | None:

@@ -222,7 +222,8 @@ class RingEventHandler:
                 advertiser.reannounce()
 
     def _note_missing(self, now: float) -> None:
-        if self.ring is not None:
+        # Until the ring runs, every listed Pod would count as missing.
+        if self.ring is not None and self.ring.table.present.values:
             self._reminders.set_members(self.ring.table, self._state.peers, now)
 
     def _end_doubts(self) -> None:

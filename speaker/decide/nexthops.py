@@ -7,6 +7,7 @@ under policy Local needs the holder to relay, nodes without a relay rank last.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
+from dataclasses import replace
 from ipaddress import ip_address
 from typing import Final
 
@@ -15,7 +16,7 @@ from cluster.config.model import NextHops as Given
 from cluster.config.model import Peer
 from cluster.objects import Node
 from election.election import Election
-from election.model import EndpointView, ServiceView
+from election.model import EndpointView, Reason, Scope, ServiceView
 from election.slots import slots
 from speaker.decide.relayreports import HopSegment, RelayReport, RelayReports, relays
 
@@ -34,6 +35,8 @@ class NextHops:
         self._election = election
         self._slots: dict[Given, Mapping[str, Address]] = {}
         self._addresses: frozenset[Address] = frozenset()
+        self._views: list[tuple[ServiceView, frozenset[str]]] = []
+        """Each next hop as it ranks if all members relay, with the nodes of its segment."""
         self._segments: dict[Given, HopSegment] = {}
         self._reports: RelayReports = {}
         self._lacking: dict[int, frozenset[str]] = {}
@@ -90,7 +93,7 @@ class NextHops:
             if peer.next_hops is not None:
                 given.setdefault(peer.next_hops, []).append(peer)
         self.why_not = "" if known or not given else UNKNOWN
-        self._slots, self._segments = {}, {}
+        self._slots, self._segments, self._views = {}, {}, []
         if not known:
             given = {}
         nodes = list(nodes) if given else ()
@@ -99,6 +102,7 @@ class NextHops:
             free = [address for address in each.addresses if address not in self._election.homes]
             self._slots[each] = slots(behind, free)
             self._segments[each] = self._segment(each)
+            self._views += _views(self._slots[each])
             if not self._slots[each]:
                 lacking = "free address" if len(behind) >= FEWEST_NODES else "second Node with an InternalIP"
                 self.why_not = (
@@ -113,9 +117,15 @@ class NextHops:
 
     def _elect(self) -> set[Address]:
         moved: set[Address] = set()
-        for found in self._slots.values():
-            for hop in set(found.values()):
-                moved |= self._election.set_service(_view(hop, found, self._lacking.get(hop.version, ())))
+        for view, nodes in self._views:
+            last = nodes.intersection(self._lacking.get(view.addresses[0].version, ()))
+            # Among the nodes that rank last, those of the slot still come first.
+            weights = {
+                **view.weights,
+                **dict.fromkeys(last, -2),
+                **dict.fromkeys(view.weights.keys() & last, -1),
+            }
+            moved |= self._election.set_service(replace(view, weights=weights))
         return moved
 
     def _segment(self, given: Given) -> HopSegment:
@@ -196,14 +206,15 @@ def _in(given: Given, text: str) -> bool:
         return False
 
 
-def _view(hop: Address, slots_: Mapping[str, Address], last: Iterable[str]) -> ServiceView:
-    """A next hop as the election sees it: a Service with policy Local and an endpoint on each node of the segment."""
-    weights = {node: 1 for node, own in slots_.items() if own == hop}
-    weights |= {node: weights.get(node, 0) - 2 for node in last if node in slots_}
-    return ServiceView(
-        key=_USER + str(hop),
-        addresses=(hop,),
-        local=True,
-        endpoints=tuple(EndpointView(node, ready=True, serving=True) for node in sorted(slots_)),
-        weights=weights,
-    )
+def _views(slots_: Mapping[str, Address]) -> Iterable[tuple[ServiceView, frozenset[str]]]:
+    """Each next hop as the election sees it, and its segment's nodes: a Service that only these nodes may announce."""
+    scope = Scope(frozenset(slots_), Reason.NO_LOCAL_ENDPOINTS)
+    endpoints = (EndpointView(None, ready=True, serving=True),)
+    for hop in set(slots_.values()):
+        weights = {node: 1 for node, own in slots_.items() if own == hop}
+        yield (
+            ServiceView(
+                _USER + str(hop), (hop,), local=False, endpoints=endpoints, weights=weights, scope=scope
+            ),
+            scope.nodes,
+        )

@@ -19,9 +19,8 @@ from gossip.errors import UsageError
 from gossip.fastlane.watch import WireAnswer
 from gossip.member import MemberState, MemberView
 from gossip.meta import Meta
-from gossip.outputs import EventsLost, MemberDoubtful, MemberJoined, MembershipEvent
+from gossip.outputs import EventsLost, MemberDoubtful, MemberJoined, MembershipEvent, PeerRejected, Refuted
 from gossip.shell import EchoTransport, Ring
-from speaker.logevents import MemberEvent
 from speaker.options import RingOptions
 from speaker.ring.config import swim_config
 from speaker.ring.eligibility import Eligibility
@@ -437,10 +436,10 @@ class RingKeeper:
                     return
 
     def _heard(self, ring: Ring, event: MembershipEvent) -> None:
-        if isinstance(event, MemberEvent):
-            self.table.update(event.view)
-        elif isinstance(event, EventsLost):
+        if isinstance(event, EventsLost):
             self.table.replace(ring.members().values())
+        elif not isinstance(event, MemberDoubtful | PeerRejected | Refuted):
+            self.table.update(event.view)
         self._on_event(event)
         if isinstance(event, MemberDoubtful):
             self._doubt(event, anyio.current_time())
