@@ -1,31 +1,49 @@
-"""The annotations of Services and pools, and the labels of Nodes: where an address comes from, and how it is served."""
+"""The one table of the annotations and labels that vipring reads on users' objects, and the parsers of their values.
+
+An entry makes speakers and controllers keep the annotation, and makes `vipring status` report a bad value or a misspelt key.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+import re
+from collections.abc import Callable, Iterator, Mapping
 from ipaddress import ip_address
-from typing import Final
+from typing import Final, NamedTuple, TypeAlias
 
 from cluster.address import Address
 from cluster.errors import ConfigError
 from cluster.objects import Service
 
-ADDRESS_ANNOTATIONS: Final = ("metallb.io/loadBalancerIPs", "metallb.universe.tf/loadBalancerIPs")
-POOL_ANNOTATIONS: Final = ("metallb.io/address-pool", "metallb.universe.tf/address-pool")
-FROM_POOL: Final = "metallb.io/ip-allocated-from-pool"
-"""The annotation of a Service that has its address from an IPAddressPool."""
-RESERVED: Final = "vipring.io/reserved-ips"
-"""Written by the controller: the addresses of a Service whose status another controller overwrites."""
-FORMER: Final = "vipring.io/former-ips"
-"""Written by the controller: the addresses that a Service has lost with their pool, and gets back with it."""
-SPREAD: Final = "vipring.io/spread"
-"""On a Service or a pool: new connections are spread over the nodes (docs/spread.md)."""
-SINGLE_DATAGRAMS: Final = "vipring.io/single-datagram-ports"
-"""On a Service: further UDP ports on which each datagram stands alone (docs/relay.md)."""
-EXCLUDE_LABEL: Final = "node.kubernetes.io/exclude-from-external-load-balancers"
-"""Label that keeps a node from announcing addresses, whatever its value. kubeadm puts it on control-plane nodes."""
-MAINTENANCE_LABEL: Final = "vipring.io/maintenance"
-"""Label that moves a node's addresses to others, whatever the flags say; with the value `false` it counts for nothing."""
+Parser: TypeAlias = Callable[[Mapping[str, str], str], object]
+"""Reads the value of one key from an object's annotations. Raises ConfigError if it is invalid."""
+_PORT: Final = re.compile(r"[1-9][0-9]{0,4}")
+
+
+class Key(NamedTuple):
+    """Where an annotation or label is read."""
+
+    kinds: tuple[str, ...]
+    place: str
+    """Either "annotation" or "label"."""
+    parser: Parser | None
+    """Validates an optional annotation, whose bad value is ignored with a warning."""
+    by_controller: bool
+    """Whether the controller writes it, so that users cannot misspell it."""
+
+
+KEYS: Final[dict[str, Key]] = {}
+
+
+def declare(
+    key: str,
+    *kinds: str,
+    place: str = "annotation",
+    parser: Parser | None = None,
+    by_controller: bool = False,
+) -> str:
+    """Enter a key for these kinds of object into KEYS, and return it."""
+    KEYS[key] = Key(kinds, place, parser, by_controller)
+    return key
 
 
 def flag(annotations: Mapping[str, str], key: str) -> bool | None:
@@ -38,16 +56,65 @@ def flag(annotations: Mapping[str, str], key: str) -> bool | None:
     return value == "true"
 
 
+def port_list(annotations: Mapping[str, str], key: str) -> frozenset[int] | None:
+    """Parse an annotation that is "none" or a list of port numbers. None if it is absent. Raises ConfigError."""
+    if key not in annotations:
+        return None
+    words = [each.strip() for each in annotations[key].lower().split(",")]
+    if words == ["none"]:
+        return frozenset()
+    if not all(_PORT.fullmatch(each) and int(each) <= 0xFFFF for each in words):
+        allowed = 'port numbers with commas between them, or "none"'
+        raise ConfigError(f"metadata.annotations.{key}: must be {allowed}")
+    return frozenset(map(int, words))
+
+
+# MetalLB's annotations have two spellings. The first one that is present wins, even if it is empty.
+ADDRESS_ANNOTATIONS: Final = (
+    declare("metallb.io/loadBalancerIPs", "Service"),
+    declare("metallb.universe.tf/loadBalancerIPs", "Service"),
+)
+POOL_ANNOTATIONS: Final = (
+    declare("metallb.io/address-pool", "Service"),
+    declare("metallb.universe.tf/address-pool", "Service"),
+)
+SHARING_ANNOTATIONS: Final = (
+    declare("metallb.io/allow-shared-ip", "Service"),
+    declare("metallb.universe.tf/allow-shared-ip", "Service"),
+)
+FROM_POOL: Final = declare("metallb.io/ip-allocated-from-pool", "Service", by_controller=True)
+"""Names the IPAddressPool from which a Service has its address."""
+RESERVED: Final = declare("vipring.io/reserved-ips", "Service", by_controller=True)
+"""Records the addresses of a Service whose status another controller overwrites."""
+FORMER: Final = declare("vipring.io/former-ips", "Service", by_controller=True)
+"""Records the addresses that a Service lost when their pool was deleted, so that it gets them back with the pool."""
+PING: Final = declare("vipring.io/ping", "IPAddressPool", "ConfigMap", parser=flag)
+"""Makes the owners of a pool's addresses answer ping (docs/ping.md)."""
+SPREAD: Final = declare("vipring.io/spread", "Service", "IPAddressPool", "ConfigMap", parser=flag)
+"""Spreads new connections over the nodes (docs/spread.md)."""
+SINGLE_DATAGRAMS: Final = declare("vipring.io/single-datagram-ports", "Service", parser=port_list)
+"""Lists further UDP ports on which any Pod may handle any datagram (docs/relay.md)."""
+NEXT_HOPS: Final = declare("vipring.io/next-hops", "BGPPeer", "ConfigMap")
+"""Lists floating addresses that the nodes advertise as BGP next hops."""
+MAINTENANCE_LABEL: Final = declare("vipring.io/maintenance", "Node", place="label")
+"""Moves a node's addresses to other nodes, regardless of the flags. The value `false` has no effect."""
+EXCLUDE_LABEL: Final = declare(
+    "node.kubernetes.io/exclude-from-external-load-balancers", "Node", place="label"
+)
+"""Keeps a node from announcing addresses, whatever its value. kubeadm puts it on control-plane nodes."""
+
+
 def ignored(error: ConfigError | str) -> str:
     """The line for a bad value of an optional annotation, which never makes its object invalid."""
     return f"{error}; the annotation is ignored"
 
 
-def bad_flags(annotations: Mapping[str, str], *keys: str) -> Iterator[str]:
-    """A line for each of these annotations that `flag` refuses."""
-    for key in keys:
+def bad_values(kind: str, annotations: Mapping[str, str]) -> Iterator[str]:
+    """Yield a warning for each optional annotation of a Service or resource that has an invalid value."""
+    for key, entry in KEYS.items():
         try:
-            flag(annotations, key)
+            if entry.parser is not None and kind in entry.kinds:
+                entry.parser(annotations, key)
         except ConfigError as error:
             yield ignored(error)
 

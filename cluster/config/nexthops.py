@@ -11,12 +11,13 @@ from ipaddress import ip_network
 from typing import Final, NoReturn
 
 from cluster.address import Address, Network
+from cluster.annotations import NEXT_HOPS
 from cluster.config.model import NextHops, Peer
 from cluster.config.prefixes import parse_address
 from cluster.config.values import one_word
 from cluster.errors import ConfigError
 
-ANNOTATION: Final = "vipring.io/next-hops"
+ANNOTATION: Final = NEXT_HOPS
 MAX_NEXT_HOPS: Final = 64
 _PART: Final = re.compile(
     r"([0-9a-f.:]+)(?:\s*-\s*([0-9a-f.:]+))?\s*/\s*([0-9]{1,3})", re.ASCII | re.IGNORECASE

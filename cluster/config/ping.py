@@ -9,11 +9,12 @@ import dataclasses
 from collections.abc import Iterable
 from typing import Final
 
+from cluster.annotations import PING
 from cluster.config.model import Pool
 from cluster.config.poolnames import named_pools
 from cluster.text import few, quoted
 
-ANNOTATION: Final = "vipring.io/ping"
+ANNOTATION: Final = PING
 
 
 def pinged(pools: Iterable[Pool], text: str, config_map: str) -> tuple[tuple[Pool, ...], list[str]]:

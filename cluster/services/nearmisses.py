@@ -8,32 +8,11 @@ from functools import lru_cache
 from itertools import islice
 from typing import Final
 
-from cluster.annotations import (
-    ADDRESS_ANNOTATIONS,
-    EXCLUDE_LABEL,
-    MAINTENANCE_LABEL,
-    POOL_ANNOTATIONS,
-    SINGLE_DATAGRAMS,
-    SPREAD,
-)
-from cluster.config.nexthops import ANNOTATION as NEXT_HOPS
-from cluster.config.ping import ANNOTATION as PING
+from cluster.annotations import KEYS
 from cluster.limits import MAX_LABELS
 from cluster.objects import ObjectMeta
-from cluster.services.sharing import SHARING_ANNOTATIONS
 from cluster.text import shown
 
-_READ: Final = {
-    **dict.fromkeys(
-        (*ADDRESS_ANNOTATIONS, *POOL_ANNOTATIONS, *SHARING_ANNOTATIONS, SINGLE_DATAGRAMS),
-        ("annotation", "Service"),
-    ),
-    SPREAD: ("annotation", "Service", "IPAddressPool", "ConfigMap"),
-    PING: ("annotation", "IPAddressPool", "ConfigMap"),
-    NEXT_HOPS: ("annotation", "BGPPeer", "ConfigMap"),
-    **dict.fromkeys((MAINTENANCE_LABEL, EXCLUDE_LABEL), ("label", "Node")),
-}
-"""For each key that vipring reads: "annotation" or "label", followed by the kinds of object that may have it."""
 _DOMAINS: Final = ("metallb.io", "metallb.universe.tf", "vipring.io")
 _SYNONYMS: Final = {
     **dict.fromkeys(("pool", "pool-name", "ip-pool"), "address-pool"),
@@ -59,7 +38,7 @@ def near_misses(kind: str, metadata: ObjectMeta) -> Iterator[str]:
         for key in islice(keys, MAX_LABELS):
             if (meant := _meant(key)) is None:
                 continue
-            proper, *kinds = _READ[meant]
+            proper, kinds = KEYS[meant].place, KEYS[meant].kinds
             # A key is probably the user's own, for selectors, if two of these hold: no domain, a label, an unrelated
             # kind.
             if sum(("/" not in key, place == "label", kind not in kinds)) > 1:
@@ -81,7 +60,7 @@ def _meant(key: str) -> str | None:
     if ours:
         name = _SYNONYMS.get(name, name)
     scores = {}
-    for known in _READ:
+    for known in (each for each in KEYS if not KEYS[each].by_controller):
         known_domain, _, known_name = known.lower().rpartition("/")
         related = ours if known_domain in _DOMAINS else ours or domain.endswith("kubernetes.io")
         if (related or (not domain and len(name) > _COMMON_WORD)) and _share(name, known_name) >= _ALIKE:

@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final
 
+from cluster.annotations import SHARING_ANNOTATIONS
 from cluster.objects import Service
-
-SHARING_ANNOTATIONS: Final = ("metallb.io/allow-shared-ip", "metallb.universe.tf/allow-shared-ip")
-"""The annotation keys for address sharing, in order of precedence. The first one present wins, even if empty."""
 
 
 def sharing_key(service: Service) -> str:

@@ -16,15 +16,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.address import lenient_address
-from cluster.annotations import (
-    ADDRESS_ANNOTATIONS,
-    FORMER,
-    FROM_POOL,
-    POOL_ANNOTATIONS,
-    RESERVED,
-    SINGLE_DATAGRAMS,
-    SPREAD,
-)
+from cluster.annotations import KEYS
 from cluster.limits import MAX_EXTERNAL_IPS, MAX_INGRESS, MAX_LABEL_TEXT, MAX_LABELS, MAX_PORTS, Limit
 from cluster.objects import (
     MANAGED_BY,
@@ -42,22 +34,12 @@ from cluster.objects import (
     ServiceStatus,
 )
 from cluster.services.portbits import port_bits
-from cluster.services.sharing import SHARING_ANNOTATIONS, sharing_key
+from cluster.services.sharing import sharing_key
 
 LOAD_BALANCERS: Final = "spec.type=LoadBalancer"
 """A field selector for Services. Kubernetes before 1.31 refuses it."""
 DEPRECATED_PREFIX: Final = "metallb.universe.tf/"
 """The controller posts a deprecation warning for Service annotations with this prefix."""
-_READ: Final = (
-    *ADDRESS_ANNOTATIONS,
-    *POOL_ANNOTATIONS,
-    *SHARING_ANNOTATIONS,
-    FORMER,
-    FROM_POOL,
-    RESERVED,
-    SPREAD,
-    SINGLE_DATAGRAMS,
-)
 _MAX_DEPRECATED: Final = 8
 _MAX_TEXT: Final = 1024
 """The length above which an annotation value, loadBalancerIP or selector is replaced with a digest.
@@ -194,7 +176,9 @@ def endpoint_of(kind: EndpointKind) -> Endpoint:
 
 def _annotations(annotations: Mapping[str, str]) -> dict[str, str]:
     deprecated = islice((key for key in annotations if key.startswith(DEPRECATED_PREFIX)), _MAX_DEPRECATED)
-    read = {key: _short(annotations[key]) for key in _READ if key in annotations}
+    read = {
+        key: _short(annotations[key]) for key in KEYS if key in annotations and "Service" in KEYS[key].kinds
+    }
     return dict.fromkeys(deprecated, "") | read
 
 

@@ -8,8 +8,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
 
+from cluster.annotations import SHARING_ANNOTATIONS
 from cluster.objects import Service
-from cluster.services.sharing import SHARING_ANNOTATIONS
 from election.order import Order
 from speaker.decide.decider import Decider
 from tests.unit.speaker.builders import CONFIG, node, piece, service

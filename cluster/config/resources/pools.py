@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from cluster.address import Network
 from cluster.annotations import SPREAD, is_on
@@ -16,9 +16,6 @@ from cluster.config.resources.kinds import Resource
 from cluster.config.resources.specs import PoolSpec, ServiceAllocation
 from cluster.errors import ConfigError
 from cluster.text import quoted
-
-FLAGS: Final = (PING, SPREAD)
-"""The boolean annotations that vipring reads on an IPAddressPool."""
 
 
 class WrittenPool(NamedTuple):

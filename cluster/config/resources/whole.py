@@ -9,7 +9,7 @@ from functools import partial
 from types import MappingProxyType
 from typing import Final, NamedTuple, TypeVar
 
-from cluster.annotations import bad_flags, ignored
+from cluster.annotations import bad_values, ignored
 from cluster.config import nexthops
 from cluster.config.model import (
     Advertisement,
@@ -36,7 +36,7 @@ from cluster.config.resources.kinds import (
 )
 from cluster.config.resources.lastgood import LastGood, Routed, fits, usable
 from cluster.config.resources.peers import peer_of, profile_of
-from cluster.config.resources.pools import FLAGS, WrittenPool, pool_of
+from cluster.config.resources.pools import WrittenPool, pool_of
 from cluster.config.resources.remarks import remarks_on
 from cluster.errors import ConfigError
 from cluster.text import few, quoted, shown
@@ -197,7 +197,7 @@ class _Reader:
         last = {name: each.pool for name, each in self._last.routed.items()}
         for name, each in self._each(POOL, lambda one: pool_of(one, last.get(one.metadata.name))).items():
             annotations = self._resources[POOL][name].metadata.annotations
-            self.ignored += [Finding(POOL, name, text) for text in bad_flags(annotations, *FLAGS)]
+            self.ignored += [Finding(POOL, name, text) for text in bad_values(POOL.name, annotations)]
             self.host_bits += [Finding(POOL, name, text) for text in each.host_bits]
             if count + len(each.pool.networks) > MAX_PREFIXES:
                 text = f"spec.addresses: all pools together must make at most {MAX_PREFIXES} CIDRs"

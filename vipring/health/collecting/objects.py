@@ -9,9 +9,9 @@ import hashlib
 import math
 from collections.abc import Collection, Iterable, Sequence
 
-from cluster.annotations import POOL_ANNOTATIONS, SPREAD, bad_flags, first_annotation
+from cluster.annotations import POOL_ANNOTATIONS, bad_values, first_annotation
 from cluster.limits import MAX_EXTERNAL_IPS
-from cluster.services.datagrams import bad_datagram_ports, single_datagram_ports
+from cluster.services.datagrams import single_datagram_ports
 from cluster.services.inventory import gateway_of
 from cluster.services.nearmisses import near_misses
 from cluster.services.sharing import sharing_key
@@ -85,7 +85,6 @@ def node_facts(node: PlacedNode, daemon_sets: Sequence[Workload] = ()) -> NodeFa
 def service_facts(service: DetailedService) -> ServiceFacts:
     """A Service."""
     key = sharing_key(service).encode(errors="surrogatepass")
-    annotations = service.metadata.annotations
     return ServiceFacts(
         key=service.metadata.key,
         created=service.metadata.creation_timestamp or "",
@@ -97,7 +96,7 @@ def service_facts(service: DetailedService) -> ServiceFacts:
         lb_class=service.spec.load_balancer_class,
         selector=service.spec.selector,
         single_datagram_ports=tuple(sorted(single_datagram_ports(service))),
-        ignored=(*bad_flags(annotations, SPREAD), *bad_datagram_ports(annotations)),
+        ignored=tuple(bad_values("Service", service.metadata.annotations)),
         near_misses=tuple(near_misses("Service", service.metadata)),
         pool=first_annotation(service, POOL_ANNOTATIONS)[1],
         has_hostname=any(not each.ip for each in service.status.load_balancer.ingress),

@@ -2,9 +2,9 @@
 
 import pytest
 
-from cluster.annotations import SINGLE_DATAGRAMS
+from cluster.annotations import SINGLE_DATAGRAMS, bad_values
 from cluster.objects import ObjectMeta, Service, ServicePort, ServiceSpec
-from cluster.services.datagrams import bad_datagram_ports, single_datagram_ports
+from cluster.services.datagrams import single_datagram_ports
 from cluster.services.slim import slim_service
 
 PORTS = [*(ServicePort(each, "UDP") for each in (53, 123, 443, 514, 1812)), ServicePort(5353, "TCP")]
@@ -23,11 +23,11 @@ def test_dns_ntp_and_syslog_need_no_annotation():
 @pytest.mark.parametrize(("value", "expected"), [("1812, 5353,9", {*USUAL, 1812}), (" None", set())])
 def test_the_annotation_adds_udp_ports_of_the_service_or_removes_all(value, expected):
     assert ports_with({SINGLE_DATAGRAMS: value}) == expected
-    assert not list(bad_datagram_ports({SINGLE_DATAGRAMS: value}))
+    assert not list(bad_values("Service", {SINGLE_DATAGRAMS: value}))
 
 
 @pytest.mark.parametrize("value", ["", "radius", "1812,", "1812,0", "1812,65536", "none,1812"])
 def test_a_bad_value_is_named_and_ignored(value):
     assert ports_with({SINGLE_DATAGRAMS: value}) == USUAL
-    (line,) = bad_datagram_ports({SINGLE_DATAGRAMS: value})
+    (line,) = bad_values("Service", {SINGLE_DATAGRAMS: value})
     assert SINGLE_DATAGRAMS in line
