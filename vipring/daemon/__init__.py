@@ -1,1 +1,4 @@
-"""Entry, flags, logs and HTTP server of both resident processes. Imports nothing: the speaker forks before its imports."""
+"""Entry points, flags, logging and HTTP server of the daemons: speaker, controller and reporter.
+
+This file imports nothing, because the speaker forks its child processes before it loads any large module.
+"""

@@ -1,13 +1,13 @@
-"""Ends a request when its client has gone, so that the limit on connections is also one on requests."""
+"""Cancels an HTTP request when its client disconnects, so that the connection limit also limits requests."""
 
 import anyio
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 
 class CancelAbandoned:
-    """ASGI middleware. uvicorn lets a request run on without its connection, however long it waits.
+    """ASGI middleware that cancels a request when its client disconnects. uvicorn alone would let it keep running.
 
-    It consumes the request's body, which no route reads.
+    The middleware consumes the request's body, which no route reads.
     """
 
     def __init__(self, app: ASGIApp) -> None:

@@ -1,6 +1,6 @@
-"""Who may read /metrics by HTTPS: the cache of the API server's reviews, and the bounds on new ones. Pure: time is handed in.
+"""Decides who may read /metrics over HTTPS: caches the API server's token reviews, and rate-limits new ones.
 
-A token is named by its digest. docs/decisions/074-metrics-with-a-login.md has the reasons.
+Pure: the caller passes the time. A token is identified by its digest. See docs/decisions/074-metrics-with-a-login.md.
 """
 
 from __future__ import annotations
@@ -15,27 +15,31 @@ ALLOWED_S: Final = 60.0
 """How long a token is allowed without a new review.
 A revoked token works for this long. A lower value costs more requests to the API server."""
 REFUSED_S: Final = 10.0
-"""The same for a refusal, and for a review that failed.
-A new permission takes this long to apply."""
+"""How long a token's refusal, or a failed token review, is cached. A new permission takes this long to apply."""
 OUTAGE_S: Final = 900.0
 """How long after its last successful review a token stays allowed while reviews fail.
 With a lower value, a shorter outage of the API server interrupts the metrics."""
 MAX_TOKENS: Final = 64
-"""Allowed tokens in the cache. Refused ones are counted apart, so that they push out no allowed one."""
+"""The maximum number of cached allowed tokens. Refused tokens have their own cache, so they evict no allowed one."""
 MAX_REVIEWS: Final = 4
-"""Reviews of unknown tokens in flight.
-With more, clients without a login can put more load on the API server."""
+"""The maximum number of concurrent API server reviews of unknown tokens.
+
+With more, unauthenticated clients can put more load on the API server.
+"""
 REVIEWS_OF_CLIENT: Final = Rate(per_s=0.2, burst=5)
 REVIEWS: Final = Rate(per_s=1.0, burst=10)
-"""Reviews of unknown tokens. Every speaker of a cluster can be made to send so many."""
+"""The rate limit on reviews of unknown tokens, for all clients together. An attacker can reach it on every speaker."""
 KNOWN_S: Final = 900.0
-"""For so long after an allowed request, its address is exempt from the limits on all together. Prometheus's token changes hourly."""
+"""How long a client address is exempt from the global rate limits after an authorized request.
+
+The exemption is by address because Prometheus's token changes hourly.
+"""
 MAX_KNOWN: Final = 16
-"""The most such addresses."""
+"""The maximum number of recently authorized client addresses that are exempt from the global rate limits."""
 
 
 class Verdict(IntEnum):
-    """The HTTP status of the answer."""
+    """The result of authorizing a request. Each value is the HTTP status of the response."""
 
     ALLOWED = 200
     UNAUTHENTICATED = 401
@@ -45,7 +49,10 @@ class Verdict(IntEnum):
 
 
 class Review(Enum):
-    """There is no verdict yet: START a review and pass its result to `reviewed`, or JOIN the one in flight."""
+    """What to do about a token without a cached result: START a review, or JOIN the one in flight.
+
+    After START, pass the review's result to `Authorizer.reviewed`.
+    """
 
     START = auto()
     JOIN = auto()
@@ -58,19 +65,19 @@ class _Allowed:
 
 
 class Authorizer:
-    """The verdicts of one process."""
+    """Caches the results of token reviews, and decides when a request may cause a new review."""
 
     def __init__(self) -> None:
         self._allowed: dict[bytes, _Allowed] = {}
         self._refused: dict[bytes, tuple[Verdict, float]] = {}
         self._in_flight: dict[bytes, str] = {}
-        """With the address that caused the review."""
+        """The digest of each token under review, with the client address that caused the review."""
         self._allowed_at: dict[str, float] = {}
-        """By address."""
+        """The time of the last authorized request, by client address."""
         self._limit = RateLimit(each=REVIEWS_OF_CLIENT, total=REVIEWS)
 
     def request(self, token: bytes, client: str, now: float) -> Verdict | Review:
-        """A request with this token has come from the address `client`."""
+        """Authorize a request from the address `client`, or return a `Review` if its token must be reviewed first."""
         self._expire(now)
         known = self._allowed.get(token)
         if known is not None and now < known.review_due:
@@ -94,7 +101,7 @@ class Authorizer:
         if result is Verdict.ALLOWED:
             self._allowed[token] = _Allowed(now, now + ALLOWED_S)
         elif result is Verdict.UNAVAILABLE and known is not None:
-            # The metrics are needed most while the API server is away.
+            # Keep a previously allowed token valid: the metrics are needed most while the API server is down.
             self._allowed[token] = _Allowed(known.reviewed_at, now + REFUSED_S)
         else:
             self._refused[token] = result, now + REFUSED_S
@@ -107,7 +114,7 @@ class Authorizer:
         return Verdict.ALLOWED
 
     def knows(self, client: str, now: float) -> bool:
-        """Whether this address lately had an allowed token."""
+        """Whether this client address has sent an authorized request within the last KNOWN_S seconds."""
         return client in self._allowed_at and now < self._allowed_at[client] + KNOWN_S
 
     def _admit(self, client: str, now: float) -> bool:

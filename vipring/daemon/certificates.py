@@ -20,18 +20,21 @@ FILES: Final = ("tls.crt", "tls.key")
 _VERSIONS: Final = {
     "": ssl.TLSVersion.TLSv1_3,
     "VersionTLS13": ssl.TLSVersion.TLSv1_3,
-    # MetalLB takes the two obsolete versions as well. They are never spoken here.
+    # MetalLB also accepts TLS 1.0 and 1.1 as the minimum. They are obsolete, so they mean TLS 1.2 here.
     **dict.fromkeys(("VersionTLS12", "VersionTLS11", "VersionTLS10"), ssl.TLSVersion.TLSv1_2),
 }
 _CURVES: Final = {"23": "prime256v1", "24": "secp384r1", "25": "secp521r1"}
-"""By their numbers in IANA's registry of TLS groups. The first is the one that most clients have. Python cannot select X25519."""
+"""OpenSSL's curve names, by their numbers in IANA's registry of TLS groups.
+
+The first is the most widely supported. Python cannot select X25519.
+"""
 _SUITE: Final = re.compile(
     r"TLS_ECDHE_(ECDSA|RSA)_WITH_(?:AES_(128|256)_(?:CBC|(GCM))_(SHA\d*)|CHACHA20_POLY1305(?:_SHA256)?)"
 )
 
 
 def new_context(options: SecureOptions) -> ssl.SSLContext:
-    """A context without a certificate. It offers nothing that the flags exclude. Raises FlagError."""
+    """Create a TLS server context, restricted by the --tls-* flags and without a certificate. Raises FlagError."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     # A client could repeat the handshake without end.
     context.options |= ssl.OP_NO_RENEGOTIATION
@@ -51,13 +54,13 @@ def new_context(options: SecureOptions) -> ssl.SSLContext:
         curve = next((name for number, name in _CURVES.items() if number in options.curves), None)
         if curve is None:
             raise FlagError("--tls-curve-preferences: none of them is available; allowed: 23, 24, 25")
-        # Python can set only one.
+        # Python's ssl module can set only one curve, not a list of preferences.
         context.set_ecdh_curve(curve)
     return context
 
 
 def _openssl_name(suite: str) -> str:
-    """OpenSSL's name for one of IANA's. Empty for a suite without forward secrecy, or with an obsolete cipher."""
+    """Translate an IANA cipher suite name to OpenSSL's. Empty if it lacks forward secrecy or has an obsolete cipher."""
     found = _SUITE.fullmatch(suite)
     if found is None:
         return ""
@@ -68,7 +71,7 @@ def _openssl_name(suite: str) -> str:
 
 def self_signed() -> bytes:
     """A new key and its certificate, as PEM."""
-    # A process with a certificate from files needs none of these.
+    # Imported late: a process that loads its certificate from files does not need these modules.
     from cryptography import x509
     from cryptography.hazmat.primitives import hashes, serialization
     from cryptography.hazmat.primitives.asymmetric import ec
@@ -88,9 +91,10 @@ def self_signed() -> bytes:
 
 
 class Certificates:
-    """The context for each new connection. Raises FlagError, and OSError if the kernel has no memory files.
+    """Provides the TLS context for each new connection, and reloads the certificate when its files change.
 
-    Files that cannot be loaded leave the last certificate in use, or at first a self-signed one.
+    If the files cannot be loaded, the previous certificate stays in use, or at first a self-signed one. Raises
+    FlagError, and OSError if the kernel does not support in-memory files.
     """
 
     def __init__(self, options: SecureOptions) -> None:
@@ -100,7 +104,7 @@ class Certificates:
         self._context = self._renewed() or self._self_signed()
 
     def context(self) -> ssl.SSLContext:
-        """With the certificate that the files have now."""
+        """Return the TLS context, after reloading the certificate if its files have changed."""
         self._context = self._renewed() or self._context
         return self._context
 
@@ -110,7 +114,7 @@ class Certificates:
             return None
         context = new_context(self._options)
         try:
-            # Without a password, OpenSSL would ask the terminal for that of an encrypted key.
+            # The empty password keeps OpenSSL from prompting on the terminal if the key is encrypted.
             context.load_cert_chain(self._files[0], self._files[1], password=b"")
         except OSError as error:
             log.warning("metricsCertificateRefused", directory=self._options.cert_dir, error=str(error))
@@ -127,7 +131,7 @@ class Certificates:
 
 
 def _version(file: Path) -> tuple[int, int, int] | None:
-    """It changes when the file is written or replaced."""
+    """Return the file's inode, ctime and size, which change when it is written or replaced. None if `stat` fails."""
     try:
         status = file.stat()
     except OSError:

@@ -1,4 +1,4 @@
-"""Connections to a resident process: whatever clients do, the next probe is answered and memory stays bounded."""
+"""Limits a daemon's HTTP connections, so that no client can block the kubelet's probes or exhaust memory."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ from typing_extensions import override
 from uvicorn.protocols.http.h11_impl import H11Protocol, RequestResponseCycle
 
 MAX_CONNECTIONS: Final = 64
-"""With more, clients without a login can take more memory and file descriptors."""
+"""The limit on open HTTP connections. It bounds the memory and file descriptors of unauthenticated clients."""
 MAX_SLOW: Final = 8
-"""Clients at once that take their answer more slowly than it is sent. Each holds a page in memory."""
+"""The maximum number of clients that read their response more slowly than it is sent. Each keeps a body in memory."""
 IDLE_S: Final = 10.0
 """How long a connection may be open without a request.
 With a higher value, idle clients hold more of MAX_CONNECTIONS."""
@@ -38,8 +38,11 @@ else:
 
 @dataclass(frozen=True, slots=True)
 class Use:
-    """What one connection is used for. `own`: it comes from this node, as the kubelet's do. `served`: an answer is on its
-    way, and the client takes it. `since` is when anything last moved."""
+    """The activity of one connection, from which `worst` picks the connection to close at the limit.
+
+    `own`: the client is on this node, as the kubelet is. `served`: a response is in progress, and the client is
+    reading it. `since` is the time of the last activity.
+    """
 
     client: str
     own: bool
@@ -48,10 +51,10 @@ class Use:
 
 
 def worst(uses: Sequence[Use]) -> int:
-    """Which of too many connections to end, by its place in `uses`.
+    """Return the index in `uses` of the connection to close when there are too many.
 
-    It is one of the address that has most of them: first those that are not being served, then the idlest. The node's own
-    are ended last.
+    It belongs to the client address with the most connections. Among those, connections that are not being served are
+    closed first, the longest idle first. Connections from this node are closed last.
     """
     count = Counter(use.client for use in uses)
     return min(
@@ -66,7 +69,7 @@ def worst(uses: Sequence[Use]) -> int:
 
 
 def address(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
-    """A peer's address; a socket for both families writes IPv4 ones as IPv6."""
+    """Parse a peer's address, unwrapping the IPv4-mapped form that dual-stack sockets report. None if it is invalid."""
     try:
         found = ipaddress.ip_address(host.partition("%")[0])
     except ValueError:
@@ -75,13 +78,13 @@ def address(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
 
 
 def is_own(client: str, server: str) -> bool:
-    """Whether the client is the machine itself: it comes from loopback, or from the address that it asked."""
+    """Whether the client is on this machine: its address is a loopback address, or the one it connected to."""
     peer = address(client)
     return peer is not None and (peer.is_loopback or peer == address(server))
 
 
 def may_read(client: str, server: str, networks: Collection[Network] | None) -> bool:
-    """Whether a client may read what is not for everybody; None means that everybody may."""
+    """Whether a client may read restricted pages: it is local or in `networks`. None allows every client."""
     if networks is None or is_own(client, server):
         return True
     peer = address(client)
@@ -89,24 +92,24 @@ def may_read(client: str, server: str, networks: Collection[Network] | None) -> 
 
 
 class _Told(_Adapter):
-    """uvicorn's log lines, with the client that they are about."""
+    """A logger adapter that adds the client's address to uvicorn's log lines."""
 
     @property
     def level(self) -> int:
-        """The level of the logger behind it."""
+        """The level of the wrapped logger."""
         return self.logger.level
 
 
 class Connection(H11Protocol):
-    """A connection that is closed when for IDLE_S it has no request, or takes nothing of its answer.
+    """An HTTP connection that is closed after IDLE_S in which the client sends no request or reads no response data.
 
-    Where there are too many, or too many take their answers slowly, the worst of them is closed at once.
+    If there are too many connections, or too many slow readers, the one that `worst` picks is closed at once.
     """
 
     most = MAX_CONNECTIONS
 
     @override
-    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # as uvicorn has it
+    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # uvicorn's signature
         super().connection_made(transport)
         self._seen: object = None
         self._used = self.loop.time()
@@ -132,30 +135,32 @@ class Connection(H11Protocol):
             return
         try:
             super().data_received(data)
-        except Exception as error:  # noqa: BLE001  (whatever a request does to the library, its client is named)
+        except Exception as error:  # noqa: BLE001  (log any error of uvicorn with the client's address)
             self.logger.warning("Request that cannot be answered: %r", error)
             self.give_up()
 
     @override
     def send_400_response(self, msg: str) -> None:
         if self.busy:
-            # The fault is in the body of a request that the application has, and it must not answer as well.
+            # The application is already handling the request whose body is malformed. Keep it from also sending a
+            # response.
             self.cycle.disconnected = True
             self.cycle.message_event.set()
         super().send_400_response(msg)
 
     @override
     def _unsupported_upgrade_warning(self) -> None:
-        """Who asks for a WebSocket gets the page; uvicorn would tell the operator to install one."""
+        """Suppress uvicorn's advice to install a WebSocket library. An upgrade request gets the normal response."""
 
     @override
     def connection_lost(self, exc: Exception | None) -> None:
         super().connection_lost(exc)
         if self._next_check is not None:
             self._next_check.cancel()
-        # These would hold the transport until a timer or the garbage collector comes. With TLS, it has large buffers.
+        # The keep-alive timer and the request cycle would keep the transport, with its large TLS buffers, in memory
+        # until the timer fires or the garbage collector runs.
         self._unset_keepalive_if_required()
-        self.cycle = self._seen = None  # type: ignore[assignment]  # as uvicorn has it at first
+        self.cycle = self._seen = None  # type: ignore[assignment]  # None is also uvicorn's initial value
 
     @override
     def pause_writing(self) -> None:
@@ -177,16 +182,16 @@ class Connection(H11Protocol):
 
     @property
     def slow(self) -> bool:
-        """Whether the client takes its answer more slowly than it is sent."""
+        """Whether the client reads its response more slowly than it is sent."""
         return self.flow.write_paused
 
     @property
     def use(self) -> Use:
-        """What it is used for now."""
+        """This connection's client and current activity, for choosing which connection to close at the limit."""
         return Use(self._client, self._own, self.busy and not self.slow, self._used)
 
     def give_up(self) -> None:
-        """End it, and do not wait for a client that does not read: the kernel forgets what it has not taken."""
+        """Abort the connection with a TCP reset, so that the kernel discards data that the client has not read."""
         self.connections.discard(self)
         with contextlib.suppress(OSError):
             self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
@@ -197,7 +202,7 @@ class Connection(H11Protocol):
         before, self._unsent = self._unsent, self.transport.get_write_buffer_size()
         if closing and not self._unsent:
             return
-        # uvicorn closes as well, but waits until all is sent.
+        # A connection that uvicorn is closing waits until all data is sent, so it must be checked for progress too.
         moves = (self.busy or closing) and not 0 < self._unsent == before
         if moves or self.cycle is not self._seen:
             self._seen, self._used = self.cycle, now

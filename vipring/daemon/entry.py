@@ -1,6 +1,7 @@
-"""The resident processes: `vipring speaker`, `vipring controller` and `vipring reporter`.
+"""Entry points of the daemons: `vipring speaker`, `vipring controller` and `vipring reporter`.
 
-Imports next to nothing at module level: the speaker's relay and ARP responder are forked while the process is still small.
+Imports almost nothing at module level: the speaker's relay and ARP responder are forked while the process is still
+small.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
     from vipring.daemon.server import Pages
 
     Live = Callable[[Pages, Callable[[], Awaitable[None]], Callable[[], None]], Awaitable[None]]
-    """Takes a process's pages, and its `run` and `stop`."""
+    """A function that runs a daemon while serving its HTTP pages. It takes the pages, and the daemon's `run` and `stop`."""
 
 EXIT_FAILED = 1
 TRIM_S = (4.0, 256.0)
@@ -37,7 +38,10 @@ TRIM_S = (4.0, 256.0)
 
 
 def tune_garbage_collector() -> None:
-    """Call after the imports. A full collection stalls the loop, for about 50 ms with 5000 Services."""
+    """Make full garbage collections rarer and shorter. Call it after the imports.
+
+    A full collection stalls the event loop, for about 50 ms with 5000 Services.
+    """
     # What is imported lives for ever, so no collection needs to walk it.
     gc.collect()
     gc.freeze()
@@ -46,7 +50,10 @@ def tune_garbage_collector() -> None:
 
 
 def leave_out_uvicorn_cli() -> None:
-    """Call before uvicorn is imported. Its package imports its command line, and with it click and multiprocessing: 1.6 MB."""
+    """Replace `uvicorn.main` with a stub, which saves 1.6 MB. Call it before uvicorn is imported.
+
+    uvicorn's package would otherwise import its command line, and with it click and multiprocessing.
+    """
 
     def find(name: str) -> object:
         if name == "Server":
@@ -73,14 +80,14 @@ def _end_on_sigterm() -> None:
 
     A container's first process receives no signal that it has no handler for. It would be killed after the grace period.
     """
-    # The module `signal` would stay in the responder for ever (announcer/child/start.py).
+    # Use the C module: the larger `signal` would stay in the forked responder's memory (announcer/child/start.py).
     import _signal  # type: ignore[import-not-found]  # it has no types
 
     _signal.signal(_signal.SIGTERM, lambda *_: os._exit(0))
 
 
 def speaker(argv: Sequence[str]) -> int:
-    """Run a speaker until SIGTERM or SIGINT; the exit status."""
+    """Run a speaker until SIGTERM or SIGINT, and return the exit status."""
     _end_on_sigterm()
     if refused := sandbox.refusal():
         return fail("speaker", refused, EXIT_FAILED)
@@ -88,7 +95,7 @@ def speaker(argv: Sequence[str]) -> int:
     if {"-h", "--help"} & set(argv) and (status := _speaker_help(argv)) is not None:
         return status
 
-    # All three processes need these modules. Loaded before the forks, they are in memory once.
+    # The speaker and both of its child processes need these modules. Importing them before the forks shares the memory.
     import ipaddress  # noqa: F401
 
     import announcer.child.channel
@@ -132,7 +139,10 @@ def speaker(argv: Sequence[str]) -> int:
 
 
 def _speaker_help(argv: Sequence[str]) -> int | None:
-    """Print the help without forking or dropping a capability. None if the word was not the flag, but a flag's value."""
+    """Print the speaker's help and exit, without forking or dropping a capability.
+
+    Returns an exit status for invalid flags, or None if `-h` or `--help` was only another flag's value.
+    """
     from vipring.daemon.flags import FlagError, parse_speaker
 
     try:
@@ -143,7 +153,10 @@ def _speaker_help(argv: Sequence[str]) -> int | None:
 
 
 def _launch_relay() -> tuple[Link, int] | None:
-    """Start the only process that keeps NET_ADMIN, and drop it here. None without it. Raises AnnouncerError."""
+    """Fork the relay process, which alone keeps NET_ADMIN, and then drop that capability in this process.
+
+    Returns None if the speaker lacks NET_ADMIN. Raises AnnouncerError.
+    """
     from announcer.child import privileges
     from announcer.errors import AnnouncerError
     from announcer.relay.launch import launch
@@ -195,7 +208,7 @@ def _speaker(
 
 
 def controller(argv: Sequence[str]) -> int:
-    """Run a controller until SIGTERM or SIGINT; the exit status."""
+    """Run a controller until SIGTERM or SIGINT, and return the exit status."""
     _end_on_sigterm()
     if refused := sandbox.refusal():
         return fail("controller", refused, EXIT_FAILED)
@@ -232,7 +245,7 @@ def _controller(options: ControllerOptions, process: ProcessOptions) -> int:
 
 
 def reporter(argv: Sequence[str]) -> int:
-    """Run a reporter until SIGTERM or SIGINT; the exit status."""
+    """Run a reporter until SIGTERM or SIGINT, and return the exit status."""
     _end_on_sigterm()
     if refused := sandbox.refusal():
         return fail("reporter", refused, EXIT_FAILED)
@@ -271,7 +284,7 @@ def _run(
     main: Callable[[Live], Awaitable[None]],
     process: ProcessOptions,
 ) -> int:
-    """Open the HTTP ports, run `main` in an event loop, and turn what ends it into lines and an exit status."""
+    """Open the HTTP ports, run `main` in an event loop, log any exception that ends it, and return the exit status."""
     from contextlib import ExitStack
     from functools import partial
 
@@ -331,9 +344,9 @@ async def _live(
     secure: SecureMetrics | None,
     plain_metrics: bool,
 ) -> None:
-    """Serve the pages while `run` lives; the first SIGTERM or SIGINT asks it to stop, the second ends it at once.
+    """Serve the HTTP pages until `run` returns. The first SIGTERM or SIGINT calls `stop`, the second cancels `run`.
 
-    Listeners after the first are for probes alone.
+    Listeners after the first serve only /healthz and /readyz.
     """
     import signal
     from dataclasses import replace
@@ -366,7 +379,7 @@ async def _live(
 
 
 async def _trim_heap() -> None:
-    """Return the heap's free pages to the kernel now and then. The C library by itself returns only those at its end."""
+    """Periodically return free heap pages to the kernel. By itself, the C library frees only the top of the heap."""
     import anyio
 
     from announcer.child.heap import Heap

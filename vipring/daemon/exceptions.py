@@ -1,4 +1,4 @@
-"""Looks into the exception groups that task groups raise."""
+"""Flattens the exception groups that task groups raise."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
-"""Flags and environment of the resident processes (MetalLB's names, plus vipring's own).
+"""Flags and environment variables of the speaker, controller and reporter: MetalLB's names, plus vipring's own.
 
-Standard library only: the speaker checks its flags before it forks the responder, and nothing heavy may be
-imported by then.
+Imports no third-party library, so that checking the flags loads nothing heavy.
 """
 
 from __future__ import annotations
@@ -40,9 +39,9 @@ from speaker.options import (
 )
 from vipring import __version__
 from vipring.daemon.flagvalues import FlagError as FlagError  # noqa: PLC0414 - released under this name
-from vipring.daemon.flagvalues import Network as Network  # noqa: PLC0414 - as well
+from vipring.daemon.flagvalues import Network as Network  # noqa: PLC0414 - released under this name
 from vipring.daemon.flagvalues import Source, check_address
-from vipring.daemon.ringflags import HOW_TO_CREATE as HOW_TO_CREATE  # noqa: PLC0414 - as well
+from vipring.daemon.ringflags import HOW_TO_CREATE as HOW_TO_CREATE  # noqa: PLC0414 - released under this name
 from vipring.daemon.ringflags import LANE, ring_missing, ring_options
 from vipring.daemon.secureflags import TLS_FLAGS, SecureOptions, add_secure_flags, secure_options
 
@@ -76,11 +75,11 @@ _IDLE_VARIABLES: Final = (
 
 @dataclass(frozen=True, slots=True)
 class ProcessOptions:
-    """What concerns the process around a speaker, controller or reporter.
+    """The logging and HTTP options that speaker, controller and reporter have in common.
 
-    `log_level` is a level of the module `logging`. `probe_port` is a second port for /healthz and /readyz, None for none.
-    `without_effect` are the flags and variables of MetalLB that were given, and change nothing.
-    `secure` is the HTTPS port for /metrics, None for none. `plain_metrics`: the HTTP port has /metrics too.
+    `log_level` is a level of the module `logging`. `probe_port` is an optional second port for /healthz and /readyz.
+    `without_effect` lists the MetalLB flags and variables that were given, but are ignored. `secure` configures the
+    optional HTTPS port for /metrics. `plain_metrics`: the HTTP port serves /metrics too.
     """
 
     log_level: int = LOG_LEVELS["info"]
@@ -144,12 +143,12 @@ def _process_parser(
 
 
 def _switch(parser: argparse.ArgumentParser, flag: str, text: str, values: str = "BOOL") -> None:
-    """A flag that may stand alone, as Go's do."""
+    """Add a Go-style boolean flag, for which `--flag` alone means `--flag=true`."""
     parser.add_argument(flag, metavar=values, nargs="?", const="true", help=text)
 
 
 def _without_effect(parser: argparse.ArgumentParser, *names: str) -> None:
-    """MetalLB's arguments may be taken over as they are."""
+    """Add flags that are accepted and ignored, so that MetalLB's container arguments work unchanged."""
     for name in names:
         _switch(parser, f"--{name}", "accepted for compatibility with MetalLB, and ignored", "VALUE")
 
@@ -357,7 +356,7 @@ def _parse(parser: argparse.ArgumentParser, argv: Sequence[str]) -> argparse.Nam
     except argparse.ArgumentError as error:
         raise FlagError(f"{error} (see {parser.prog} --help)") from None
     if unknown:
-        # Without its value, which may be the ring's secret.
+        # Report only the flag's name, because its value may be the ring's secret.
         raise FlagError(f"{unknown[0].partition('=')[0]}: unknown flag (see {parser.prog} --help)")
     return flags
 
@@ -447,7 +446,7 @@ def _name(source: Source, kind: str, field: str) -> str:
 def parse_process(
     parser: argparse.ArgumentParser, argv: Sequence[str], env: Mapping[str, str]
 ) -> ProcessOptions:
-    """Options of any process, by its parser. Raises FlagError."""
+    """Parse the logging and HTTP options that all daemons share, with the given daemon's parser. Raises FlagError."""
     flags = _parse(parser, argv)
     given = {name.replace("_", "-") for name, value in vars(flags).items() if value is not None}
     source = Source(flags, env)
@@ -455,7 +454,7 @@ def parse_process(
     unused = (*_IDLE, *(TLS_FLAGS if secure is None else ()), *_IDLE_OF_SPEAKER, *_IDLE_OF_CONTROLLER)
     idle = [f"--{name}" for name in unused if name in given]
     if flags.log_level and flags.log_level not in LOG_LEVELS:
-        # The first release started with any value.
+        # An unknown log level is only a warning, because the first release accepted any value.
         idle.append(f"--log-level={flags.log_level} (allowed: {', '.join(LOG_LEVELS)})")
     probes = flags.health_probe_port not in (None, "0")
     plain = source.one_of("plain-metrics", "", ("true", "false"), "true")
@@ -469,14 +468,14 @@ def parse_process(
 
 
 def _http_port(source: Source) -> int:
-    """Probes and `vipring status` need this port even without metrics."""
+    """Return the HTTP port. With --port=0 (no metrics) it is the default, which probes and `vipring status` need."""
     if source.text("port")[0] == METRICS_OFF:
         return DEFAULT_HTTP_PORT
     return source.port("port", "", DEFAULT_HTTP_PORT)
 
 
 def _own_namespace(source: Source) -> str:
-    """Empty outside of a pod, unless it is given."""
+    """Return the configured namespace, or else the Pod's own. Empty outside a Pod if none is configured."""
     from cluster.api.credentials import SERVICE_ACCOUNT_DIR
 
     given, _ = source.text("namespace", "METALLB_NAMESPACE")

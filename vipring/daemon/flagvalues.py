@@ -1,4 +1,4 @@
-"""The value of one flag or environment variable of a resident process, checked. Standard library only."""
+"""Reads and validates the values of a daemon's flags and environment variables. Standard library only."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ class FlagError(Exception):
 
 
 class Source:
-    """A value from its flag, else from its environment variable, else the default; remembers which, for messages."""
+    """Reads each setting from its flag, else its environment variable, else a default. Errors name the source used."""
 
     def __init__(self, flags: argparse.Namespace, env: Mapping[str, str]) -> None:
         self._flags = flags
         self._env = env
 
     def text(self, flag: str, variable: str = "", default: str = "") -> tuple[str, str]:
-        """(value, name of where it came from); an empty variable counts as not set."""
+        """Return a setting's value, and the name of the flag or variable that set it. An empty variable counts as unset."""
         given: object = getattr(self._flags, flag.replace("-", "_"))
         if given is not None:
             return str(given), f"--{flag}"
@@ -68,14 +68,14 @@ class Source:
         return int(value)
 
     def one_of(self, flag: str, variable: str, allowed: Sequence[str], default: str) -> str:
-        """One of a fixed set of words."""
+        """Return the setting's value. Raises FlagError unless it is in `allowed`."""
         value, name = self.text(flag, variable, default)
         if value not in allowed:
             raise FlagError(f"{name}: {value!r} is not known; allowed: {', '.join(allowed)}")
         return value
 
     def networks(self, flag: str, variable: str) -> tuple[Network, ...] | None:
-        """Addresses and networks with commas between them; None where nothing is set."""
+        """Parse a comma-separated list of addresses and networks. None if the setting is empty or unset."""
         value, name = self.text(flag, variable)
         if not value:
             return None
@@ -87,7 +87,7 @@ class Source:
             ) from None
 
     def switch(self, flag: str, variable: str = "", *, default: bool = False) -> bool:
-        """A flag that may stand alone, as Go's do: --flag, --flag=true or --flag=false."""
+        """Read a Go-style boolean flag: --flag, --flag=true or --flag=false."""
         return self.one_of(flag, variable, ("true", "false"), str(default).lower()) == "true"
 
 

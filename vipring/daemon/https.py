@@ -1,6 +1,6 @@
-"""The HTTPS port of a resident process: /metrics for those whom the API server allows, as in MetalLB 0.16.
+"""A daemon's HTTPS port, which serves /metrics to clients that the API server authorizes, as in MetalLB 0.16.
 
-Only a process that has this port imports this module. Nothing that goes wrong here ends the process.
+The module is imported only if the port is configured. No failure here ends the process.
 """
 
 from __future__ import annotations
@@ -51,7 +51,10 @@ With a higher value, silent clients hold more of MAX_HANDSHAKES. A lower one cut
 MAX_HANDSHAKES: Final = 8
 HANDSHAKES_OF_CLIENT: Final = Rate(per_s=5.0, burst=20)
 HANDSHAKES: Final = Rate(per_s=20.0, burst=40)
-"""Handshakes run in the loop that keeps the ring. A refusal ends its connection, so this also bounds refused requests."""
+"""The rate limit on TLS handshakes of all clients, which share the event loop with the ring's heartbeats.
+
+A refused request closes its connection, so this also limits refused requests.
+"""
 _REFUSALS: Final = {
     Verdict.UNAUTHENTICATED: "Unauthorized: send a Kubernetes token in the header Authorization: Bearer",
     Verdict.FORBIDDEN: f"Forbidden: the token's user needs the verb get on the nonResourceURL {METRICS}",
@@ -61,7 +64,10 @@ _REFUSALS: Final = {
 
 
 class _ClosedOnce:
-    """A TLS transport that may be closed twice, as uvicorn does. After that, asyncio's own raises at any use, even at `abort`."""
+    """Wraps a TLS transport so that a second `close`, which uvicorn makes, does nothing.
+
+    After two closes, asyncio's transport raises at any use, even at `abort`.
+    """
 
     def __init__(self, transport: asyncio.Transport) -> None:
         self._transport = transport
@@ -75,16 +81,19 @@ class _ClosedOnce:
 
 
 class _TlsConnection(Connection):
-    # asyncio holds a buffer of 256 KiB for each.
+    # The connection limit is lower than for HTTP, because asyncio holds a buffer of 256 KiB for each TLS connection.
     most = 16
 
     @override
-    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # as uvicorn has it
+    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # uvicorn's signature
         super().connection_made(cast("asyncio.Transport", _ClosedOnce(transport)))
 
 
 class SecureMetrics(Collector):
-    """The port, and the metrics about it. Create it before the event loop starts, which making a key would stall."""
+    """Serves /metrics over HTTPS, and exports metrics about that port.
+
+    Create it before the event loop starts, because generating a key would stall the loop.
+    """
 
     def __init__(self, options: SecureOptions) -> None:
         self._options = options
@@ -95,7 +104,7 @@ class SecureMetrics(Collector):
         self._faults = ErrorLogFilter()
         try:
             self._certificates = Certificates(options)
-        except Exception as error:  # noqa: BLE001  (only this port stays closed)
+        except Exception as error:  # noqa: BLE001  (the daemon runs on without the HTTPS port)
             log.warning("secureMetricsUnavailable", port=options.port, error=str(error))
 
     @override
@@ -118,12 +127,13 @@ class SecureMetrics(Collector):
         while True:
             try:
                 await self._serve(registry, self._certificates)
-            except Exception as error:  # noqa: BLE001  (the process has other work)
+            except Exception as error:  # noqa: BLE001  (a failure of the HTTPS port must not end the daemon)
                 self._report(error, f"the port is opened again in {RETRY_S:g} s")
             await anyio.sleep(RETRY_S)
 
     async def _serve(self, registry: CollectorRegistry, certificates: Certificates) -> None:
-        # A client of its own: a review never waits for its turn behind the process's writes, nor they behind it.
+        # Token reviews get a separate API client, so that they and the daemon's own writes never queue behind each
+        # other.
         client = ApiClient(process_access(self._options.kubeconfig, os.environ), kept_idle=1)
         async with client, anyio.create_task_group() as tasks:
             reviewer, state = Reviewer(client, tasks), ServerState()
@@ -135,7 +145,7 @@ class SecureMetrics(Collector):
                     await self._accept(listener, tasks, certificates, protocol, reviewer)
             finally:
                 self._listening = False
-                # Their reviewer ends here.
+                # Abort the open connections, because the `Reviewer` that authorizes their requests is shutting down.
                 for connection in list(state.connections):
                     cast("Connection", connection).give_up()
 
@@ -197,14 +207,17 @@ class SecureMetrics(Collector):
         protocol: Callable[[], asyncio.Protocol],
         reviewer: Reviewer,
     ) -> None:
-        """uvicorn would begin a handshake with everybody, and count a connection only after it."""
+        """Accept connections, limiting the rate and the number of concurrent TLS handshakes.
+
+        uvicorn's own accept loop would start a handshake with every client, and count a connection only afterwards.
+        """
         limit = RateLimit(each=HANDSHAKES_OF_CLIENT, total=HANDSHAKES)
         while True:
             await anyio.wait_readable(listener)
             try:
                 connection, peer = listener.accept()
             except OSError:
-                # The client has gone, or the process has no file left.
+                # The client has disconnected, or the process is out of file descriptors.
                 await anyio.sleep(1 / HANDSHAKES.per_s)
                 continue
             client, now = _name(peer[0]), time.monotonic()
@@ -217,7 +230,7 @@ class SecureMetrics(Collector):
                 del self._handshakes[ended]
                 ended.cancel()
             scope = anyio.CancelScope()
-            # A known address loses its handshake last, as the node's own loses its connection.
+            # `own=known` makes the handshake of a recently authorized client the last to be cancelled at the limit.
             self._handshakes[scope] = Use(client, own=known, served=False, since=now)
             tasks.start_soon(self._handshake, scope, connection, certificates, protocol)
 
@@ -228,7 +241,7 @@ class SecureMetrics(Collector):
         certificates: Certificates,
         protocol: Callable[[], asyncio.Protocol],
     ) -> None:
-        """The transport owns the socket, and closes it if the handshake fails or is cancelled."""
+        """Run the TLS handshake on an accepted socket. asyncio closes the socket on failure or cancellation."""
         try:
             with scope:
                 await asyncio.get_running_loop().connect_accepted_socket(

@@ -1,6 +1,7 @@
-"""The listening socket of a resident process. It answers the kubelet's passing probes itself, because they come every second.
+"""A daemon's listening socket, which answers successful kubelet probes without involving the HTTP server.
 
-It also paces the new connections, so that a burst of them does not delay the heartbeats.
+That saves CPU time, because probes arrive every second. The socket also limits the rate of new connections, so that a
+burst of them does not delay the heartbeats.
 """
 
 import contextlib
@@ -15,9 +16,9 @@ _PASSED: Final = b"HTTP/1.1 200 OK\r\ncontent-length: 3\r\ncontent-type: text/pl
 ACCEPTS_A_TURN: Final = 4
 """The most connections that the HTTP server gets in one iteration of the event loop. Each costs about a millisecond."""
 _DROPS_A_TURN: Final = 256
-"""The most abandoned connections that one iteration closes unread."""
+"""The most connections, already closed by their clients, that one event loop iteration discards unread."""
 _REQUEST_BYTES: Final = 1024
-"""A longer request goes to the HTTP server."""
+"""How many bytes of a request are inspected to recognize a kubelet probe. Longer requests go to the HTTP server."""
 _DEFER_S: Final = 1
 """How long the kernel holds a new connection back while its request has not arrived."""
 
@@ -36,11 +37,16 @@ class ProbeListener(socket.socket):
 
     @override
     def accept(self) -> tuple[socket.socket, object]:
-        """Raises BlockingIOError after a probe, and after ACCEPTS_A_TURN. The event loop calls again if more connections wait."""
+        """Accept the next connection, unless it is a successful kubelet probe, which is answered here.
+
+        Raises BlockingIOError after such a probe, and after ACCEPTS_A_TURN connections in a row. The event loop calls
+        again if more connections are waiting.
+        """
         accepted, self._accepted = self._accepted, 0
         if accepted == ACCEPTS_A_TURN:
             raise BlockingIOError
-        # A queue has formed, so the last place is for a client that still waits. Others may only have shut down their writing.
+        # Reaching the last accept of this loop iteration means a backlog, so skip connections that their clients have
+        # closed. Earlier accepts skip none, because a client may only have half-closed.
         connection, peer = self._accept_waiting() if accepted == ACCEPTS_A_TURN - 1 else super().accept()
         if not self._is_passing_probe(connection):
             self._accepted = accepted + 1

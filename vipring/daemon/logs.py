@@ -1,4 +1,4 @@
-"""Logs of the resident processes: one JSON object a line on standard output, MetalLB's keys.
+"""Logging of the daemons: one JSON object per line on standard output, with MetalLB's keys.
 
 Keys: ts (RFC 3339 with nanoseconds, UTC), level, caller (file.py:line), event or op, msg, then the fields.
 """
@@ -16,22 +16,22 @@ from typing import Any, BinaryIO, Final, cast
 
 import msgspec
 
-# structlog colours tracebacks with rich when it finds it, which costs a resident process 6 MB for nothing.
+# structlog imports rich, if it is installed, to colour tracebacks. That would cost a daemon 6 MB for nothing.
 sys.modules.setdefault("rich", None)  # type: ignore[arg-type]  # None forbids the import
-# It also loads greenlet and the C++ library when it finds them.
+# Keep structlog from loading greenlet, and with it the C++ runtime library.
 sys.modules.setdefault("structlog._greenlets", None)  # type: ignore[arg-type]  # None forbids the import
 
-import structlog  # noqa: E402 - after that
-from typing_extensions import override  # noqa: E402 - as well
+import structlog  # noqa: E402 - rich and greenlet must be blocked first
+from typing_extensions import override  # noqa: E402 - follows the late import of structlog
 
 EventDict = MutableMapping[str, Any]
 
 _PATIENCE_MS = 100
-"""How long a line waits for a reader that has fallen behind."""
+"""How long a log write waits for room in a full output pipe before the line is dropped."""
 
 REPEATS: Final = 5
 PERIOD_S: Final = 60.0
-"""Libraries say the same at most REPEATS times in this time."""
+"""The rate limit window for libraries' log lines: each message is logged at most REPEATS times in it."""
 MAX_SORTS: Final = 64
 
 _FIRST = ("ts", "level", "caller", "event", "op", "msg")
@@ -58,14 +58,14 @@ def _caller(_logger: object, _method: str, line: EventDict) -> EventDict:
 
 
 def _operation(_logger: object, _method: str, line: EventDict) -> EventDict:
-    """A line with `op` reports an operation: its text is a message, not the name of an event."""
+    """Rename the key `event` to `msg` in log lines that have `op`, whose text is a message and not an event name."""
     if "op" in line and "event" in line:
         line.setdefault("msg", line.pop("event"))
     return line
 
 
 def _plain(value: object) -> object:
-    """What JSON has no form for is written as its text (addresses, paths, exceptions)."""
+    """Convert a value that JSON cannot represent, such as an address, path or exception, to its string."""
     return str(value)
 
 
@@ -79,13 +79,13 @@ _ENCODER = msgspec.json.Encoder(enc_hook=_plain)
 
 
 class Repeats:
-    """How often one sort of line is written: REPEATS in PERIOD_S, and then no more until that is over. Pure."""
+    """Limits each kind of log line to REPEATS lines per PERIOD_S. Pure."""
 
     def __init__(self) -> None:
         self._sorts: dict[object, tuple[float, int]] = {}
 
     def left_out(self, sort: object, now: float) -> int | None:
-        """How many lines of this sort were left out before this one; None where this one is to be left out too."""
+        """Return None if this log line is to be suppressed, else how many of its kind were suppressed just before it."""
         began, count = self._sorts.get(sort, (now, 0))
         before = 0
         if now - began >= PERIOD_S:
@@ -97,7 +97,7 @@ class Repeats:
 
 
 class _Library(logging.Handler):
-    """Lines of libraries (uvicorn, asyncio) in the same form. Who sends requests can cause them, so that their number is bounded."""
+    """Writes the log records of libraries (uvicorn, asyncio) as JSON, rate-limited because HTTP clients can cause them."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -119,14 +119,17 @@ class _Library(logging.Handler):
 
 
 class _Lenient(io.RawIOBase):
-    """A stream of lines that nobody may be reading any more, or not just now: a lost line must neither end the process that wrote
-    it nor hold it up, which has a ring to keep. (A line of more than 4 KiB may still wait: a pipe has room for that much.)"""
+    """A log stream that drops lines if its reader is slow or gone, instead of blocking or raising.
+
+    Blocking would delay the ring's heartbeats. A line of more than 4 KiB may still block, because a writable pipe only
+    guarantees that much room.
+    """
 
     def __init__(self, out: BinaryIO) -> None:
         self._out = out
         self._lost = 0
         self._room: select.poll | None = None
-        with contextlib.suppress(OSError):  # What has no descriptor always has room.
+        with contextlib.suppress(OSError):  # A stream without a file descriptor never blocks.
             descriptor = out.fileno()
             self._room = select.poll()
             self._room.register(descriptor, select.POLLOUT)
@@ -137,7 +140,7 @@ class _Lenient(io.RawIOBase):
 
     @override
     def write(self, line: Any) -> int:
-        # Who reads is waited for once, and not again before it has read on.
+        # Wait for a slow reader only once. After a line is lost, drop further ones at once until the pipe has room.
         if self._room is not None and not self._room.poll(0 if self._lost else _PATIENCE_MS):
             self._lost += 1
             return len(line)
@@ -162,9 +165,10 @@ class _Lenient(io.RawIOBase):
 
 
 def configure(out: BinaryIO | None = None, *, least: int = logging.INFO, **fields: object) -> None:
-    """Set up structlog for this process; `fields` are put on every line (the node's name).
+    """Set up structlog for this process. `fields`, such as the node's name, are added to every line.
 
-    Call it once, before the first line. Lines below the level `least` are left out. Library loggers are heard from warning on.
+    Call it once, before the first line. Lines below the level `least` are dropped, as are libraries' lines below
+    WARNING.
     """
     structlog.contextvars.bind_contextvars(**fields)
     structlog.configure(

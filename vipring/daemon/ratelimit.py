@@ -1,4 +1,4 @@
-"""How often clients without a login may cause work, each alone and all together. Pure: time is handed in."""
+"""Rate limits for unauthenticated clients, per address and in total. Pure: the caller passes the time."""
 
 from __future__ import annotations
 
@@ -14,13 +14,16 @@ class Rate:
     burst: int
 
     def taken(self, full_at: float, now: float) -> float | None:
-        """When a bucket that would be full at `full_at` is full after one more is taken. None if it is empty."""
+        """Take one token from a bucket that will be full at `full_at`. Returns the new `full_at`, or None if it is empty."""
         owed_s = max(0.0, full_at - now)
         return now + owed_s + 1 / self.per_s if owed_s * self.per_s <= self.burst - 1 + 1e-6 else None
 
 
 class RateLimit:
-    """One client cannot use up the rate of all. Only clients that were admitted lately are held, so the rates bound the memory."""
+    """A token bucket per client plus a global one, so that a single client cannot use up the global rate.
+
+    Only recently admitted clients are stored, so the rates also bound the memory.
+    """
 
     def __init__(self, *, each: Rate, total: Rate) -> None:
         self._each, self._total = each, total
@@ -28,7 +31,7 @@ class RateLimit:
         self._full_at = -math.inf
 
     def admit(self, client: str, now: float, *, known: bool = False) -> bool:
-        """Whether this address may cause the work now. If so, it is counted. A `known` one has only its own limit."""
+        """Take a token for this client if the limits allow, and return whether they did. `known` skips the global limit."""
         own = self._each.taken(self._clients.get(client, now), now)
         total = self._full_at if known else self._total.taken(self._full_at, now)
         if own is None or total is None:

@@ -22,7 +22,7 @@ from vipring.serve import METRICS
 log = structlog.get_logger()
 
 REVIEW_S: Final = 3.0
-"""The time for both reviews. Prometheus waits 10 s by default."""
+"""The timeout for the TokenReview and SubjectAccessReview together. Prometheus's default scrape timeout is 10 s."""
 _BEARER: Final = re.compile(r"bearer +([!-~]{1,16384})", re.IGNORECASE | re.ASCII)
 _AUTHENTICATION: Final = "authentication.k8s.io/v1"
 _AUTHORIZATION: Final = "authorization.k8s.io/v1"
@@ -36,7 +36,7 @@ class _User(msgspec.Struct, frozen=True):
 
 
 class _Status(msgspec.Struct, frozen=True):
-    """The status of either kind."""
+    """The `status` of a TokenReview or a SubjectAccessReview."""
 
     authenticated: bool = False
     user: _User = _User()
@@ -48,7 +48,7 @@ class _Reviewed(msgspec.Struct, frozen=True):
 
 
 async def review(client: ApiClient, token: str) -> Verdict:
-    """ALLOWED, UNAUTHENTICATED or FORBIDDEN. Raises ClusterError."""
+    """Have the API server review a token. Returns ALLOWED, UNAUTHENTICATED or FORBIDDEN, or raises ClusterError."""
     body = {"apiVersion": _AUTHENTICATION, "kind": "TokenReview", "spec": {"token": token}}
     status = (await client.create(f"/apis/{_AUTHENTICATION}/tokenreviews", body, _Reviewed)).status
     if not status.authenticated:
@@ -71,7 +71,10 @@ class _Flight:
 
 
 class Reviewer:
-    """The shell of an `Authorizer`. Reviews run in `tasks`, so that each one ends even if its client has gone."""
+    """Authorizes requests by running the token reviews that an `Authorizer` calls for.
+
+    Reviews run in `tasks`, so that each one completes even if its client disconnects.
+    """
 
     def __init__(self, client: ApiClient, tasks: anyio.abc.TaskGroup) -> None:
         self._client, self._tasks = client, tasks
@@ -80,11 +83,11 @@ class Reviewer:
         self._failures = ErrorLogFilter()
 
     def knows(self, client: str) -> bool:
-        """Whether this address lately had an allowed token."""
+        """Whether this client address has recently sent an authorized request."""
         return self._authorizer.knows(client, time.monotonic())
 
     async def verdict(self, authorization: str, client: str) -> Verdict:
-        """For a request with this Authorization header from the address `client`."""
+        """Authorize a request by its Authorization header and client address, waiting for a token review if needed."""
         bearer = _BEARER.fullmatch(authorization)
         if bearer is None:
             return Verdict.UNAUTHENTICATED

@@ -24,7 +24,7 @@ _RING_ON: Final = {
     "ml-labels": "METALLB_ML_LABELS",
     "ml-namespace": "METALLB_ML_NAMESPACE",
 }
-"""Flags and variables without all of which there is no ring."""
+"""The flags, each with its environment variable, that must all be set to enable the ring."""
 
 HOW_TO_CREATE = (
     "kubectl create secret generic -n metallb-system memberlist "
@@ -40,7 +40,7 @@ def ring_missing(source: Source) -> tuple[str, ...]:
 
 
 def ring_options(source: Source, *, insecure: bool, in_pod: bool) -> RingOptions | None:
-    """None if the ring is off. Raises FlagError."""
+    """Parse the ring's flags and variables. Returns None if the ring is disabled. Raises FlagError."""
     (bind, bind_name), (labels, _), (namespace, _) = (source.text(*pair) for pair in _RING_ON.items())
     port = source.port("ml-bindport", "METALLB_ML_BIND_PORT", DEFAULT_RING_PORT)
     key_size = int(source.one_of("ring-key-size", "", ("16", "32"), "32"))
@@ -74,8 +74,9 @@ def _fast_lane(source: Source, default: str) -> FastLaneConfig | None:
     misses = source.number("fast-lane-misses", LANE.misses, MISSES_ALLOWED)
     pace_s = source.duration("fast-lane-pace", LANE.pace_s, PACE_ALLOWED_S)
     agreement = source.number("fast-lane-agreement", LANE.agreement, AGREEMENT_ALLOWED)
-    # Without a wire to ask, more misses stand in for its answer: a second's worth at any pace, but never fewer than
-    # `misses` and never more than MISSES_MAX, which below a pace of 50 ms are over in less than that second.
+    # Where no ARP or NDP probe can confirm a failure, more missed heartbeats are required: one second's worth, but at
+    # least `misses` and at most MISSES_MAX. With a heartbeat interval below 50 ms, that cap makes it less than a
+    # second.
     without_wire = round(LANE.misses_without_wire * LANE.pace_s / pace_s)
     lane = FastLaneConfig(
         pace_s=pace_s,
@@ -88,7 +89,7 @@ def _fast_lane(source: Source, default: str) -> FastLaneConfig | None:
 
 
 def _secret(source: Source) -> tuple[bytes, str | None]:
-    """The secret, and where to read it again."""
+    """Return the ring's secret, and the path to reload it from, which is None if the secret was given as text."""
     text, name = source.text("ml-secret-key", "METALLB_ML_SECRET_KEY")
     path, path_name = source.text("ml-secret-key-path", "METALLB_ML_SECRET_KEY_PATH")
     if text:

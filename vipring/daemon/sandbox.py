@@ -1,6 +1,6 @@
-"""Finds out at the start whether the container's security profile lets a process work at all.
+"""Checks at startup whether the container's security profile lets the process work at all.
 
-The speaker imports it before it forks, so it uses `_socket` (announcer/child/start.py).
+The speaker imports this module before it forks, so it uses the smaller `_socket` (announcer/child/start.py).
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ import _socket as socket
 
 
 def refusal() -> str:
-    """What the process is refused, and the way out, as one line; else empty.
+    """Return a one-line error, with any known remedy, if Unix sockets cannot be created. Empty if they can.
 
     asyncio's event loop needs a pair of Unix sockets, and so does each child process.
     """

@@ -10,7 +10,7 @@ from vipring.daemon.flagvalues import Source
 
 SECURE_PORT_FLAG: Final = "secure-metrics-port"
 SECURE_PORT_VARIABLE: Final = "VIPRING_SECURE_METRICS_PORT"
-"""The chart and `vipring migrate` use it, because an image of an earlier release would refuse the flag."""
+"""The chart and `vipring migrate` set this variable instead of the flag, which older images would reject."""
 TLS_FLAGS: Final = {
     "metrics-cert-dir": (
         "DIR",
@@ -23,12 +23,15 @@ TLS_FLAGS: Final = {
         "IANA numbers of the allowed curves, including at least one of 23, 24 and 25 (default: all)",
     ),
 }
-"""MetalLB's flags, which have no effect without that port."""
+"""MetalLB's TLS flags, each with its metavar and help text. They have no effect without --secure-metrics-port."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SecureOptions:
-    """The HTTPS port. The values of TLS_FLAGS are checked only when it opens, because they must not stop a process."""
+    """The settings of the HTTPS metrics port.
+
+    The TLS settings are validated only when the port is set up, because a bad value must not stop the process.
+    """
 
     port: int
     host: str = ""
@@ -59,7 +62,7 @@ def add_secure_flags(parser: argparse.ArgumentParser) -> None:
 
 
 def secure_options(source: Source, host: str) -> SecureOptions | None:
-    """None without the port. Raises FlagError."""
+    """Parse the flags of the HTTPS metrics port. Returns None if the port is not configured. Raises FlagError."""
     if source.text(SECURE_PORT_FLAG, SECURE_PORT_VARIABLE)[0] in ("", "0"):
         return None
 

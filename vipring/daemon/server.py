@@ -1,4 +1,4 @@
-"""The HTTP server of the resident processes: /metrics, /healthz, /readyz, /status, and a speaker's /journal and /members."""
+"""The daemons' HTTP server: /metrics, /healthz, /readyz, /status, and a speaker's /journal and /members."""
 
 from __future__ import annotations
 
@@ -34,21 +34,23 @@ from vipring.daemon.listener import ProbeListener
 from vipring.serve import BRIEF, HEALTHZ, JOURNAL, MEMBERS, METRICS, NOT_SHOWN, READYZ, STATUS
 
 KEPT_S: Final = 1.0
-"""How long a built page is shown.
-A lower value lets requests cost more CPU time. The command line allows for one second, so a higher one would
-make it report outdated answers as contradictions."""
+"""How long a response body is cached.
+
+A lower value lets requests cost more CPU time. The command line tolerates one second of staleness, so a higher value
+would make it report stale responses as contradictions.
+"""
 BRIEF_KEPT_S: Final = 0.25
-"""The same for the brief view of /status."""
+"""How long the brief view of /status is cached."""
 MAX_KEPT: Final = 16
-"""Pages kept at once; /status has one for each Service asked for."""
+"""The maximum number of cached response bodies. /status has a separate one for each queried Service."""
 MAX_KEPT_BYTES: Final = 8 * 2**20
-"""Together they have no more, but for a single one that is larger."""
+"""The maximum total size of the cached response bodies. A single larger body is still cached, alone."""
 STATUS_PARAMS: Final = ("service", "view")
-"""What can be asked of /status; other parameters make no other page."""
+"""The query parameters of /status. Others are ignored, so they create no further cache entries."""
 REST: Final = 3.0
-"""So many times as long as the building of a page took nothing is built: questions cannot keep the process busy."""
+"""The pause after building a response, as a multiple of the build time, so that requests cannot saturate the CPU."""
 PIECE_BYTES: Final = 64 * 1024
-"""A page is sent in pieces, each when the client has taken the one before: it is in memory once, however many read it."""
+"""The chunk size of responses. Each chunk waits until the client has read the last, so all readers share one body."""
 END_S: Final = 1.0
 """The longest wait for open requests at the shutdown."""
 BACKLOG: Final = 256
@@ -59,15 +61,17 @@ Build = Callable[[], Awaitable[bytes]]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pages:
-    """What a process shows. `ready` and `healthy` give None when all is well, else what is missing.
+    """The callbacks and settings behind a daemon's HTTP endpoints.
 
-    `status` gets those of the query parameters that are in STATUS_PARAMS and returns the body of /status as JSON.
-    `status_from` are the networks that may read it beside the node itself, None means all. The same limit holds for
-    `journal`, which returns the body of /journal, or raises ValueError for a bad parameter. It also holds for
-    `members`, which returns the body of /members, and may wait for a change first. Without `plain_metrics`, /metrics is not shown.
+    `ready` and `healthy` return None if the check passes, else the reason. `status` gets the query parameters that are
+    in STATUS_PARAMS, and returns the JSON body of /status. `journal` returns the body of /journal, or raises
+    ValueError for a bad parameter. `members` returns the body of /members, and may wait for a change first.
+    `status_from` lists the networks that may read these three besides the node itself; None allows all. Without
+    `plain_metrics`, /metrics is not served.
 
-    Pages are built one at a time, so `status` and `journal` must wait for nothing outside the process. Where /status has to,
-    `prepare_status` takes the place of `status`: it waits beside the other requests, and returns what builds the body.
+    Bodies are built one at a time, so `status` and `journal` must not wait for anything outside the process. If
+    /status has to wait, `prepare_status` replaces `status`: it waits concurrently with other requests, and returns the
+    function that builds the body.
     """
 
     registry: CollectorRegistry
@@ -124,7 +128,8 @@ def application(pages: Pages) -> Starlette:
     routes = [Route(METRICS, metrics), *_probes(pages)]
     if pages.status is not None:
         build = pages.status
-        # The brief view is cheap, and tells of a death. It must not wait behind a large page.
+        # The brief view is cheap and reports dead nodes. It gets its own cache, so that it never waits behind a large
+        # page.
         briefs = Kept(kept_s=BRIEF_KEPT_S)
 
         async def status(request: Request) -> Response:
@@ -145,7 +150,7 @@ def application(pages: Pages) -> Starlette:
             if (refusal := _not_shown(request, JOURNAL, pages.status_from)) is not None:
                 return refusal
             try:
-                # Never kept: the reader sets its clock by the time in the answer.
+                # Never cached: the client uses the response's timestamp to align this node's clock with its own.
                 body = await kept.get(None, partial(read, request.query_params))
             except ValueError as error:
                 return PlainTextResponse(f"{error}\n", status_code=400)
@@ -160,7 +165,7 @@ def application(pages: Pages) -> Starlette:
 def _members(
     build: Callable[[Mapping[str, str]], Awaitable[bytes]], allowed: Collection[Network] | None
 ) -> Route:
-    """It is small and tells of a death, so it is never kept and waits behind no other page."""
+    """Build the route /members. Its response is small and reports dead nodes, so it is neither cached nor queued."""
 
     async def members(request: Request) -> Response:
         refusal = _not_shown(request, MEMBERS, allowed)
@@ -181,7 +186,10 @@ def _probes(pages: Pages) -> list[Route]:
 
 
 def _not_shown(request: Request, path: str, allowed: Collection[Network] | None) -> Response | None:
-    """None if the client may read. Else a refusal in the API server's own form, whose text kubectl and `vipring` show."""
+    """Return a 403 response if the client is outside the `allowed` networks and not local, else None.
+
+    The body is a Kubernetes `Status` object, so that kubectl and `vipring` show its message.
+    """
     client = request.client.host if request.client else ""
     if may_read(client, (request.scope.get("server") or ("", 0))[0], allowed):
         return None
@@ -196,20 +204,20 @@ class _Page(Response):
 
     @override
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        # What is left of a request lives on until the garbage collector comes; the page must not.
+        # Detach the body: this response object may live until the next garbage collection, and must not keep it in
+        # memory.
         body, self.body = memoryview(self.body), b""
         await send({"type": "http.response.start", "status": self.status_code, "headers": self.raw_headers})
         for start in range(0, len(body), PIECE_BYTES):
             piece = bytes(body[start : start + PIECE_BYTES])
             await send({"type": "http.response.body", "body": piece, "more_body": True})
-            # Others have their turn.
+            # Yield to other tasks between chunks.
             await anyio.lowlevel.checkpoint()
         await send({"type": "http.response.body", "body": b""})
 
 
 class Kept:
-    """Bodies of pages, each built by one request at a time and kept for a moment: however many ask, the process that
-    decides is not busy with answering."""
+    """A short-lived cache of response bodies, built one at a time, so that requests cannot starve the daemon's work."""
 
     def __init__(self, *, kept_s: float = KEPT_S) -> None:
         self._kept_s = kept_s
@@ -218,13 +226,13 @@ class Kept:
         self._rests_until = 0.0
 
     def fresh(self, page: str) -> bytes | None:
-        """The body of a page, if its building ended at most `kept_s` ago."""
+        """Return a page's cached body, or None unless it was built within the last `kept_s` seconds."""
         now = time.monotonic()
         self._bodies = {name: kept for name, kept in self._bodies.items() if now < kept[0]}
         return self._bodies[page][1] if page in self._bodies else None
 
     async def get(self, page: str | None, build: Build) -> bytes:
-        """The body of a page, which is built unless it is `fresh`. One without a name is not kept."""
+        """Return a page's body from the cache, or else build it. If `page` is None, the body is not cached."""
         async with self._lock:
             if page is not None and (body := self.fresh(page)) is not None:
                 return body
@@ -233,7 +241,8 @@ class Kept:
             try:
                 body = await build()
             finally:
-                # Also after a build that its client has abandoned, or such clients could keep the process busy.
+                # Pause even after a cancelled build. Otherwise clients that disconnect early could keep the process
+                # busy.
                 ended = time.monotonic()
                 self._rests_until = ended + min(REST * (ended - began), self._kept_s)
             if page is None:
@@ -246,12 +255,12 @@ class Kept:
 
 
 class _Server(uvicorn.Server):
-    """uvicorn inside an event loop that is not its own: signals belong to the process, which ends it by cancelling."""
+    """A uvicorn server that runs in the daemon's event loop, installs no signal handlers, and stops when cancelled."""
 
     @override
     async def main_loop(self) -> None:
         try:
-            # uvicorn's looks ten times a second whether it is to end.
+            # uvicorn's own main loop would wake up ten times a second to check for shutdown.
             await anyio.sleep_forever()
         finally:
             for each in self.servers:
@@ -272,7 +281,7 @@ class _Server(uvicorn.Server):
 def listen(host: str, port: int) -> socket.socket:
     """A listening TCP socket; an empty host means all addresses of both families. Raises OSError."""
     listener = _listener(host, port)
-    # Its connections have the same. The kernel counts what it holds for them as this container's memory.
+    # Accepted connections inherit this small send buffer. Socket buffers count towards the container's memory.
     listener.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, PIECE_BYTES)
     return listener
 
