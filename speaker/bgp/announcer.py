@@ -39,14 +39,20 @@ log = structlog.get_logger()
 GIVE_WAY_S: Final = 3.0
 """The time between a route's graceful shutdown (RFC 8326) and its withdrawal."""
 CLOSE_S: Final = 3.0
-"""How long routers get to answer the FIN before BFD ends. With the handover, this fits the Pod's grace period of 10 s."""
+"""How long shutdown waits for routers to close their BGP connections before it ends BFD.
+
+Together with the handover of addresses, this fits into the Pod's termination grace period of 10 s.
+"""
 
 
 class Bgp(Announcer, Advertiser):
-    """The BGP announcer. It has no readiness check or link monitor: a session that is down affects neither layer 2 nor the Pod.
+    """Advertises this node's Service addresses to its BGP peers.
 
-    `settled` returns whether every input has been decided. Sessions open only then, so that a router gets all routes
-    at once after a graceful restart. `pod_stays` returns whether this speaker was asked to stop, although its Pod is not being deleted.
+    It has no readiness check or link monitor: a session that is down affects neither layer 2 nor the Pod.
+
+    `settled` returns whether the speaker has processed all its inputs. The first sessions open only then, so that a
+    router gets all routes at once after a graceful restart. `pod_stays` returns whether this speaker was asked to stop
+    although its Pod is not being deleted.
     """
 
     protocol = BGP
@@ -70,7 +76,7 @@ class Bgp(Announcer, Advertiser):
         self._routes = Routes()
         self._rng = rng
         self._routers: PeerSessions | None = None
-        """None until the configuration has had a peer, and the sessions' code is loaded."""
+        """The BGP sessions. None until a peer has been configured and the BGP modules are imported."""
         self._loading = False
         self._loaded = anyio.Event()
         self._config: Config | None = None
@@ -120,7 +126,8 @@ class Bgp(Announcer, Advertiser):
         """Withdraw the routes whose graceful shutdown is over."""
         if self._leaving_at:
             self._withdraw_left(now)
-        # The speaker can settle without a last batch, if a change of members is undone before it is decided.
+        # Check here too: the speaker can finish starting without another call of `decided`, if a membership change is
+        # undone before it is processed.
         self._loop.emit(self._reconcile_peers())
 
     def _load_if_needed(self) -> None:
@@ -142,7 +149,7 @@ class Bgp(Announcer, Advertiser):
             self._routers.update(changed)
 
     def _reconcile_peers(self) -> list[Notice]:
-        """Open and close sessions after a batch has changed the peers. The first sessions wait until the speaker has settled."""
+        """Open and close sessions to match the configured peers, once the speaker has processed its initial state."""
         self._begun = self._begun or self._settled()
         if self._routers is None:
             self._load_if_needed()
@@ -164,7 +171,7 @@ class Bgp(Announcer, Advertiser):
         return any(offer.protocol == BGP for offer in self._decider.offers(address))
 
     def _announce(self, addresses: Iterable[Address]) -> set[Prefix]:
-        """Make routes for these addresses. Returns the changed prefixes, as the next two methods do."""
+        """Add or update the routes of these addresses, and return the prefixes that changed."""
         changed: set[Prefix] = set()
         for address in addresses:
             self._leaving_at.pop(address, None)
@@ -175,7 +182,7 @@ class Bgp(Announcer, Advertiser):
         return changed
 
     def _give_way(self, addresses: Iterable[Address]) -> set[Prefix]:
-        """Start the graceful shutdown of these addresses' routes."""
+        """Start the graceful shutdown (RFC 8326) of these addresses' routes, and return the prefixes that changed."""
         changed: set[Prefix] = set()
         for address in addresses:
             self._leaving_at[address] = time.monotonic() + GIVE_WAY_S
@@ -183,7 +190,7 @@ class Bgp(Announcer, Advertiser):
         return changed
 
     def _withdraw(self, addresses: Iterable[Address]) -> set[Prefix]:
-        """Remove the routes of these addresses."""
+        """Remove the routes of these addresses, and return the prefixes that changed."""
         changed: set[Prefix] = set()
         for address in addresses:
             self._leaving_at.pop(address, None)
@@ -223,7 +230,8 @@ class Bgp(Announcer, Advertiser):
             case Told():
                 self._told(name, iter(news.prefixes.items()))
             case Changed():
-                # Each attempt to connect may have another source address, or find a route to the router.
+                # Update the BFD sessions: each connection attempt may use another source address, or find a route to
+                # the router.
                 self._routers.watch.follow(self.routers)
                 router = self.routers.get(name)
                 if router is not None and (line := session_line(name, router, news)) is not None:
@@ -278,7 +286,7 @@ class Bgp(Announcer, Advertiser):
 
     @override
     def add_status(self, document: SpeakerStatus, wall: Callable[[float], str]) -> SpeakerStatus:
-        """The sessions, as `peers`, and the IP versions that they carry."""
+        """Add the BGP sessions, and the IP versions that they can carry, to the /status document."""
         versions = tuple(each for each in (4, 6) if any(one.carries(each) for one in self.routers.values()))
         return msgspec.structs.replace(document, peers=tuple(self.peers(wall)), routed_versions=versions)
 
@@ -305,7 +313,7 @@ class Bgp(Announcer, Advertiser):
             try:
                 await anyio.sleep_forever()
             finally:
-                # FRR and BIRD take an orderly end of BFD for a failure until they have seen the end of BGP.
+                # Close BGP before BFD: while BGP is up, FRR and BIRD treat even an orderly BFD shutdown as a failure.
                 self.close()
                 with anyio.move_on_after(CLOSE_S, shield=True):
                     if self._routers.watch.reports():
@@ -314,14 +322,15 @@ class Bgp(Announcer, Advertiser):
 
     @override
     def leave(self) -> None:
-        """Keep the routes: this node goes on forwarding while the next speaker starts."""
+        """Begin the shutdown, but keep the routes: this node keeps forwarding while the next speaker starts."""
         self._leaving = True
 
     @override
     def close(self) -> None:
         """Close the sessions without a NOTIFICATION, so that the routers keep the routes (RFC 4724).
 
-        If the speaker of a cordoned node stops although its Pod stays, the node is shutting down. Its routes then go at once.
+        If a cordoned node's speaker stops although its Pod is not being deleted, the node is shutting down. The routes
+        are then withdrawn at once.
         """
         self._leaving = True
         if self._routers is not None:

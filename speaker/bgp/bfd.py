@@ -49,7 +49,7 @@ class BfdMonitor:
         self._routers: Mapping[str, PeerSession] = {}
         self._watched: dict[PeerSession, _Watched] = {}
         self._retiring: dict[PeerSession, _Watched | None] = {}
-        """Routers that were stopped. Their sessions continue until the connection has closed, and are None during SETTLE_S."""
+        """The BFD sessions of stopped BGP sessions. Each runs until the TCP connection closes, then is None for SETTLE_S."""
         self._starting: list[PeerSession] = []
         self._tasks: TaskGroup | None = None
         self._closed = False
@@ -110,7 +110,7 @@ class BfdMonitor:
         return f"{router.last_error}; {LOCKED_OUT}" if locked_out else router.last_error
 
     def fault(self, router: PeerSession) -> str:
-        """What BFD has to do with `error`, as a `BfdFault`. Empty for nothing."""
+        """Return the `BfdFault` that classifies the router's current error. Empty if BFD is not involved."""
         if self._why_not_up(router):
             return BfdFault.NOT_UP
         return BfdFault.ENDED_SESSION if router.last_ending is Ending.BFD_DOWN else ""
@@ -180,9 +180,10 @@ def _same_place(one: Peer, other: Peer) -> bool:
 
 
 def _key(router: PeerSession) -> Key | None:
-    """The addresses of the BGP session, by which routers identify the BFD session. None without a router or route.
+    """Return the BFD session's key: the BGP session's addresses, which routers use to match the two.
 
-    Before BGP is up, BFD uses the source that BGP will get: a router may wait for BFD first.
+    None if the router's address is unknown or has no route. Before BGP is up, the key has the source address that BGP
+    will get, because a router may wait for BFD first.
     """
     if router.address is None:
         return None
@@ -193,7 +194,7 @@ def _key(router: PeerSession) -> Key | None:
 
 
 def _scoped(address: Address, link: str) -> str:
-    """As BFD's process writes it: a link-local address has its interface."""
+    """Format an address as the BFD process does: a link-local IPv6 address gets the suffix `%interface`."""
     text = str(address).partition("%")[0]
     return f"{text}%{link}" if link and address.version == 6 and address.is_link_local else text
 

@@ -30,10 +30,11 @@ _TABLES: Final = ("/proc/self/net/tcp", "/proc/self/net/tcp6")
 
 
 def explained(change: Changed, known: str, local: Address | None, peer: Address | None, port: int) -> Changed:
-    """The same change of a session. After a failure `reason` also names another speaker that has the session.
+    """Return `change`, with a hint added to its `reason` if another BGP daemon on this node blocks the session.
 
-    `known` is the last error so far, `local` this node's address in the last session, `port` the peer's. A router may end both
-    sessions at once, so that the other one is only there again when this node makes its next attempt.
+    `known` is the previous error, `local` is this node's address in the last session, and `port` is the peer's port.
+    The check is repeated at the next connection attempt: a router may close both sessions at once, so the other daemon
+    is visible only after it has reconnected.
     """
     again = change.state is State.CONNECT and change.previous is State.IDLE
     reason = known if again else change.reason
@@ -42,7 +43,7 @@ def explained(change: Changed, known: str, local: Address | None, peer: Address 
     if SEEN in reason or SUSPECTED in reason:
         return change
     seen = f"{reason}; {SEEN}"
-    # Once seen it counts until a session has come up, or each attempt would have a log line of its own.
+    # Keep the hint about the other daemon until a session comes up. A changing error would be logged at every attempt.
     still = known == seen and change.previous is not State.ESTABLISHED
     if still or _is_there(local, peer, port):
         return dataclasses.replace(change, reason=seen)
@@ -57,15 +58,15 @@ def _is_there(local: Address, peer: Address, port: int) -> bool:
 
 
 def speaks(table: str, local: Address, peer: Address, port: int, own: Collection[str]) -> bool:
-    """Whether a table of the kernel (proc(5), /proc/net/tcp) has a BGP connection between these two that is not among `own` inodes.
+    """Whether `table`, the text of /proc/net/tcp or tcp6, has another process's BGP connection from `local` to `peer`.
 
-    Either side may have called the other.
+    `own` has the inodes of this process's sockets. Either side may have opened the connection. See proc(5).
     """
     if local == peer:
         # The peer is on this node, and its own end of our session would look like another speaker.
         return False
     here, there = _spelt(local), _spelt(peer)
-    # After the state: queues, timer, retransmits, user, timeout, inode.
+    # In /proc/net/tcp, the columns after the state are: queues, timer, retransmits, user, timeout, inode.
     line = rf"{here}:(\w+) (?:{_MAPPED})?{there}:(\w+) {_ESTABLISHED} \S+ \S+ \S+ +\d+ +\d+ (\d+) "
     return any(
         (int(theirs, 16) == port or int(ours, 16) == _BGP_PORT) and inode not in own
@@ -74,14 +75,14 @@ def speaks(table: str, local: Address, peer: Address, port: int, own: Collection
 
 
 def _spelt(address: Address) -> str:
-    """As the kernel writes it: 32 bits at a time, in the order of the processor."""
+    """Format an address as /proc/net/tcp does: hexadecimal 32-bit words in host byte order."""
     packed = address.packed
     words = (packed[start : start + 4] for start in range(0, len(packed), 4))
     return "".join(f"{int.from_bytes(word, sys.byteorder):08X}" for word in words)
 
 
 _MAPPED: Final = _spelt(IPv6Address("::ffff:0:0"))[:24]
-"""Stands before an IPv4 address in the table of IPv6: programs that listen for both have such connections."""
+"""The prefix of IPv4-mapped addresses in /proc/net/tcp6, which lists the IPv4 connections of dual-stack sockets."""
 
 
 def _tables() -> Iterator[str]:

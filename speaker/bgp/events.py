@@ -9,13 +9,16 @@ from speaker.bgp.readiness import OwnSession
 from speaker.debounce import Debouncer
 
 DOWN_S: Final = 30.0
-"""A router that restarts is usually back sooner."""
+"""How long a BGP session must stay down before an Event is posted. A restarting router is usually back sooner."""
 RECOVERED_S: Final = 5.0
-"""A session that ends sooner is flapping, and counts as down all the time."""
+"""How long a BGP session must stay up to count as recovered. A flapping session counts as continuously down."""
 
 
 class SessionEvents:
-    """`record` posts an Event of a type, with a reason and a message; it returns False where that has to be repeated."""
+    """Posts a Kubernetes Event when a BGP session stays down, and another when it recovers.
+
+    `record` posts an Event, given its type, reason and message. It returns False if the call must be repeated.
+    """
 
     def __init__(self, record: Callable[[str, str, str], bool]) -> None:
         self._record = record
@@ -23,7 +26,7 @@ class SessionEvents:
         self._warned: set[str] = set()
 
     def tick(self, sessions: Iterable[OwnSession], now: float) -> None:
-        """To be called a few times a second with all sessions. `now` is monotonic seconds."""
+        """Post the Events that are due. Call it a few times a second with all sessions. `now` is monotonic seconds."""
         every = {each.peer: each for each in sessions}
         down = {peer: each for peer, each in every.items() if each.up_s is None or each.up_s < RECOVERED_S}
 

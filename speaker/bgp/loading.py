@@ -34,13 +34,13 @@ MODULES: Final = (
     "speaker.bgp.bfd",
     "speaker.bgp.reconcile",
 )
-"""Each stands after those that it imports."""
+"""The lazily imported BGP and BFD modules. Each is listed after the modules that it imports."""
 
 
 def load(put: Callable[[Callable[[], None]], None], then: Callable[[], None]) -> None:
-    """Import one module in each pass of the main loop, and call `then` after the last. `put` queues a call for that loop.
+    """Import one BGP or BFD module per main loop iteration, and call `then` after the last.
 
-    All at once, they would delay the heartbeats on a slow node.
+    `put` queues a call for the main loop. Importing all modules at once would delay the heartbeats on a slow node.
     """
     missing = next((name for name in MODULES if name not in sys.modules), None)
     if missing is None:

@@ -8,7 +8,7 @@ from speaker.logevents import Fields, Line
 
 
 def session_line(peer: str, router: PeerSession, change: Changed) -> Line | None:
-    """The line of a session that came up, ended or failed. A failure is told once, until the reason is another one."""
+    """Build the log line for a session that came up, ended or failed. None for a repeated error or any other change."""
     fields: Fields = {
         "peer": peer,
         "localASN": router.config.shown_asn,

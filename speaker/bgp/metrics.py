@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def _count(messages: Mapping[Kind, int], name: str) -> int:
-    """By the kind's name, because a speaker without peers has not loaded `Kind`."""
+    """Return the count of one BGP message type, looked up by name because a speaker without peers never imports `Kind`."""
     return sum(count for kind, count in messages.items() if kind.name == name)
 
 
@@ -51,7 +51,7 @@ _BFD: Final[tuple[tuple[str, str, Callable[[SessionReport], float]], ...]] = (
 
 
 def bgp_metrics(routers: Mapping[str, PeerSession]) -> Iterator[Metric]:
-    """Those of the sessions, by router."""
+    """Yield the BGP session metrics, labelled by peer."""
     for name, text, value in _GAUGES:
         yield _metric(f"bgp_{name}", text, "gauge", {one: value(one) for one in routers.values()})
     for name, text, value in _COUNTERS:
@@ -59,7 +59,7 @@ def bgp_metrics(routers: Mapping[str, PeerSession]) -> Iterator[Metric]:
 
 
 def bfd_metrics(routers: Mapping[str, PeerSession], reports: Mapping[str, SessionReport]) -> Iterator[Metric]:
-    """Those of BFD, by router."""
+    """Yield the BFD session metrics, labelled by peer."""
     up = {routers[peer]: one.path == "up" for peer, one in reports.items()}
     yield _metric("bfd_session_up", "1 while the session is up.", "gauge", up)
     for name, text, value in _BFD:
@@ -69,7 +69,10 @@ def bfd_metrics(routers: Mapping[str, PeerSession], reports: Mapping[str, Sessio
 
 
 def _metric(name: str, text: str, kind: str, values: Mapping[PeerSession, float]) -> Metric:
-    """MetalLB's counters lack the suffix that this library insists on for counters: hence the kind "unknown" for them."""
+    """Build a `metallb_*` metric with one sample per session.
+
+    Counters use the kind "unknown", because MetalLB's names lack the suffix `_total` that prometheus_client enforces.
+    """
     metric = Metric(f"metallb_{name}", text, kind)
     for router, value in values.items():
         vrf = {"vrf": router.config.vrf} if router.config.vrf else {}

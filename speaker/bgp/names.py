@@ -1,4 +1,4 @@
-"""The names of a router and of a session's state. A speaker without peers needs them too, so they import no BGP code."""
+"""Names for BGP peers and session states. Imports no BGP code, because a speaker without peers needs them too."""
 
 from ipaddress import IPv6Address
 from typing import Final
@@ -10,6 +10,6 @@ ESTABLISHED: Final = "established"
 
 
 def place_of(peer: Peer) -> str:
-    """What metrics call a router: its address or interface, and its port."""
+    """Return the peer's label in metrics: its address or interface, and its port."""
     host = f"[{peer.peer_address}]" if isinstance(peer.peer_address, IPv6Address) else peer.peer_address
     return f"{host or peer.interface}:{peer.peer_port}"

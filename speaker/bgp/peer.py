@@ -30,7 +30,7 @@ RESTART_S: Final = 20
 
 
 def key_of(peer: Peer) -> str:
-    """What logs and status call a router: the same, with its VRF if it has one."""
+    """Return the peer's name in logs and status: its address or interface, its port, and its VRF if it has one."""
     return place_of(peer) + (f"@{peer.vrf}" if peer.vrf else "")
 
 
@@ -51,7 +51,7 @@ def sessions_of(peers: Iterable[Peer], running: Mapping[str, Peer] | None = None
 
 
 def session_config(peer: Peer) -> PeerConfig:
-    """How to speak with a router."""
+    """Translate a configured peer into the settings of the BGP state machine."""
     return PeerConfig(
         my_as=peer.shown_asn,
         peer_as={"": peer.peer_asn, "internal": peer.my_asn, "external": None}[peer.dynamic_asn],
@@ -72,15 +72,17 @@ class PeerSession:
     ) -> None:
         self.config = config
         self.name = key_of(config)
-        """What logs and status call the session. `Routers` extends it where two sessions have one router."""
+        """The session's name in logs and status. `PeerSessions` appends the source address if a router has several
+        sessions.
+        """
         self.since = time.monotonic()
-        """When the session came into its state."""
+        """The monotonic time of the session's last state change."""
         self.last_error = ""
         """Why the last session or attempt ended, empty if none has."""
         self.last_ending = Ending.OTHER
         """The kind of `last_error`."""
         self.told_error = ""
-        """The last error that has a log line; a session that has come up forgets it."""
+        """The last error that was logged, to suppress repeats. It is cleared when the session comes up."""
         self._on_news = on_news
         session = Session(session_config(config), Outgoing(), rng=rng, restarted=True)
         self._peering = Peering(
@@ -111,13 +113,14 @@ class PeerSession:
         return True
 
     def start(self) -> None:
-        """Begin to call."""
+        """Start connecting to the peer."""
         self._peering.start()
 
     def stop(self, why: Notification | None) -> None:
-        """End for good; without a notification the router keeps the routes for a while.
+        """Stop the session permanently. Without a NOTIFICATION (`why`), the router keeps the routes for a while.
 
-        Of another configuration it is not told, so that it forwards until the next session has announced them again.
+        With graceful restart, no NOTIFICATION is sent for a configuration change. The router then keeps forwarding
+        until the next session has advertised the routes again.
         """
         changes = why is not None and why.subcode == Cease.CONFIGURATION_CHANGED
         self._peering.stop(None if changes and self.config.graceful_restart else why)
@@ -127,11 +130,11 @@ class PeerSession:
         await self._peering.closed()
 
     def change(self, changes: Mapping[Prefix, Route | None]) -> None:
-        """Announce these prefixes so, None: not at all."""
+        """Advertise each prefix with the given route, or withdraw it if the route is None."""
         self._peering.change(changes)
 
     def path_down(self) -> None:
-        """BFD says that the router cannot be reached."""
+        """Close the BGP connection, because BFD reports the router unreachable."""
         self._peering.path_down()
 
     @property
@@ -141,24 +144,24 @@ class PeerSession:
 
     @property
     def address(self) -> Address | None:
-        """The router's address, a configured link-local one with its zone. None until the router, or its link, is found."""
+        """The router's address, with its zone if it is link-local. None until the router or its interface is discovered."""
         address = self.config.peer_address
         return self._peering.address if address is None or is_link_local_v6(address) else address
 
     @property
     def interface(self) -> str:
-        """The link of an unnumbered or link-local router, empty for another one and until the link is found."""
+        """The interface of an unnumbered or link-local router. Empty for other routers, and until it is discovered."""
         address = self.address
         return (address.scope_id if isinstance(address, IPv6Address) else None) or self.config.interface
 
     @property
     def place(self) -> str:
-        """What metrics call the session: its name without the VRF, which has a label of its own."""
+        """The session's `peer` label in metrics: its name without the VRF, which has a separate label."""
         return place_of(self.config) + self.name.removeprefix(key_of(self.config))
 
     @property
     def asn(self) -> int:
-        """The router's AS. Where any external one will do, it is 0 without a session."""
+        """The router's AS number. If any external AS is accepted, it is 0 while there is no session."""
         session = self._peering.session
         return session.peer.asn if session.peer is not None else session.config.peer_as or 0
 
@@ -169,17 +172,17 @@ class PeerSession:
 
     @property
     def wanted(self) -> Mapping[Prefix, Route]:
-        """All routes that the router is to have."""
+        """All routes that should be advertised to the router."""
         return self._peering.session.outgoing.wanted
 
     @property
     def told(self) -> Mapping[Prefix, Path]:
-        """The routes that the router has been told."""
+        """The routes that have been advertised to the router."""
         return self._peering.session.outgoing.told
 
     @property
     def untold(self) -> AbstractSet[Prefix]:
-        """The routes that it cannot be told."""
+        """The prefixes that should be advertised to the router, but that this session cannot carry."""
         return self._peering.session.outgoing.untold
 
     @property
@@ -193,7 +196,7 @@ class PeerSession:
         return self._peering.session.received
 
     def status(self, wall: Callable[[float], str], bfd: str) -> PeerStatus:
-        """How the session is, and that of BFD. `wall` turns monotonic seconds into RFC 3339."""
+        """Build the session's entry in /status. `bfd` is its BFD state, and `wall` turns monotonic seconds into RFC 3339."""
         return PeerStatus(
             peer=self.name,
             my_asn=self.config.shown_asn,
@@ -216,7 +219,7 @@ class PeerSession:
         return not refused or any(prefix.version == version for prefix in self.told)
 
     def route_status(self, prefix: Prefix) -> PeerRoute:
-        """Whether the router has been told of a prefix, and why not."""
+        """Report whether a prefix has been advertised to the router, with the next hop or else the reason."""
         peer, path = self.name, self.told.get(prefix)
         if path is not None:
             return PeerRoute(peer, str(prefix), str(path.next_hop))
@@ -260,5 +263,5 @@ def session_settings(config: Peer) -> Peer:
 
 
 def ends_bfd(old: Peer, new: Peer) -> bool:
-    """Whether the BFD session ends. FRR and BIRD take that for a failure while the BGP session is up."""
+    """Whether this configuration change ends the BFD session, which FRR and BIRD treat as a failure while BGP is up."""
     return old.bfd is not None and (new.bfd is None or new.multihop != old.multihop)

@@ -26,9 +26,12 @@ from speaker.decide.queries import DecisionState
 
 
 class RoutePlan(msgspec.Struct, frozen=True):
-    """One route. `next_hop` is null where the node has no address of the family; `localpref` is sent to peers of the same AS only.
-    Communities are as `64512:100` or `large:64512:1:2`. `next_hop` is also null where only the node knows it: for an unnumbered
-    or link-local peer, and in a VRF. `as_path_prepend` counts the extra copies of the nodes' AS."""
+    """One route that a node would advertise to a peer.
+
+    `next_hop` is null if the node has no address of the family, or if only the node knows it: for an unnumbered or
+    link-local peer, and in a VRF. `localpref` is sent only to iBGP peers. Communities are written as `64512:100` or
+    `large:64512:1:2`. `as_path_prepend` counts the extra copies of the nodes' AS.
+    """
 
     prefix: str
     next_hop: str | None
@@ -38,9 +41,10 @@ class RoutePlan(msgspec.Struct, frozen=True):
 
 
 class PeerPlan(msgspec.Struct, frozen=True):
-    """What one peer gets: `routes` prefixes, from these `nodes`. `localprefs` is empty for a peer of another AS.
+    """A summary of what one peer would receive: the number of prefixes (`routes`), and the `nodes` that send them.
 
-    `down` are the nodes whose session with it is known to be down. Their routes are not counted.
+    `localprefs` is empty for an eBGP peer. `down` lists the nodes whose session with the peer is known to be down.
+    Their routes are not counted.
     """
 
     routes: int
@@ -51,30 +55,33 @@ class PeerPlan(msgspec.Struct, frozen=True):
 
 
 class NodeSession(NamedTuple):
-    """The session of one node with one peer. It equals the plain tuple of the two."""
+    """Identifies the BGP session of one node with one peer. Compares equal to the tuple `(node, peer)`."""
 
     node: str
     peer: str
 
 
 class BgpPlan(NamedTuple):
-    """`routes` by node and peer, and their summary by peer."""
+    """The routes that the whole cluster would advertise, by node and peer, with a summary for each peer."""
 
     routes: dict[str, dict[str, tuple[RoutePlan, ...]]]
     peers: dict[str, PeerPlan]
     routed: set[Address]
     """The addresses to which some peer gets a route."""
     sessions: dict[NodeSession, Peer]
-    """By node and peer, as in `routes`."""
+    """The peer configuration of each session, keyed by the same node and peer names as `routes`."""
 
 
 def planned_routes(decider: DecisionState) -> dict[str, dict[str, tuple[RoutePlan, ...]]]:
-    """By node and address of the peer."""
+    """Return the routes that would be advertised, by node name and then by peer address."""
     return planned_bgp(decider).routes
 
 
 def planned_bgp(decider: DecisionState, down: Container[NodeSession] = ()) -> BgpPlan:
-    """All routes. Sessions in `down` carry none: each is a node and a name of `sessions_of`."""
+    """Compute the routes that every node would advertise to each of its peers.
+
+    The sessions in `down` carry no routes. Each is given as a node name and a session name from `sessions_of`.
+    """
     config = decider.config
     if config is None or not config.peers:
         return BgpPlan({}, {}, set(), {})
@@ -102,14 +109,14 @@ def planned_bgp(decider: DecisionState, down: Container[NodeSession] = ()) -> Bg
 
 
 def reset_by(old: Peer, new: Peer) -> list[str]:
-    """The fields of `Peer` whose change makes a speaker end the session and open another, as in `Router.takes`."""
+    """Return the changed `Peer` fields that make a speaker restart the session. Mirrors `PeerSession.takes`."""
     one, other = session_settings(old), session_settings(new)
     changed = [each.name for each in fields(Peer) if getattr(one, each.name) != getattr(other, each.name)]
     return [*changed, "bfd"] if ends_bfd(old, new) else changed
 
 
 def _names(peers: Collection[Peer]) -> dict[str, str]:
-    """By `key_of` each peer: its address or interface, with its port and VRF where another one has the same."""
+    """Map each peer's `key_of` to a display name: its address or interface, plus port and VRF if that is ambiguous."""
     hosts = Counter(peer.peer_address or peer.interface for peer in peers)
     return {
         key_of(peer): str(host) if hosts[host := peer.peer_address or peer.interface] == 1 else key_of(peer)
@@ -118,7 +125,7 @@ def _names(peers: Collection[Peer]) -> dict[str, str]:
 
 
 class _Sent(NamedTuple):
-    """The routes of one session, and the values that occur in them."""
+    """The routes of one session, with their distinct prefixes, next hops and local preferences."""
 
     routes: tuple[RoutePlan, ...]
     prefixes: frozenset[str]
@@ -128,7 +135,7 @@ class _Sent(NamedTuple):
 
 @dataclass(slots=True)
 class _Summary:
-    """A `PeerPlan` in the making."""
+    """Accumulates the routes of all nodes to one peer into a `PeerPlan`."""
 
     prefixes: set[str] = field(default_factory=set)
     nodes: list[str] = field(default_factory=list)
@@ -151,7 +158,7 @@ class _Summary:
 
 
 class _Template(NamedTuple):
-    """A route for all nodes that are alike. With a `family`, each node adds its own address of that family as next hop."""
+    """A route shared by equivalent nodes. If `family` is set, each node uses its address of that family as next hop."""
 
     route: RoutePlan
     family: Family | None
@@ -159,15 +166,15 @@ class _Template(NamedTuple):
 
 @dataclass(slots=True)
 class _Block:
-    """Addresses whose routes depend on no other address, as some nodes announce them."""
+    """The routes for the addresses within one aggregate prefix, shared by the nodes that advertise them identically."""
 
     table: Routes
     plans: dict[object, list[_Template]] = field(default_factory=dict)
-    """By kind of peer and shared next hop."""
+    """A cache of this block's route templates, by class of equivalent peers and floating next hop."""
 
 
 class _Planner:
-    """Works out each route once for all nodes and peers that are alike: those of a large cluster mostly are."""
+    """Computes each route only once for equivalent nodes and peers, which most in a large cluster are."""
 
     def __init__(self, decider: DecisionState, config: Config) -> None:
         self._decider = decider
@@ -194,7 +201,10 @@ class _Planner:
             self._add(list(block), alike)
 
     def _add(self, addresses: Sequence[Address], alike: Mapping[str, str]) -> None:
-        """`alike` has for each node the first one that the same advertisements select."""
+        """Build the route tables for the addresses of one aggregate prefix, sharing them between equivalent nodes.
+
+        `alike` maps each node to the first node that the same advertisements select.
+        """
         decider = self._decider
         announced: dict[str, list[int]] = {}
         for number, address in enumerate(addresses):
@@ -219,13 +229,16 @@ class _Planner:
             self._blocks[node].append(blocks[key])
 
     def _alike_pools(self, address: Address) -> dict[str, Pool | None]:
-        """A cache of `Decider.advertised` by node, for all addresses with the same advertisements. Routes need no more of a pool."""
+        """Return the per-node cache of `Decider.advertised` that all addresses with the same advertisements share.
+
+        Sharing is safe, because routes depend on nothing in a pool but its advertisements.
+        """
         decider = self._decider
         pool, services = decider.pool_of(address), map(decider.services.get, decider.users(address))
         return self._pools.setdefault(tuple(each for one in services for each in matching(pool, one)), {})
 
     def sent(self, node: str, peer: Peer) -> _Sent:
-        """What a node sends a peer."""
+        """Return the routes that a node would advertise to a peer."""
         kind = peer.name if peer.name in self._named else "", peer.gets(4), peer.gets(6)
         shared = self._decider.next_hop(node, peer)
         own = _own(self._decider.node_object(node), peer)
@@ -257,7 +270,7 @@ class _Planner:
 
 
 def _own(node: Node, peer: Peer) -> Mapping[Family, Address]:
-    """The node's own next hops for a peer, as far as the objects tell them."""
+    """Return the node's own next hop for a peer, by address family, as far as the Kubernetes objects reveal it."""
     on_link = peer.peer_address is None or (
         peer.peer_address.version == 6 and peer.peer_address.is_link_local
     )
@@ -268,7 +281,7 @@ def _own(node: Node, peer: Peer) -> Mapping[Family, Address]:
 
 
 def _internal(node: Node) -> Mapping[Family, Address]:
-    """The node's first internal address of each family: what it has in the peers' network, as far as Kubernetes knows."""
+    """Return the Node's first InternalIP of each family, the best guess for its address in the peers' network."""
     found: dict[Family, Address] = {}
     for entry in node.status.addresses:
         address = parse(entry.address) if entry.type == "InternalIP" else None

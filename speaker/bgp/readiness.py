@@ -13,7 +13,7 @@ from speaker.decide.readonly import DecisionView
 
 VERSIONS: Final = (4, 6)
 STABLE_S: Final = 0.25
-"""A session counts after this long: a router that rejects the first routes ends it sooner."""
+"""How long a session must be up to count for readiness. A router that rejects the first routes closes it sooner."""
 
 
 class OwnSession(NamedTuple):
@@ -40,10 +40,11 @@ class OtherSession(NamedTuple):
 
 
 class Expectation:
-    """What the speaker of `decider`, with the sessions `own`, must have where others have it.
+    """Compares this speaker's BGP sessions (`own`) with other speakers' sessions, to decide whether it is ready.
 
-    `config_error`: part of the configuration is refused. Running speakers keep the last good peers and advertisements, which a new
-    one never saw. Then it must also know every router that they use, and have a route for every Service that they announce.
+    `config_error` is set if part of the configuration is rejected. Running speakers then keep the last good peers and
+    advertisements, which a new speaker never saw. So the new one must also know every router that they use, and have a
+    route for every Service that they announce.
     """
 
     def __init__(self, decider: DecisionView, own: Iterable[OwnSession], config_error: str | None) -> None:
@@ -58,16 +59,21 @@ class Expectation:
             if not any(version in each.versions and _is_with(each, needed) for each in stable):
                 routers.update(map(place_of, needed))
         self._lacking = [peer for peer in self._peers if place_of(peer) in routers]
-        """The peers, of any node, for those routers of this node that could get routes of a family for which it has no session."""
+        """The configured peers, of any node, whose router this node needs for an IP version that has no stable session
+        yet.
+        """
         self._routed: dict[str, bool] = {}
 
     @property
     def met(self) -> bool:
-        """Whether this speaker has enough, whatever other speakers have."""
+        """Whether this speaker has enough BGP sessions to be ready without comparing itself with other speakers."""
         return not self._lacking and not self._config_error
 
     def nodes_to_ask(self, running: Iterable[str]) -> list[str]:
-        """The other nodes that may have more. `running` are those with a speaker Pod, in the ring or not."""
+        """Return the other nodes that may have a session or route that this speaker lacks.
+
+        `running` lists the nodes with a speaker Pod, whether in the ring or not.
+        """
         return [
             name
             for name in sorted({*self._decider.eligible_nodes(), *running} - {self._decider.node})
@@ -75,7 +81,7 @@ class Expectation:
         ]
 
     def missed(self, other: OtherSession) -> str | None:
-        """What another node's speaker has that this one lacks, as a clause; None for nothing."""
+        """Describe the session or route that another speaker has and this one lacks, for /readyz. None if there is none."""
         unknown = self._config_error and other.services and not _is_with(other, self._peers)
         if unknown or _is_with(other, self._lacking):
             return f"the speaker on {other.node} has a session with {other.peer}"
@@ -87,7 +93,7 @@ class Expectation:
         return None
 
     def lack(self, missed: str | None) -> str:
-        """What `/readyz` says after its first words. `missed` is None until the other speakers have answered."""
+        """Return the detail for /readyz on why BGP is not ready. `missed` is None until the other speakers have answered."""
         causes = [f"{each.peer}: {each.error}" for each in self._own if each.error]
         because = self._config_error or few(causes) or "connecting"
         if missed is None:
@@ -99,9 +105,10 @@ class Expectation:
         return self._decider.unadvertised()
 
     def _could_advertise_to(self, peer: Peer, version: int) -> bool:
-        """Whether this node could have a route of an IP version for the peer, with any Service. Refused objects might give it one.
+        """Whether the configuration could give this node a route of this IP version for the peer, with any Service.
 
-        Today's Services do not count: speakers without a route would pass, and leave the last one nobody to compare with.
+        Rejected configuration objects are assumed to give it one. The current Services are ignored. Otherwise speakers
+        without a route would pass during a rolling update, and leave the last one no session to compare with.
         """
         decider = self._decider
         labels = self._labels(decider.node)
@@ -122,7 +129,7 @@ class Expectation:
         return self._decider.node_object(node).metadata.labels
 
     def _has_route(self, key: str) -> bool:
-        """Whether some node would announce a Service by this speaker's configuration. One that is gone needs no route."""
+        """Whether some node would announce a Service under this speaker's configuration. True for a deleted Service."""
         if key not in self._routed:
             decider = self._decider
             self._routed[key] = key not in decider.services or any(

@@ -1,4 +1,4 @@
-"""Reconciles this node's BGP sessions with the configuration, and updates their routes in slices."""
+"""Reconciles this node's BGP sessions with the configuration, and updates their routes in small batches."""
 
 from __future__ import annotations
 
@@ -27,16 +27,16 @@ SLICE: Final = 250
 
 
 class _RouteInputs(NamedTuple):
-    """What the routes of a session depend on: the name of its BGPPeer, and the protected next hop."""
+    """The per-session inputs of the routes: the name of the BGPPeer, and the floating next hop."""
 
     peer_name: str
     next_hop: Address | None
 
 
 class PeerSessions:
-    """This node's sessions, by name (`sessions_of`).
+    """This node's BGP sessions, by the names that `sessions_of` gives them.
 
-    `hop` returns the protected next hop for a peer, or None for the node's own address. `put` queues a call for the
+    `hop` returns the floating next hop for a peer, or None for the node's own address. `put` queues a call for the
     main loop, which is where `on_news` gets the sessions' events.
     """
 
@@ -65,7 +65,7 @@ class PeerSessions:
         return [name for name, router in self.by_name.items() if router.state is State.ESTABLISHED]
 
     def update(self, changed: Iterable[Prefix]) -> None:
-        """The routes of these prefixes have changed."""
+        """Recompute the routes of the changed prefixes, and send the differences on every session."""
         prefixes = list(changed)
         for router in self.by_name.values():
             self._change(router, prefixes)

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class Routes:
-    """The prefixes that stand for the addresses which one node announces. A change costs what it changes."""
+    """Maps the addresses that one node announces to BGP prefixes and routes. Updates are incremental."""
 
     def __init__(self) -> None:
         self._prefixes: dict[Address, tuple[tuple[Prefix, BgpAdvertisement], ...]] = {}
@@ -25,9 +25,10 @@ class Routes:
         self._leaving: set[Address] = set()
 
     def set_address(self, address: Address, pool: Pool | None, *, local: bool = False) -> set[Prefix]:
-        """Announce an address as its pool says, None: not at all. Returns the prefixes whose routes may be others now.
+        """Advertise an address according to its pool's advertisements, or withdraw it if `pool` is None.
 
-        `local`: only this node takes its traffic, and nobody can stand in for it.
+        Returns the prefixes whose routes may have changed. `local` means that no other node can take over this node's
+        traffic for the address, so its route gets no floating next hop.
         """
         advertisements = pool.bgp_advertisements if pool is not None else ()
         found = tuple((_prefix(address, each), each) for each in advertisements)
@@ -49,7 +50,10 @@ class Routes:
         return {prefix for prefix, _ in (*before, *found)}
 
     def set_leaving(self, address: Address, *, leaving: bool = True) -> set[Prefix]:
-        """Ask routers to use other nodes for an address (RFC 8326), or no more. The route ends soon, or is a backup."""
+        """Set or clear graceful shutdown (RFC 8326) on an address's routes, and return the affected prefixes.
+
+        Routers then prefer other nodes. It is used for routes that will soon be withdrawn, and for backup routes.
+        """
         if leaving == (address in self._leaving):
             return set()
         (self._leaving.add if leaving else self._leaving.discard)(address)
@@ -60,26 +64,25 @@ class Routes:
         return self._prefixes.keys()
 
     def every(self) -> AbstractSet[Prefix]:
-        """All prefixes."""
+        """The prefixes of all announced addresses."""
         return self._addresses.keys()
 
     def prefixes(self, address: Address) -> list[Prefix]:
-        """What stands for an address, each prefix once."""
+        """The distinct prefixes under which an address is advertised."""
         return list(dict.fromkeys(prefix for prefix, _ in self._prefixes.get(address, ())))
 
     def under(self, prefix: Prefix) -> list[Address]:
-        """The addresses that a prefix stands for."""
+        """The announced addresses that are advertised under this prefix."""
         return list(self._addresses.get(prefix, ()))
 
     def route(self, prefix: Prefix, peer: Peer, next_hop: Address | None = None) -> Route | None:
-        """How a peer is told of a prefix, None for not at all. `next_hop` is one that others take over from this node, None where it has
-        none for the peer.
+        """Return the route for a prefix as it is advertised to a peer, or None if the peer does not get it.
 
-        Where several advertisements make the same prefix, it has the communities of all of them, the highest preference and the
-        longest AS path.
-        A route that this node gives up has the community 65535:0 and the preference 0 (RFC 8326).
+        `next_hop` is this node's floating next hop for the peer, if it has one. If several advertisements yield the
+        same prefix, the route has all their communities, the highest local preference and the longest AS path. A route
+        in graceful shutdown has the community 65535:0 and local preference 0 (RFC 8326).
         """
-        # A speaker without peers never gets here (speaker/bgp/loading.py).
+        # Imported late, so that a speaker without peers never loads the BGP modules (speaker/bgp/loading.py).
         from announcer.bgp.outgoing import GRACEFUL_SHUTDOWN, Route
 
         meant = {

@@ -22,10 +22,10 @@ from speaker.status import BRIEF, PeerStatus
 from speaker.statusobjects import node_label
 
 AT_ONCE: Final = 16
-"""Speakers that are asked at the same time.
-With fewer, each silent speaker delays a larger share of the others."""
+"""The number of speakers that are scraped concurrently. With fewer, an unreachable one delays more of the others."""
 TIMEOUT_S: Final = 3.0
-# Prometheus's parser would keep the event loop busy for too long with thousands of Services. Labels come in sorted order.
+# Metrics are matched with regular expressions, which rely on sorted labels. Prometheus's parser would block the event
+# loop for too long with thousands of Services.
 _SESSION_UP: Final = re.compile(r'^metallb_bgp_session_up\{peer="([^"\n]+)"[^}\n]*\} 1', re.MULTILINE)
 _ANNOUNCED: Final = re.compile(
     r'^metallb_speaker_announced\{[^}\n]*protocol="bgp",service="([^"\n]+)"\} 1', re.MULTILINE
@@ -42,13 +42,13 @@ class _Peers(msgspec.Struct, frozen=True):
 
 
 def sessions_in(node: str, metrics: str) -> list[OtherSession]:
-    """The established sessions in a speaker's `/metrics`. MetalLB has the same names."""
+    """Extract the established sessions from a speaker's /metrics. It works for MetalLB's speakers too."""
     services = frozenset(_ANNOUNCED.findall(metrics))
     return [OtherSession(node, peer, services) for peer in _SESSION_UP.findall(metrics)]
 
 
 def _sessions_in_status(node: str, status: bytes) -> list[OtherSession]:
-    """The same in its `/status`, but without their Services. Raises msgspec.DecodeError."""
+    """Extract the established sessions, without Services, from a speaker's /status. Raises msgspec.DecodeError."""
     peers = msgspec.json.decode(status, type=_Peers).peers
     return [OtherSession(node, each.peer.partition("@")[0]) for each in peers if each.state == ESTABLISHED]
 
@@ -66,13 +66,16 @@ class SessionScraper:
     async def first(
         self, hosts: Mapping[str, str], wanted: Callable[[OtherSession], object]
     ) -> OtherSession | None:
-        """A wanted session of one of these nodes. `hosts` has each node's address, empty if unknown."""
+        """Scrape the nodes' speakers, and return the first session that `wanted` accepts, or None.
+
+        `hosts` maps each node to its address, which is empty if unknown.
+        """
         self.silent, self._without_metrics = [], set()
         nodes = list(hosts)
         for first in range(0, len(nodes), AT_ONCE):
             batch = nodes[first : first + AT_ONCE]
             answers: dict[str, list[OtherSession]] = {}
-            # No TLS is spoken, and loading the trust store would cost memory for good.
+            # `verify=False` avoids loading the trust store, which would stay in memory. These requests use plain HTTP.
             async with (
                 httpx2.AsyncClient(trust_env=False, verify=False) as http,
                 anyio.create_task_group() as tasks,
@@ -101,12 +104,12 @@ class SessionScraper:
             if (metrics := await self._page(http, host, "/metrics")) is not None:
                 answers[node] = sessions_in(node, metrics.decode(errors="replace"))
             elif (status := await self._page(http, host, f"/status?view={BRIEF}")) is not None:
-                # That speaker has --plain-metrics=false. Only its ServiceBGPStatus objects name the Services.
+                # The scraped speaker has --plain-metrics=false. Only its ServiceBGPStatus objects name its Services.
                 answers[node] = _sessions_in_status(node, status)
                 self._without_metrics.add(node)
 
     async def _page(self, http: httpx2.AsyncClient, host: str, target: str) -> bytes | None:
-        """None if the speaker has no such page. Raises httpx2's errors."""
+        """GET a page from a speaker, and return its body, or None on a 404. Raises httpx2's errors."""
         page = bytearray()
         url = httpx2.URL(scheme="http", host=host, port=self.port, raw_path=target.encode())
         async with http.stream("GET", url, headers={"Accept-Encoding": "identity"}) as response:
@@ -119,7 +122,10 @@ class SessionScraper:
         return bytes(page)
 
     async def _reported(self, nodes: Sequence[str]) -> list[OtherSession]:
-        """Where a firewall closes the port between the nodes. Only resources have such objects, and only for announced Services."""
+        """Read these nodes' sessions from their ServiceBGPStatus objects, for example if a firewall blocks scraping.
+
+        The objects exist only with a configuration by custom resources, and only for announced Services.
+        """
         if not nodes:
             return []
         selector = f"metallb.io/node in ({','.join(map(node_label, nodes))})"

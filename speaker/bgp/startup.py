@@ -26,7 +26,7 @@ log = structlog.get_logger()
 
 POLL_S: Final = 0.1
 USUAL_S: Final = 2.0
-"""A session usually counts by then. Waiting longer is worth a log line."""
+"""The time within which a BGP session is usually up and stable. If readiness waits longer, a warning is logged."""
 NEXT_SURVEY_S: Final = 10.0
 
 
@@ -56,7 +56,10 @@ def own_sessions(routers: Mapping[str, PeerSession], now: float) -> list[OwnSess
 
 
 class StartupCheck(ReadinessCheck):
-    """Passes once, and for good: the DaemonSet controller replaces all unready Pods at once, so a later loss must not count."""
+    """Keeps a starting speaker unready while it lacks BGP sessions that other speakers have.
+
+    Once passed, the check never fails again, because the DaemonSet controller replaces all unready Pods at once.
+    """
 
     def __init__(
         self, state: _Speaker, routers: Callable[[], Mapping[str, PeerSession]], *, skip: bool
@@ -65,25 +68,25 @@ class StartupCheck(ReadinessCheck):
         self._routers = routers
         self._passed = skip
         self._witness = ""
-        """The node whose speaker had more at the last scrape."""
+        """The node whose speaker, at the last scrape, had a session or route that this one lacks."""
         self._missed: str | None = None
 
     @override
     def why_not_ready(self) -> NotReady | None:
-        """None once the check has passed."""
+        """Return why BGP keeps this speaker unready, or None once the check has passed."""
         if self._passed or self._met():
             return None
         code = Unready.ROUTES_MISSING if self._state.config_error else Unready.NO_SESSION
         return NotReady(code, self._expected().lack(self._missed))
 
     async def run(self, scraper: SessionScraper) -> None:
-        """Returns when the check has passed."""
+        """Wait until this speaker has enough BGP sessions, or no other speaker has one that it lacks."""
         state = self._state
-        while not self._passed and (state.why_not_ready() is not None or state.decider.pending):  # noqa: ASYNC110 - it has many causes
+        while not self._passed and (state.why_not_ready() is not None or state.decider.pending):  # noqa: ASYNC110 - no single event signals this condition
             await anyio.sleep(POLL_S)
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._ask_others, scraper)
-            while not self._passed and not self._met():  # noqa: ASYNC110 - so has this, time among them
+            while not self._passed and not self._met():  # noqa: ASYNC110 - the condition also depends on time
                 await anyio.sleep(POLL_S)
             tasks.cancel_scope.cancel()
 
@@ -97,7 +100,11 @@ class StartupCheck(ReadinessCheck):
         return Expectation(self._state.decider, own, self._state.config_error)
 
     async def _ask_others(self, scraper: SessionScraper) -> None:
-        """They are asked at once, so that a first install is ready as early as without BGP. Silent ones are asked twice."""
+        """Scrape the other speakers until none has a session or route that this one lacks, then pass the check.
+
+        Scraping starts at once, so that a first install is ready as early as without BGP. Unreachable speakers are
+        tried twice.
+        """
         rounds = 0
         while await self._others_have_more(scraper) or (scraper.silent and not rounds):
             rounds += 1
@@ -109,7 +116,11 @@ class StartupCheck(ReadinessCheck):
         self._passed = True
 
     async def _others_have_more(self, scraper: SessionScraper) -> bool:
-        """The last witness is asked first. While it runs and does not answer, its last answer counts."""
+        """Whether another speaker has a session or route that this one lacks.
+
+        The speaker that had one last time is scraped first. If it is running but unreachable, its last response
+        counts.
+        """
         expected, decider, pods = self._expected(), self._state.decider, self._state.peers
         nodes = expected.nodes_to_ask(filter(None, map(pods.node_at, pods.running())))
         for asked in ([node for node in nodes if node == self._witness], nodes):
