@@ -1,1 +1,1 @@
-"""The speaker's journal: what this node announced and witnessed, for `vipring timeline` (docs/decisions/054-journal.md)."""
+"""The journal of what this node announced and observed, for `vipring timeline` (docs/decisions/054-journal.md)."""

@@ -1,4 +1,4 @@
-"""Names the cause of a move, for the journal, the Event `nodeAssigned` and the metrics. Pure."""
+"""Determines why an address changed its owner, for the journal, the Event `nodeAssigned` and the metrics. Pure."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from speaker.decide.changes import OwnerChange
 
 
 class Cause(StrEnum):
-    """Why an address came to a node, or left the wire. The values are in `timeline --json` and in metric labels."""
+    """Why an address moved to a node, or is no longer announced. The values appear in `timeline --json` and metrics."""
 
     NODE_DEAD = "nodeDead"
     SPEAKER_LEFT = "speakerLeft"
@@ -63,7 +63,7 @@ _OF_RING: Final = ("joined", "memberJoined", "memberAlive", "memberUpdated")
 _OF_GONE: Final = {"memberDead": Cause.NODE_DEAD, "memberLeft": Cause.SPEAKER_LEFT}
 
 OF_PREVIOUS: Final = frozenset({Cause.NODE_DEAD, Cause.SPEAKER_LEFT, Cause.LINK_LOST, Cause.MAINTENANCE})
-"""The causes that lie with the former owner. They explain nothing if another node had the address."""
+"""The causes that describe the previously elected owner. They do not apply if another node really had the address."""
 
 INTERRUPTED: Final = {
     "fenced": Cause.STALLED,
@@ -71,7 +71,7 @@ INTERRUPTED: Final = {
     "linkDown": Cause.LINK_RESTORED,
     "linkNotProven": Cause.LINK_RESTORED,
 }
-"""The reasons for which an owner falls silent by itself, each with the cause under which it resumes."""
+"""Maps each reason for which an owner suspends answering ARP or NDP to the cause that is recorded when it resumes."""
 
 
 def in_words(cause: str, previous: str | None, owner: str | None) -> str:
@@ -81,9 +81,9 @@ def in_words(cause: str, previous: str | None, owner: str | None) -> str:
 
 
 class Causes:
-    """Remembers enough of each node to name the cause of an election's result.
+    """Tracks each node's recent state, to determine why an address changed its owner.
 
-    The election's own reason names only the last input of a batch, so the former owner's state goes first.
+    The election's own reason names only the last input of a batch, so the former owner's state takes precedence.
     """
 
     def __init__(self) -> None:
@@ -94,7 +94,7 @@ class Causes:
         self._maintained: set[str] = set()
 
     def member(self, name: str, event: str) -> None:
-        """A membership event, by its name in the log."""
+        """Record a membership event. `event` is its name in the log, such as `memberDead`."""
         if event in _OF_GONE:
             self._gone[name] = _OF_GONE[event]
             for names in (self._able, self._limited, self._restored):
@@ -107,7 +107,7 @@ class Causes:
         return name in self._gone
 
     def eligibility(self, name: str, *, full: bool) -> bool:
-        """Whether a live member may own every address. Returns True if it has just lost or regained that."""
+        """Record whether a live member may own every address (`full`). Returns True if it has just lost or regained that."""
         changed = name in (self._limited if full else self._able)
         (self._able.add if full else self._able.discard)(name)
         if changed:
@@ -147,5 +147,8 @@ class Causes:
         return _OF_ELECTION.get(reason, Cause.UNKNOWN)
 
     def settled(self, in_maintenance: Callable[[str], bool]) -> None:
-        """Every pending change is decided, so a maintenance that has ended explains no further move."""
+        """Forget the nodes whose maintenance has ended, so that later moves are not attributed to it.
+
+        Call it when no election is pending.
+        """
         self._maintained = set(filter(in_maintenance, self._maintained))

@@ -1,4 +1,4 @@
-"""The document of /journal. Times are seconds since the speaker started, by its monotonic clock."""
+"""The JSON schema of /journal. Times are seconds since the speaker started, by its monotonic clock."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ OFF: Final = "off"
 
 
 class AddressEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, gc=False):
-    """`node` has `announced` an address or `withdrawn` it, or it is `vacant`: the election names no owner.
+    """A journal entry: `node` has `announced` or `withdrawn` an address, or the address is `vacant` (has no owner).
 
-    `previous` is the former owner, and `elected` the time of the election. `reason` is the claim's, where the node
-    reports on itself. `silent` is when the former owner stopped answering this node's probes for the address.
-    `waited` are the reasons for which the claim could not announce at once.
+    `previous` is the former owner, and `elected` the time of the election. `reason` comes from the address's claim,
+    and is set only in entries about this node. `silent` is when the former owner stopped answering this node's ARP or
+    NDP probes for the address. `waited` lists the reasons that delayed the announcement.
     """
 
     at: float
@@ -35,20 +35,20 @@ class AddressEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaults=T
 
 
 class NodeEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, gc=False):
-    """An event of the member or BGP peer `name`.
+    """A journal entry about the ring member or BGP peer `name`.
 
-    The log `members` has joined, suspect, alive, dead, left, limited and restored. The log `local` has sessionUp,
-    sessionDown, sessionFailed, stalled, and lastHeard: the last sign of life of a member that was then declared dead.
-    Between its entries deaf and hearing, this node may have missed other nodes' announcements. It also repeats this
-    node's own limited and restored, because a reader fetches `members` from only a few speakers.
+    The log `members` has the events joined, suspect, alive, dead, left, limited and restored. The log `local` has:
 
-    The `detail` of lastHeard has the failure detector's reasons for a late verdict, separated by spaces. That of waiting
-    is what keeps this node from announcing until the next such entry: a reason of `WaitStatus`, relay, or empty for nothing.
-
-    The log `local` also has connectionsReset, at the time when this node ended the first connection of the dead node `name`.
-    Its `detail` has words such as `apiServer=3`, which count them by `speaker.relay.resetting.resetcounts.Target`.
-    With the word `unanswered:2`, two of their clients never answered.
-    It has a colon, because 0.5.0 adds up all words with `=`.
+    * sessionUp, sessionDown, sessionFailed and stalled.
+    * lastHeard: the last sign of life of a member that was then declared dead. `detail` has the reasons that delayed
+    the failure declaration, separated by spaces.
+    * deaf and hearing: between the two, this node may have missed other nodes' gratuitous ARP.
+    * limited and restored of this node, repeated because a client fetches `members` from only a few speakers.
+    * waiting: `detail` is what keeps this node from announcing until the next such entry. It is a reason of
+    `WaitStatus`, `relay`, or empty for nothing.
+    * connectionsReset: dated when this node ended the first connection of the dead node `name`. `detail` has counts by
+    `speaker.relay.resetting.resetcounts.Target`, such as `apiServer=3`. `unanswered:2` means that two of the clients
+    never answered. It uses a colon, because release 0.5.0 adds up all items with `=`.
     """
 
     at: float
@@ -58,7 +58,10 @@ class NodeEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True
 
 
 class Part(msgspec.Struct, Generic[T], frozen=True):
-    """Entries of one log, numbered from `first`. No entry after the time `since` was dropped. `more` follow."""
+    """Consecutive entries of one log, numbered from `first`.
+
+    The log has dropped no entry later than the time `since`. `more` is true if further entries can be fetched.
+    """
 
     first: int
     since: float
@@ -67,10 +70,11 @@ class Part(msgspec.Struct, Generic[T], frozen=True):
 
 
 class JournalPage(msgspec.Struct, frozen=True, kw_only=True):
-    """One answer. `instance` differs after a restart. `now` and `wall` (seconds since 1970) are the same moment.
+    """One response of /journal.
 
-    `joined` is when the speaker joined the ring, and began to witness other nodes. `held` has the addresses that it
-    announces, with their Services. It is sent only when entries of `claims` that the reader wanted are gone.
+    `instance` changes at each restart. `now` and `wall` (Unix time) are the same moment. `joined` is when the speaker
+    joined the ring, and began to observe other nodes. `held` has the addresses that it announces, with their Services.
+    It is sent only if requested entries of `claims` have already been dropped.
     """
 
     node: str

@@ -1,4 +1,4 @@
-"""Records what this node announces and witnesses, and counts the moves to it. Sans-IO; times are monotonic seconds."""
+"""Records what this node announces and observes, and counts address moves to it. Sans-IO, in monotonic seconds."""
 
 from __future__ import annotations
 
@@ -21,21 +21,26 @@ if TYPE_CHECKING:
     from speaker.decide.decider import Decider
 
 LIMITS: Final = {"claims": 288 * 1024, "local": 32 * 1024, "sightings": 288 * 1024, "members": 64 * 1024}
-"""Bytes of each log. They are separate, so that a flood in one drops nothing of the others."""
+"""The size limit of each log, in bytes. Separate limits keep a flood in one log from evicting entries of the others."""
 ELECTION_KEPT_S: Final = 10.0
-"""How long an election explains another node's announcement."""
+"""How long an election result is kept, to supply the cause when the new owner's gratuitous ARP is seen."""
 SIGHTING_WAITS_S: Final = 0.5
-"""How long another node's announcement waits for the election that explains it, which may be later here.
-With a lower value, such a move is recorded without its cause. A higher one delays the entry."""
+"""How long another node's gratuitous ARP stays unrecorded, waiting for the local election to supply its cause.
+
+With a lower value, such a move is recorded without its cause. A higher one delays the entry.
+"""
 DOUBT_KEPT_S: Final = 60.0
-"""A doubt that no verdict has followed within this time is forgotten."""
+"""How long the last sign of life of a member that missed heartbeats is kept, in case it is declared dead."""
 DEAF_S: Final = 0.4
-"""A probe that proves nothing follows the loss of the link within this time, and the next probe too."""
+"""The margin added before and after a period in which this node may have missed frames.
+
+After a link loss, the first inconclusive ARP or NDP probe occurs within this time, and so does each next one.
+"""
 MAX_DETAIL: Final = 200
 CLAIM_WAITS: Final = frozenset(
     {"holderAnswers", "otherAnnounces", "otherAsks", "strangerAnswers", "linkNotProven", "linkDown", "fenced"}
 )
-"""The reasons of a claim that delay its announcement."""
+"""The reason codes with which a claim reports that it cannot announce its address yet."""
 TAKEOVER_BOUNDS_S: Final = (0.1, 0.25, 0.5, 0.75, 1.0, 2.5, 5.0, 10.0, 30.0)
 
 
@@ -57,7 +62,7 @@ class Takeovers:
 
 
 class Arrival(NamedTuple):
-    """Why `owner` is to announce an address. The addresses of one election share this record."""
+    """Why `owner` is about to announce an address. Addresses that move in the same election share one record."""
 
     owner: str
     previous: str | None
@@ -87,81 +92,84 @@ class Journal:
         self._held: set[Address] = set()
         self._vacant: set[Address] = set()
         self._due: dict[Address, Arrival] = {}
-        """What this node is elected for, and does not announce yet."""
+        """The addresses for which this node is elected but which it does not announce yet, each with the cause."""
         self._elsewhere: dict[Address, Arrival] = {}
         self._last_election = 0.0
         self._unexplained: dict[Address, list[tuple[str, float]]] = {}
-        """The node and time of each sighting that waits for an election, in order."""
+        """Other nodes' gratuitous ARPs, as (node, time) in order, that the local election has not explained yet."""
         self._doubts: dict[str, float] = {}
-        """The last sign of life of each member that is doubted, suspected or dead."""
+        """The time of the last sign of life of each member that has missed a heartbeat, is suspected or is dead."""
         self._delays: dict[str, set[str]] = {}
-        """Why the verdict on such a member is late."""
+        """For each member that has missed a heartbeat, the reasons that delay declaring it dead."""
         self._deaf_until: float | None = None
         self._waiting = ""
 
     # The ring and BGP
 
     def joined(self, now: float) -> None:
-        """The speaker has joined the ring, or runs without one."""
+        """Record when the speaker joined the ring, or started to run without one."""
         if self._joined is None:
             self._joined = now
 
     def heard(self, name: str, at: float, delays: Iterable[str] = ()) -> None:
-        """A member that has missed a heartbeat gave a sign of life at this time. `delays` postpone the verdict on it."""
+        """Record the last sign of life of a member that has missed a heartbeat.
+
+        `delays` are the reasons that postpone declaring it dead.
+        """
         if name not in self._doubts or at > self._doubts[name]:
             self._doubts[name], self._delays[name] = at, set()
         self._delays[name].update(delays)
 
     def doubted(self) -> set[str]:
-        """The members whose last sign of life is kept, and that are not declared dead."""
+        """Return the members that have recently missed a heartbeat, but are not declared dead."""
         return {name for name in self._doubts if not self._causes.is_gone(name)}
 
     def recovered(self, name: str) -> None:
-        """A member misses no heartbeat any more. Its last sign of life would date a later death too early."""
+        """Forget the last sign of life of a member that answers again. It would date a later failure too early."""
         self._doubts.pop(name, None)
 
     def member(self, name: str, event: str, by: str, now: float) -> None:
-        """A membership event, by its name in the log. `by` is the accuser, if there is one."""
+        """Record a membership event by its name in the log. `by` is the member that reported the failure, if any."""
         self._causes.member(name, event)
         if event == "memberDead" and name in self._doubts:
             self._note("local", self._doubts[name], "lastHeard", name, " ".join(sorted(self._delays[name])))
         elif event != "memberSuspect":
             self._doubts.pop(name, None)
-        # A starting speaker hears all members join.
+        # Skip events until this speaker has joined: at startup it sees a join for every existing member.
         if self._joined is not None and event != "memberUpdated":
             self._note("members", now, event.removeprefix("member").lower(), name, by)
 
     def eligibility(self, name: str, now: float, *, full: bool) -> None:
-        """Whether a live member may own every address."""
+        """Record whether a live member may own every address (`full`). A change is entered as `limited` or `restored`."""
         if self._causes.eligibility(name, full=full):
             for log in ("members", "local") if name == self._node else ("members",):
                 self._note(log, now, "restored" if full else "limited", name)
 
     def session(self, peer: str, event: str, error: str, now: float) -> None:
-        """A BGP session's event, by its name in the log."""
+        """Record an event of a BGP session. `event` is its name in the log, such as `sessionDown`."""
         self._note("local", now, event, peer, error)
 
     def connections_reset(self, name: str, counts: Mapping[str, int], at: float, unanswered: int = 0) -> None:
-        """From this time on, this node has ended so many connections of a dead node, by their kind of target.
+        """Record how many connections of the dead node `name` this node has ended since `at`, by kind of target.
 
-        The clients of `unanswered` of them never answered.
+        `unanswered` is the number of those connections whose client never answered.
         """
         words = [f"{target}={count}" for target, count in counts.items()]
         self._note("local", at, "connectionsReset", name, " ".join([*words, f"unanswered:{unanswered}"]))
 
     def stalled(self, what: str, at: float) -> None:
-        """This node stopped answering at this time, because a process did not run."""
+        """Record that this node stopped answering at the time `at`, because one of its processes stalled."""
         if self._joined is not None and at > self._joined:
             self._note("local", at, "stalled", self._node, what)
 
     def waiting(self, reason: str, now: float) -> None:
-        """What keeps this node from announcing: a reason of `WaitStatus`, relay, or empty for nothing."""
+        """Record what keeps this node from announcing: a reason of `WaitStatus`, `relay`, or empty for nothing."""
         if reason != self._waiting:
             self._waiting = reason
             self._note("local", now, "waiting", self._node, reason)
 
     def deaf(self, start: float, end: float) -> None:
-        """This node may have missed frames between these times."""
+        """Record that this node may have missed other nodes' ARP or NDP frames between `start` and `end`."""
         if self._deaf_until is None:
             self._note("local", start - DEAF_S, "deaf", self._node)
         self._deaf_until = end + DEAF_S
@@ -169,7 +177,7 @@ class Journal:
     # Addresses
 
     def decided(self, decisions: Decisions, now: float) -> None:
-        """Remember why owners have changed, until they announce."""
+        """Remember the cause of each change of owner, until the new owner announces the address."""
         shared: dict[Arrival, Arrival] = {}
         for elected in decisions.owner_changes:
             address, owner = elected.ip, elected.owner
@@ -197,27 +205,33 @@ class Journal:
             self._causes.settled(self._in_maintenance)
 
     def claiming(self, address: Address, reason: str, holder: str, silent: float | None) -> None:
-        """This node's claim has a new `reason`. `holder` has the address on the wire, and has fallen `silent` then."""
+        """Update the pending entry for an address that this node is taking over, with its claim's new `reason`.
+
+        `holder` is the node that answers ARP or NDP for the address. `silent` is when it stopped answering, if it has.
+        """
         arrival = self._due.get(address)
         if arrival is None:
             return
         if silent is not None:
             arrival = arrival._replace(cause=Cause.NODE_DEAD, silent=silent)
         elif holder:
-            # The wire knows the former owner better than the election, and one that answers is not dead.
+            # ARP or NDP replies identify the former owner better than the election does, and show that it is not dead.
             another = holder != arrival.previous and arrival.cause in OF_PREVIOUS
             cause = Cause.UNKNOWN if another or arrival.cause is Cause.NODE_DEAD else arrival.cause
             arrival = arrival._replace(previous=holder, cause=cause, silent=None)
         self._due[address] = arrival._replace(reason=reason)
 
     def claim_waits(self, address: Address, reason: str) -> None:
-        """This node's claim does not answer yet, for this reason."""
+        """Record a reason that delays this node's announcement of an address."""
         arrival = self._due.get(address)
         if arrival is not None and reason in CLAIM_WAITS and reason not in arrival.waited:
             self._due[address] = arrival._replace(waited=(*arrival.waited, reason))
 
     def announced(self, address: Address, at: float) -> Arrival | None:
-        """This node has announced an address. Returns why, or None if it did before or no Service has the address."""
+        """Record that this node has announced an address, and return why it did.
+
+        Returns None if the address was already announced, or no Service has it.
+        """
         arrival = self._due.pop(address, None) or Arrival(self._node, None, Cause.UNKNOWN)
         if address in self._held or not self._decider.users(address):
             return None
@@ -226,13 +240,14 @@ class Journal:
         if arrival.previous not in (None, self._node):
             self.moves[arrival.cause] += 1
             if arrival.cause is Cause.NODE_DEAD:
-                # Only a member's watchers know its last heartbeat. Others count from the verdict.
+                # Only a member's monitoring peers know its last heartbeat. Other nodes measure from the failure
+                # declaration.
                 since = arrival.silent or self._doubts.get(arrival.previous or "") or arrival.elected or at
                 self.takeovers.add(max(0.0, at - since))
         return arrival
 
     def withdrawn(self, address: Address, reason: str, at: float) -> None:
-        """This node no longer answers for an address."""
+        """Record that this node no longer answers ARP or NDP for an address."""
         if address not in self._held:
             return
         self._held.remove(address)
@@ -241,7 +256,7 @@ class Journal:
             self._due[address] = Arrival(self._node, self._node, INTERRUPTED.get(reason, Cause.TWO_OWNERS))
 
     def sighted(self, address: Address, node: str, at: float) -> None:
-        """Another node has announced an address."""
+        """Record that another node has announced an address, once the local election has had time to supply the cause."""
         if not self._is_expected(address, node):
             self._unexplained.setdefault(address, []).append((node, at))
             return
@@ -250,7 +265,7 @@ class Journal:
             self._add_sighting(address, *sighting)
 
     def tick(self, now: float) -> None:
-        """Record the sightings that have waited, and forget what explains nothing any more."""
+        """Record other nodes' announcements that are done waiting for their cause, and expire old state."""
         waiting, self._unexplained = self._unexplained, {}
         for address, sightings in waiting.items():
             for node, at in sightings:
@@ -261,7 +276,7 @@ class Journal:
                     self._unexplained.setdefault(address, []).append((node, at))
         if self._last_election and now - self._last_election > ELECTION_KEPT_S:
             self._last_election = 0.0
-            # A dictionary keeps the memory of its former entries.
+            # Copy `_due` to shrink it: a dictionary keeps the memory of its deleted entries.
             self._elsewhere, self._due = {}, dict(self._due.items())
             self._causes.keep(lambda name: self._decider.election.node(name) is not None)
         if self._deaf_until is not None and now > self._deaf_until:
@@ -292,7 +307,9 @@ class Journal:
     # Internals
 
     def _on_wire(self, change: OwnerChange, now: float) -> OwnerChange:
-        """The change with the owner on the wire, if the node that was elected before has never announced."""
+        """Return `change` with `previous` corrected to the last real owner, if the node elected in between never
+        announced.
+        """
         due, elsewhere = self._due.pop(change.ip, None), self._elsewhere.pop(change.ip, None)
         if elsewhere is not None and now - (elsewhere.elected or now) < ELECTION_KEPT_S:
             due = elsewhere
@@ -301,7 +318,7 @@ class Journal:
         return replace(change, previous=due.previous, owned_before=due.cause is not Cause.ASSIGNED)
 
     def _is_expected(self, address: Address, node: str) -> bool:
-        """Whether an election explains this node's announcement."""
+        """Whether a recent local election has made `node` the owner of the address."""
         return address in self._elsewhere and self._elsewhere[address].owner == node
 
     def _add_sighting(self, address: Address, node: str, at: float) -> None:

@@ -13,14 +13,14 @@ from speaker.journal.entries import AddressEntry, NodeEntry, Part
 CHUNK_BYTES: Final = 8 * 1024
 """The oldest entries are dropped in pieces of this size."""
 PART_BYTES: Final = 48 * 1024
-"""An answer ends with the chunk that exceeds this."""
+"""The soft size limit of one log's part of a response: no further chunk is added once it is reached."""
 
 _ENCODER: Final = msgspec.json.Encoder()
 
 
 @dataclass(slots=True)
 class _Chunk:
-    """Entries from number `first` on, each after a newline. `latest` is the latest of their times."""
+    """Consecutive JSON entries, numbered from `first`, each preceded by a newline. `latest` is their newest timestamp."""
 
     first: int
     data: bytes | bytearray = field(default_factory=bytearray)
