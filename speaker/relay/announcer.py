@@ -1,4 +1,4 @@
-"""The relay's shell: connects its core to the process that writes the rules, the probe sockets and the main loop."""
+"""The relay's I/O layer: connects `RelayCore` to the nftables child process, the probe sockets and the main loop."""
 
 from __future__ import annotations
 
@@ -64,22 +64,22 @@ if TYPE_CHECKING:
     from prometheus_client.core import Metric
 
 CHECK_S: Final = 5.0
-"""The interval at which the process, the routes and `rp_filter` are checked."""
+"""The interval at which the relay process's liveness, the routes and `rp_filter` are checked."""
 QUIET_CHECKS: Final = 6
-"""After this many checks without any event, the process is asked for its counters, as a sign of life."""
+"""After this many checks without an event from the relay process, its counters are requested as a liveness test."""
 MAX_QUIET_CHECKS: Final = 12
-"""After this many, the process counts as hung. Its rules would soon expire."""
+"""After this many checks without an event, the relay process counts as hung. Its rules would soon expire."""
 _POLL_S: Final = 0.005
-"""How often a full channel, or a process that is exiting, is checked."""
+"""The polling interval while the channel to the relay process is full, or while that process is exiting."""
 
 
 class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spreader, ConnectionResetter):
-    """`mode` is the value of --relay. `child` is None without NET_ADMIN. `record` posts an Event on the Node.
+    """Runs the relay in a speaker: sends the probes, and drives the child process that writes the nftables rules.
 
-    `excluded` are regular expressions for interfaces that are no second networks.
-    `resets` is the value of --reset-connections, and `ring` says whether the speaker has one.
-    `grace_s` and `idle_clients` are those of --connection-grace-period and --reset-idle-clients.
-    `read_version` asks kube-proxy for its version.
+    `mode`, `resets`, `grace_s` and `idle_clients` are the values of --relay, --reset-connections,
+    --connection-grace-period and --reset-idle-clients. `child` is None without NET_ADMIN. `record` posts an Event on
+    the Node. `excluded` are regular expressions for interfaces that never count as secondary networks. `ring` is
+    whether the ring is enabled. `read_version` fetches kube-proxy's version.
     """
 
     def __init__(
@@ -136,7 +136,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
 
     @override
     def decided(self, decisions: Decisions) -> list[Output]:
-        """Only marks work. The planning runs in this announcer's task, after the others have announced."""
+        """Queue the changed addresses. Their rules are planned later in the relay's task, so announcements do not wait."""
         self._addresses_changed |= bool(decisions.touched)
         if decisions.table is not None:
             self._announcing = bool(decisions.table)
@@ -179,20 +179,22 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
 
     @override
     def tick(self, now: float) -> None:
-        """Log a change of availability, and ask the process for its counts."""
+        """Log changes of the relay's availability, count connections in maintenance, and check routes and the child
+        process.
+        """
         if self._addresses_changed:
             self._addresses_changed = False
             self._availability.needed = {address.version for address in self._decider.in_use()}
         if (line := self._availability.take_line()) is not None:
             self._loop.emit([line])
         if self._child is None or not self._availability.working:
-            # Connections that bypass kube-proxy are in no count, so an earlier one must not stand.
+            # Discard the last connection count: it cannot include connections that bypass kube-proxy.
             self._draining.reset()
             return
         if self._draining.count_is_due(now, in_maintenance=self._decider.in_maintenance()):
             self._child.send(messages.CountConnections())
         if now >= self._check_at:
-            # The late ticks of an idle speaker must not add up.
+            # Schedule from the previous deadline, so that the delays of an idle speaker's ticks do not accumulate.
             self._check_at = max(self._check_at, now - CHECK_S / 2) + CHECK_S
             self._check_routing()
             self._quiet_checks += 1
@@ -226,7 +228,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
 
     @override
     def why_not_ready(self) -> NotReady | None:
-        """The wait for kube-proxy, or with --relay=on why the relay does not work."""
+        """Return why the speaker is unready: it waits for kube-proxy, or the relay is not active despite --relay=on."""
         if self.is_blocked():
             return NotReady(Unready.KUBE_PROXY)
         if self._availability.mode != "on" or self._availability.state == "active":
@@ -235,7 +237,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
 
     @override
     def add_status(self, document: SpeakerStatus, wall: Callable[[float], str]) -> SpeakerStatus:
-        """The field `relay`. Groups are computed only for the addresses of the Service that was asked for."""
+        """Add the field `relay` to /status. Relay groups are computed only for the addresses of the queried Service."""
         asked = document.service if self._availability.working else None
         addresses = self._decider.announced_for(asked.service) if asked is not None else ()
         described = tuple(
@@ -260,7 +262,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         yield from relay_metrics(self._status(), self._counters, self._core.reset_counts.totals)
 
     def _cannot_spread(self, address: Address) -> str:
-        """Empty unless the address asks for spreading."""
+        """Return why this node cannot spread the address. Empty if it can, or if spreading is not configured for it."""
         why = self._availability.cannot_spread(address.version)
         return why if why and self._decider.spread(address) is not None else ""
 
@@ -290,7 +292,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
 
     @override
     async def run(self) -> None:
-        """Talk to the process until it ends, which ends the speaker. With --relay=off, have it remove the rules."""
+        """Handle the relay process's events. Its exit stops the speaker. With --relay=off, only have it remove the rules."""
         if (child := self._child) is None:
             return
         if not self._runs:
@@ -315,7 +317,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
 
     @override
     def close(self) -> None:
-        """End the process. The rules stay, so that connections survive a restart."""
+        """Stop the relay process. The nftables rules stay, so that connections survive a restart."""
         for each in self._sockets.values():
             each.close()
         if self._child is not None:
@@ -368,7 +370,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         while True:
             await anyio.wait_readable(probes.fileno())
             self._receive_replies(probes)
-            # The retry of an answered probe would wake this process for nothing.
+            # Reschedule the timer, so that it does not fire for the retry of a probe that was just answered.
             if self._child is not None and not self._child.congested:
                 self._set_alarm()
 
@@ -417,7 +419,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
     def _emit(self, output: Output) -> None:
         self._loop.put(partial(self._loop.emit, [output]))
 
-    # The process's events
+    # Events of the relay process
 
     def _heard(self, event: Event, tasks: TaskGroup) -> None:
         self._quiet_checks = 0
@@ -459,7 +461,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         return event
 
     def _set_availability(self, event: messages.Available | messages.Unavailable) -> None:
-        # Through the main loop, which may be waiting for this before its first announcement.
+        # Handle the report in the main loop, which may be waiting for it before the first announcement.
         self._loop.put(partial(self._note_availability, event))
 
     def _note_availability(self, event: messages.Available | messages.Unavailable) -> None:
@@ -487,7 +489,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
             self._loop.emit([NeighboursProven(proven)])
 
     def _proven_now(self) -> frozenset[bytes]:
-        """The neighbours to which this node can spread."""
+        """Return the packed addresses of the verified neighbours to which this node can spread connections."""
         links, cannot_spread = self._core.proven.items(), self._availability.cannot_spread
         return frozenset[bytes]().union(
             *(nodes.values() for link, nodes in links if not cannot_spread(link.version))
@@ -495,7 +497,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
 
 
 async def _remove_rules(child: Child[Command, Event]) -> None:
-    """Have the process delete its tables, and then end it."""
+    """Have the relay process delete its nftables tables, and then stop it."""
     child.send(messages.Remove(1))
     while not child.ended:
         await anyio.wait_readable(child.fileno())

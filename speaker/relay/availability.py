@@ -1,4 +1,4 @@
-"""Whether the relay and its parts work on this node, and why not. The log, /status and /readyz all say it from here. Pure."""
+"""Tracks whether the relay's features work on this node, and why not, for the log, /status and /readyz. Pure."""
 
 from __future__ import annotations
 
@@ -47,10 +47,10 @@ class Availability:
         """The IP versions that are relayed, each with kube-proxy's mode."""
         self._logged: Line | None = None
         self._logged_for: Collection[int] | None = None
-        """The value of `needed` at the last `take_line`. None after a report."""
+        """The value of `needed` when `take_line` last ran. A new report sets it to None, which forces a re-evaluation."""
 
     def report(self, event: Available | Unavailable) -> None:
-        """Store a report."""
+        """Store the relay process's report on whether one IP version works."""
         self._reports[event.version] = event
         self._logged_for = None
         self.working = {
@@ -59,13 +59,13 @@ class Availability:
 
     @property
     def tee_versions(self) -> tuple[int, ...]:
-        """The IP versions that are relayed with TEE instead of `dup`."""
+        """The IP versions that are relayed with the xtables target TEE, because the kernel lacks nftables' `dup`."""
         reports = self._reports.values()
         return tuple(sorted(each.version for each in reports if isinstance(each, Available) and each.tee))
 
     @property
     def state(self) -> str:
-        """`off`, `starting`, `unavailable` or `active`."""
+        """The relay's state on this node: `off`, `starting`, `unavailable` or `active`."""
         if self.mode == "off":
             return "off"
         if len(self._reports) < len(VERSIONS):
@@ -83,24 +83,26 @@ class Availability:
 
     @property
     def reason_code(self) -> str:
-        """The `Reason` of `reason`."""
+        """The machine-readable `Reason` why the relay is unavailable. Empty in any other state."""
         return self._missing()[0].reason if self.state == "unavailable" else ""
 
     @property
     def second_chance_only(self) -> frozenset[int]:
-        """The IP versions that are relayed, but for which no endpoint is avoided and nothing is spread."""
+        """The IP versions with connection relaying, but no Pod avoidance or spreading, because kube-proxy uses IPVS."""
         return frozenset(version for version, mode in self.working.items() if mode == IPVS_MODE)
 
     @property
     def parts(self) -> dict[str, RelayPartStatus]:
-        """Each `RelayPart`, while the state is `active`. It is on only if it works for all IP versions that count."""
+        """The status of each relay feature: on if it works for all IP versions in use. Empty unless the relay is active."""
         if self.state != "active":
             return {}
         found = {part: [self._part(part, version) for version in self._versions()] for part in RelayPart}
         return {part.value: next((one for one in each if not one.on), _ON) for part, each in found.items()}
 
     def resets(self, *, ring: bool) -> RelayPartStatus:
-        """Whether connections to a dead node's API server and marked Pods can be reset. They need what the second choice needs."""
+        """Whether connections to a dead node's API server and marked Pods can be reset. It requires working Pod
+        avoidance.
+        """
         if self.mode == "off" or not ring:
             reason = Reason.RELAY_OFF if self.mode == "off" else Reason.NO_RING
             return RelayPartStatus(False, _WHY[reason], reason)
@@ -110,15 +112,16 @@ class Availability:
         return next((part for part in found if not part.on), _ON)
 
     def reset_limits(self, *, ring: bool, marked_pods: bool) -> dict[str, str]:
-        """Each `ResetLimit` that applies, with its reason. `marked_pods` is --reset-connections.
+        """Return the conditions (`ResetLimit`) that keep some connections from being reset, each with an explanation.
 
-        Cilium counts only with that flag, because the connections to a LoadBalancer pass kube-proxy.
+        `marked_pods` is --reset-connections. Cilium is reported only with that flag, because connections to a
+        LoadBalancer still pass through kube-proxy.
         """
         limits = self._limits() if ring else ()
         return {each.value: _LIMITS[each] for each in limits if marked_pods or each is not ResetLimit.CILIUM}
 
     def cannot_spread(self, version: int) -> str:
-        """Why addresses of an IP version are not spread. Empty if they are, or the kernel has not been asked to."""
+        """Return why spreading is unavailable for an IP version. Empty if it works, or its rules have not been tried yet."""
         return self._part(RelayPart.SPREADING, version).reason
 
     def take_line(self) -> Line | None:
@@ -153,7 +156,7 @@ class Availability:
         return _ON
 
     def _limits(self) -> list[ResetLimit]:
-        """In IPVS mode, there are no such resets to limit."""
+        """Return the reported limits on connection resets, except for IP versions in IPVS mode, which has no such resets."""
         reports = (
             self._reports.get(each) for each in self._versions() if each not in self.second_chance_only
         )

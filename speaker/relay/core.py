@@ -37,7 +37,10 @@ _VERSIONS: Final = frozenset({4, 6})
 
 
 class SecondNetwork(NamedTuple):
-    """An interface whose packets are relayed `by_way_of` another, unless some nodes are `filtering` them."""
+    """A secondary network: an interface on which clients arrive, but on which no Node lists an address.
+
+    Its packets are relayed over the interface `by_way_of`, unless `filtering` names nodes that would drop them.
+    """
 
     interface: str
     version: int
@@ -47,10 +50,10 @@ class SecondNetwork(NamedTuple):
 
 
 class RelayCore:
-    """Says which probes to send, and which commands to give to the relay's process. Times are monotonic seconds.
+    """Decides which probes to send, and which commands to give to the relay process. Times are monotonic seconds.
 
-    An earlier speaker's rules stay in the kernel until the first Commit. That waits for the whole state, since half a
-    group resets connections. Without `resets`, it touches only the traffic of LoadBalancers.
+    The previous speaker's rules stay in the kernel until the first Commit. That Commit waits for the complete state,
+    because an incomplete relay group would reset connections. Without `resets`, only LoadBalancer traffic is touched.
     `grace_s` and `idle_clients` are the values of --connection-grace-period and --reset-idle-clients.
     """
 
@@ -79,9 +82,9 @@ class RelayCore:
         self._host_bits = 0
         self._segments: list[LocalSegment] | None = None
         self._services: dict[Link, bytes | None] = {}
-        """The results of `_service_on`."""
+        """A cache of `_service_on`: the Service address that relay probes use on each link."""
         self._clients: dict[Link, bytes] = {}
-        """The results of `_client_of`."""
+        """A cache of `_client_of`: the source address with which probes imitate a client of each secondary network."""
         self._interfaces: Mapping[int, str] = {}
         self._strict: frozenset[str] = frozenset()
         self._available: dict[int, bool] = {}
@@ -92,7 +95,7 @@ class RelayCore:
     # Input
 
     def decided(self, decisions: Decisions, now: float) -> None:
-        """Take note of one batch of decisions."""
+        """Queue the addresses that a batch of election results has changed, so that their rules are planned again."""
         if decisions.peers_changed or not self._decided:
             self._read_nodes(now)
             self._planner.touch_routed()
@@ -110,7 +113,7 @@ class RelayCore:
         interfaces: Mapping[int, str] = MappingProxyType({}),
         unusable: Collection[Link] = (),
     ) -> None:
-        """Replace the list of this node's segments, and the interfaces on which clients may arrive. The same again costs nothing."""
+        """Set this node's segments, and the interfaces on which clients may arrive. Does nothing if they are unchanged."""
         found, networks = list(segments), self._planner.networks
         if (found, interfaces, unusable) != (self._segments, self._interfaces, networks.unusable):
             networks.unusable = unusable
@@ -121,11 +124,13 @@ class RelayCore:
 
     @property
     def has_second_networks(self) -> bool:
-        """Whether `set_strict` matters."""
+        """Whether any address is relayed for a secondary network. Only then does a strict `rp_filter` matter."""
         return bool(self._planner.networks.paths)
 
     def set_strict(self, interfaces: frozenset[str], now: float) -> None:
-        """Set the interfaces with a strict `rp_filter`. A search that returns by one would be dropped there."""
+        """Set the interfaces with a strict `rp_filter`, which would drop a secondary network's packets that are relayed
+        back.
+        """
         if interfaces != self._strict:
             self._strict = interfaces
             self._prove_paths(now)
@@ -134,7 +139,7 @@ class RelayCore:
     def set_available(
         self, version: int, available: bool, now: float, *, no_kube_proxy: bool = False
     ) -> None:
-        """The relay's process has reported whether the rules of an IP version work."""
+        """Record the relay process's report on whether the rules of an IP version work."""
         self._available[version] = available
         self.kube_proxy.set_missing(version, missing=no_kube_proxy)
         if available:
@@ -144,18 +149,21 @@ class RelayCore:
         self._schedule(now)
 
     def set_second_chance_only(self, versions: frozenset[int], now: float) -> None:
-        """Set the IP versions for which no endpoint is avoided and nothing is spread."""
+        """Set the IP versions that get only connection relaying, without Pod avoidance or spreading."""
         self._planner.set_second_chance_only(versions)
         self._set_reset_versions(now)
         self._schedule(now)
 
     def set_list_budget(self, now: float, *, limited: bool) -> None:
-        """Say whether the client lists must stay small."""
+        """Set whether the client lists (nftables sets of other nodes' connections) must stay small for kube-proxy's sake."""
         self._planner.set_list_budget(limited=limited)
         self._schedule(now)
 
     def set_wait(self, now: float, *, held: bool, expired: bool) -> None:
-        """`held` delays the first Commit. This node then answers no proofs, so no neighbour hands it a connection."""
+        """Set the state of the startup wait: `held` delays the first Commit, and `expired` ends the wait for kube-proxy.
+
+        Until the first Commit, this node answers no relay probes, so no neighbour hands it a connection.
+        """
         self._held = held
         if expired:
             self.kube_proxy.end()
@@ -171,14 +179,14 @@ class RelayCore:
         self._schedule(now)
 
     def member_changed(self, view: MemberView, now: float) -> None:
-        """A member joined, left or changed."""
+        """Handle a ring member that joined, left or changed."""
         self._see(view)
         self._node_probes.member_changed(view.name, view.state, now)
         self._pod_probes.doubt(view.name, now)
         self._schedule(now)
 
     def member_doubted(self, view: MemberView, now: float) -> None:
-        """A member has missed a heartbeat."""
+        """Probe a member's node and Pods at once, because it has missed a heartbeat."""
         self._node_probes.doubt(view.name, now)
         self._pod_probes.doubt(view.name, now)
 
@@ -194,20 +202,20 @@ class RelayCore:
         self._resets.set_api_servers(endpoints, now)
 
     def set_marked(self, nodes: Mapping[str, MarkedNode], now: float) -> None:
-        """Replace what the reporter has published."""
+        """Set the Pods that the reporter has marked as not ready, by dead node."""
         self._resets.set_marked(nodes, now)
         self._node_probes.table.select(nodes, now)
 
     def receive_resets(self, event: ConnectionsReset, now: float) -> None:
-        """The relay's process has reset connections."""
+        """Count the connections that the relay process reports as reset."""
         self.reset_counts.receive(event, now)
 
     def receive_counters(self, counters: Counters, now: float) -> None:
-        """The relay's process has read the counters of the rules."""
+        """Handle the packet counters that the relay process has read from the rules."""
         self._held_packets.receive(counters.held, now)
 
     def receive_reply(self, reply: Probe, now: float) -> None:
-        """A probe was answered."""
+        """Handle the reply to a probe of a node or Pod."""
         if reply.endpoint is None:
             self._node_probes.receive_reply(reply, now)
         else:
@@ -216,7 +224,9 @@ class RelayCore:
         self._schedule(now)
 
     def handle_timer(self, now: float) -> None:
-        """Send the probes that are due, and do one slice of the planning. Pass in the waiting replies first."""
+        """Send the probes that are due, and do one batch of rule planning. Call `receive_reply` for pending replies
+        first.
+        """
         self._node_probes.handle_timer(now)
         self._pod_probes.follow(now)
         self._pod_probes.handle_timer(now)
@@ -252,7 +262,7 @@ class RelayCore:
     # Results
 
     def first_commands(self) -> list[Command]:
-        """What makes a new process write the rules, so that proofs can be sent."""
+        """Return the commands that make a new relay process write its base rules, which relay probes need."""
         node = self._view.node
         return [OwnNumber(node_numbers([node])[node]), Commit(0)]
 
@@ -284,11 +294,11 @@ class RelayCore:
 
     @property
     def complete(self) -> bool:
-        """Whether the first Commit is out."""
+        """Whether the first Commit with the complete state has been issued to the relay process."""
         return self._planner.committed
 
     def groups(self, address: Address) -> list[Group]:
-        """The address's relay groups. There is none if no Node has an address on a segment that fits."""
+        """Return the address's relay groups, one per interface. Empty if no suitable segment has a Node's address."""
         return self._planner.groups(address)
 
     def interfaces(self, address: Address) -> list[str] | None:
@@ -296,7 +306,7 @@ class RelayCore:
         return self._planner.interfaces(address)
 
     def second_networks(self) -> list[SecondNetwork]:
-        """Those that some address uses."""
+        """Return the secondary networks for which at least one Service address is relayed."""
         networks, filtering = self._planner.networks, self._planner.verdicts.filtering
         return [
             SecondNetwork(
@@ -318,7 +328,7 @@ class RelayCore:
         return self._planner.shares(address)
 
     def lacks_map(self, address: Address) -> bool:
-        """Whether the address asks for spreading, but is beyond the limit on maps."""
+        """Whether the address should be spread, but cannot get a bucket map because all MAX_MAPS are in use."""
         return self._planner.lacks_map(address)
 
     @property
@@ -327,16 +337,16 @@ class RelayCore:
         return self._planner.verdicts.proven
 
     def avoided(self, address: Address) -> list[AvoidedEndpoint]:
-        """The avoided endpoints of the address's Services."""
+        """Return the address's endpoints that get no new connections, because their node is unreachable."""
         return self._planner.avoided(address)
 
     @property
     def avoided_count(self) -> int:
-        """The number of avoided endpoints."""
+        """The number of endpoints that get no new connections, because their node is unreachable."""
         return self._planner.avoided_count
 
     def namespaces_of(self, client_list: int) -> tuple[str, ...]:
-        """The namespaces whose clients are in the lists with this number."""
+        """Return the namespaces whose connections are recorded in the client list (an nftables set) with this number."""
         return self._planner.client_lists.namespaces_of(client_list)
 
     def neighbours(self) -> list[ProbedNeighbour]:
@@ -344,7 +354,7 @@ class RelayCore:
         return self._node_probes.describe()
 
     def watches(self, node: str) -> bool:
-        """Whether a node is outside the ring, and its silence would make its endpoints avoided."""
+        """Whether a node is outside the ring, so that failed pings alone make the relay avoid its endpoints."""
         return self._node_probes.watches(node)
 
     # Internals
@@ -355,7 +365,8 @@ class RelayCore:
             always=dependencies.is_peer,
             at_join=dependencies.may_become_peer,
             outside_ring=lambda node: dependencies.is_host(node) or self._resets.has_targets_on(node),
-            # The reporter marks a node's Pods only after its death, and the grace period must not start that late.
+            # With resets, probe every dead node at once. The reporter marks its Pods only later, and the grace period
+            # must not start that late.
             at_death=lambda _: resets or dependencies.any_routed,
             while_down=self._namespaces.has_endpoint_on,
         )
@@ -405,7 +416,7 @@ class RelayCore:
         self._planner.set_uncounted(frozenset(each.name for each in views if each.excluded))
         nodes = {each.name: self._addresses(each) for each in views}
         if nodes != self._nodes:
-            # A Node's own address is never relayed.
+            # Replan the addresses that a Node has gained or lost, because a Node's own address is never relayed.
             self._planner.touch(_all_addresses(nodes.values()) ^ _all_addresses(self._nodes.values()))
             self._nodes = nodes
             self._planner.set_names(nodes)
@@ -441,7 +452,8 @@ class RelayCore:
         )
 
     def _has_work(self) -> bool:
-        # Maps would delay the probes of a dead node, and its verdict would outdate them.
+        # Postpone computing bucket maps while a node's failure is being confirmed. The work would delay the probes, and
+        # their result would outdate the maps.
         self._planner.maps_wait = self._node_probes.verdict_is_near
         if self._planner.pending or self._node_probes.verdicts() is not self._planner.verdicts:
             return True

@@ -1,4 +1,4 @@
-"""Follows the connections that a node in maintenance still carries, and says when the last has ended. Sans-IO."""
+"""Tracks the connections that a node in maintenance still carries, and reports when the last has ended. Sans-IO."""
 
 from __future__ import annotations
 
@@ -6,17 +6,20 @@ from collections.abc import Callable
 from typing import Final
 
 COUNT_S: Final = 3.0
-"""The interval between two counts. Each reads the whole conntrack table."""
+"""The interval at which a node in maintenance counts its connections. Each count reads the whole conntrack table."""
 DRAINED_COUNT_S: Final = 60.0
-"""The same after the last connection has ended."""
+"""The longer interval between connection counts, once the node in maintenance has no connection left."""
 
 
 class Draining:
-    """`record` posts an Event on the Node: type, reason and message. It returns False if the Event is dropped."""
+    """Schedules connection counts during maintenance, and posts Events on whether the node still carries any.
+
+    `record` posts an Event on the Node, given its type, reason and message. It returns False if the Event is dropped.
+    """
 
     def __init__(self, record: Callable[[str, str, str], bool]) -> None:
         self.connections: int | None = None
-        """The last count. None outside maintenance, and while it is unknown."""
+        """The latest number of open TCP connections. None outside maintenance, and while it is unknown."""
         self._record = record
         self._count_at: float | None = None
         self._empty_counts = 0
@@ -33,11 +36,14 @@ class Draining:
         return True
 
     def reset(self) -> None:
-        """Forget the count, and ignore one that is under way."""
+        """Forget the connection count, and ignore the result of a count that is in progress."""
         self.connections, self._count_at, self._empty_counts, self._posted = None, None, 0, ""
 
     def counted(self, connections: int, *, announcing: bool) -> None:
-        """Take a count, which is negative if it failed. `announcing`: new connections still come to this node."""
+        """Record a connection count, which is negative if counting failed, and post an Event if one is due.
+
+        `announcing` means that new connections still arrive at this node.
+        """
         if self._count_at is None:
             return
         self.connections = connections if connections >= 0 else None

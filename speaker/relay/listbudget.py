@@ -1,4 +1,7 @@
-"""Whether the client lists must stay small, because this node's kube-proxy reads all their elements at each sync. Pure."""
+"""Decides whether the client lists, the nftables sets that record other nodes' connections, must stay small. Pure.
+
+Some versions of kube-proxy in nftables mode read all set elements at each sync, so large sets slow them down.
+"""
 
 from __future__ import annotations
 
@@ -9,41 +12,47 @@ from typing import Final
 from speaker.status import BudgetReason
 
 CORRECTED: Final = {(1, 33): 11, (1, 34): 7, (1, 35): 4}
-"""The first patch releases that read no elements: Kubernetes' pull request 137501. All later minor releases have it."""
+"""For each Kubernetes minor release, the first patch release whose kube-proxy no longer reads all set elements.
+
+The fix is Kubernetes' pull request 137501. All later minor releases have it.
+"""
 KEPT_THROUGH: Final = 6
-"""A known version outlasts so many failed requests in a row, which take about two minutes."""
+"""kube-proxy's last known version is kept through this many consecutive failed requests, about two minutes."""
 _VERSION: Final = re.compile(r"v?([0-9]{1,6})\.([0-9]{1,6})\.([0-9]{1,6})")
 
 
 class ListBudget:
-    """Joins kube-proxy's mode and its version."""
+    """Decides from kube-proxy's mode and version whether the relay's nftables sets of clients need a size limit."""
 
     def __init__(self) -> None:
         self.modes: Collection[str] = ()
-        """kube-proxy's, in the IP versions that are relayed."""
+        """kube-proxy's mode in each IP version that is relayed."""
         self.version: str | None = None
-        """kube-proxy's. None before the first requests have ended, and empty if it is unknown."""
+        """kube-proxy's version. None until the first requests for it have ended, and empty if it is unknown."""
         self._failures = 0
 
     def answered(self, version: str) -> None:
-        """The result of a request, or nothing. The first failures change nothing, because kube-proxy may be restarting."""
+        """Record kube-proxy's version, or an empty string for a failed request.
+
+        The first failures change nothing, because kube-proxy may be restarting.
+        """
         self._failures = 0 if version else self._failures + 1
         if version or self._failures > (KEPT_THROUGH if self.version else 1):
             self.version = version
 
     @property
     def needs_version(self) -> bool:
-        """Whether the version matters."""
+        """Whether kube-proxy runs in nftables mode, the only one in which its version matters."""
         return "nftables" in self.modes
 
     @property
     def is_decided(self) -> bool:
-        """Until then, the lists keep the size that an earlier speaker gave them."""
+        """Whether enough is known about kube-proxy to size the client lists. Until then, they keep their previous size."""
         return bool(self.modes) and not (self.needs_version and self.version is None)
 
     @property
     def reason(self) -> BudgetReason | None:
-        """Why there is a budget, or None without one."""
+        """Why the size of the client lists is limited, or None if it is not."""
         if not self.needs_version or self.version is None:
             return None
         found = _VERSION.match(self.version)

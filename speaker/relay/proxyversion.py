@@ -16,19 +16,22 @@ from speaker.relay.listbudget import ListBudget
 Reader: TypeAlias = Callable[[Iterable[str]], Awaitable[str]]
 
 INTERVAL_S: Final = 300.0
-"""Between two requests. Each makes kube-proxy collect all its metrics."""
+"""The interval between requests for kube-proxy's version. Each makes kube-proxy collect all its metrics."""
 RETRY_S: Final = 2.0
 """The first wait after a failure. It doubles with each further one."""
 PORT: Final = 10249
 """The default of kube-proxy's metricsBindAddress."""
 _TIMEOUT_S: Final = 5.0
-"""In k3s, the page has the metrics of the whole control plane."""
+"""The timeout for reading kube-proxy's metrics. It is long, because in k3s they include the whole control plane's."""
 _BUILD_INFO: Final = re.compile(rb'\nkubernetes_build_info\{[^\n]{0,400}?\bgit_version="([\w.+-]{1,64})"')
 _LONGEST_MATCH: Final = 512
 
 
 class ProxyVersion:
-    """The shell of a ListBudget. `decided` is told whether there is a budget. Without `read`, the version is unknown."""
+    """Polls kube-proxy's version for a `ListBudget`, which decides whether the relay's nftables sets must stay small.
+
+    `decided` is called with that decision. Without `read`, the version is unknown.
+    """
 
     def __init__(
         self, read: Reader | None, host_ip: Callable[[], str], decided: Callable[[bool], None]
@@ -49,7 +52,7 @@ class ProxyVersion:
         self._report()
 
     async def run(self) -> None:
-        """Ask while the version matters, until cancelled."""
+        """Poll kube-proxy's version while it runs in nftables mode, until cancelled."""
         retry_s = RETRY_S
         while True:
             await self._needed.wait()
@@ -65,7 +68,7 @@ class ProxyVersion:
 
 
 async def read_version(hosts: Iterable[str], port: int = PORT) -> str:
-    """The version from the first of these addresses that gives one, such as `v1.34.3`. Empty if none does."""
+    """Return kube-proxy's version, such as `v1.34.3`, from the first of `hosts` that reports one. Empty if none does."""
     # Without a context httpx2 would load every CA of the system.
     async with httpx2.AsyncClient(timeout=_TIMEOUT_S, trust_env=False, verify=client_context()) as client:
         for host in filter(None, hosts):

@@ -1,8 +1,8 @@
-"""Whether a starting speaker waits for its node's kube-proxy, and whether a running one misses it. Pure.
+"""Decides whether a starting speaker waits for kube-proxy's rules, and whether a running one reports them missing.
 
-A booting node without kube-proxy's rules would drop the traffic of its addresses, and then reset their connections. But
-many clusters have no kube-proxy at all. So the speaker waits only if another member of the ring has found one. A node that
-already has it for one IP version is not booting, and may simply lack the other. speaker/boot/wait.py limits the time.
+Pure. A booting node without those rules would drop the traffic of its addresses, and then reset their connections. But
+many clusters have no kube-proxy at all, so the speaker waits only if another ring member has found one. A node that
+has the rules for one IP version is not booting, and may simply lack the other. speaker/boot/wait.py limits the wait.
 """
 
 from __future__ import annotations
@@ -17,7 +17,10 @@ from speaker.relay.availability import VERSIONS
 
 
 class KubeProxyWait:
-    """`in_use` returns the Services' addresses. Only their IP versions count."""
+    """Tracks whether kube-proxy's rules exist on this node and on others, to decide whether to wait for them.
+
+    `in_use` returns the Services' addresses. Only their IP versions are considered.
+    """
 
     def __init__(self, in_use: Callable[[], Iterable[Address]]) -> None:
         self._in_use = in_use
@@ -32,26 +35,30 @@ class KubeProxyWait:
         self._booting |= self._missing.issuperset(VERSIONS)
 
     def set_found(self, version: int) -> None:
-        """The relay works on this node's rules for an IP version."""
+        """Record that the relay has worked with this node's kube-proxy rules for an IP version."""
         self._found.add(version)
 
     def see(self, view: MemberView) -> None:
-        """Take note of a member of the ring."""
+        """Record the IP versions for which a ring member has found kube-proxy's rules."""
         if view.state.present and (meta := Meta.decode(view.meta)) is not None:
             self._elsewhere.update(meta.kube_proxy)
 
     def end(self) -> None:
-        """The speaker has started or the deadline has passed, so it never waits again."""
+        """Stop waiting for kube-proxy permanently, because the speaker has started or the deadline has passed."""
         self._ended = True
 
     @property
     def waiting(self) -> bool:
-        """Whether kube-proxy is still to be expected."""
+        """Whether this booting node still lacks kube-proxy rules that other nodes have, for an IP version in use."""
         versions = self._missing & self._elsewhere if self._booting and not self._ended else ()
         return bool(versions) and any(each.version in versions for each in self._in_use())
 
     def missing_rules(self, needed: Collection[int]) -> MissingRules | None:
-        """What is missing, if this node had it before, or has no rules at all while other nodes do. Only `needed` IP versions count."""
+        """Report the IP versions for which kube-proxy's rules are unexpectedly missing, or None.
+
+        Rules are expected if this node had them before, or if it has none at all while other nodes do. Only the
+        `needed` IP versions trigger a report.
+        """
         if self._missing.isdisjoint(needed):
             return None
         seen_here = not (self._missing & self._found).isdisjoint(needed)

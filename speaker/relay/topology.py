@@ -38,9 +38,10 @@ def link_of(segment: LocalSegment) -> Link:
 
 
 def node_segments(segments: Iterable[LocalSegment], nodes: Collection[NodeAddresses]) -> list[LocalSegment]:
-    """The segments on which some Node has an address, this one included. That leaves out the bridges of Pods.
+    """Return the segments on which some Node, including this one, has an address. That leaves out Pod bridges.
 
-    Those with the most such addresses come first. Of several interfaces in one subnet, only the one of `places` counts.
+    Segments with the most Node addresses come first. Of several interfaces in one subnet, only the one that `places`
+    uses for probes is included.
     """
     addresses = [address for node in nodes for address in node.addresses]
     segments = list(segments)
@@ -57,7 +58,7 @@ def node_segments(segments: Iterable[LocalSegment], nodes: Collection[NodeAddres
 
 
 def _by_preference(segments: Iterable[LocalSegment], listed: Container[Address]) -> list[LocalSegment]:
-    """If two interfaces have the same prefix, the one with the Node's address counts."""
+    """Sort segments so that, of two interfaces with the same prefix, the one with the Node's address comes first."""
     return sorted(segments, key=lambda segment: (segment.address.ip not in listed, segment.interface))
 
 
@@ -68,9 +69,9 @@ def _link_to(address: Address, ordered: Iterable[LocalSegment]) -> Link | None:
 def places(
     own: str, nodes: Mapping[str, NodeAddresses], segments: Collection[LocalSegment], members: Container[str]
 ) -> list[Place]:
-    """One address of every other Node on each link, or else its main address.
+    """Return where to probe each other Node: at one address on each shared link, or else at its main address.
 
-    A replaced machine may have the address of a Node that is still listed. Such an address belongs to the ring member.
+    A replacement machine may have the address of a Node that is still listed. Such an address goes to the ring member.
     """
     mine = nodes[own].addresses if own in nodes else frozenset()
     local = mine | {segment.address.ip for segment in segments}

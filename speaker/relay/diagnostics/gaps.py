@@ -1,4 +1,4 @@
-"""Why the relay cannot keep the connections to an address that this node announces. Pure, and it changes no rule."""
+"""Diagnoses why the relay could not preserve an address's open connections if the address moved. Pure."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ from speaker.status import Gap, UnprotectedStatus
 
 
 class Gaps:
-    """The gaps at one moment. Most addresses are alike, so each costs only a look-up. `versions` are those that are relayed."""
+    """A snapshot of the relay's gaps: the reasons why an address's connections would not survive a move.
+
+    Results are cached, because most addresses share them. `versions` are the IP versions that are relayed.
+    """
 
     def __init__(self, core: RelayCore, versions: Collection[int]) -> None:
         self._core = core
@@ -26,9 +29,10 @@ class Gaps:
     def of_owned(
         self, address: Address, interfaces: Collection[str], successor: str | None
     ) -> Iterator[UnprotectedStatus]:
-        """The gap of a layer 2 address on each of the announcing `interfaces` where clients are expected.
+        """Yield why the relay cannot protect a layer 2 address, for each interface on which clients are expected.
 
-        Those are the ones whose subnet contains it, or else all. `successor` would own it next.
+        Clients are expected on the announcing `interfaces` whose subnet contains the address, or else on all of them.
+        `successor` is the node that would own the address next.
         """
         grouped = self._core.interfaces(address) if address.version in self._versions else None
         if grouped is None:
@@ -47,7 +51,10 @@ class Gaps:
                 yield gap
 
     def of_routes(self, versions: Iterable[int]) -> Iterator[UnprotectedStatus]:
-        """The gap of all BGP addresses of each IP version. Their packets may arrive anywhere, so any neighbour will do."""
+        """Yield why the relay cannot protect the BGP addresses of each IP version.
+
+        Their packets may arrive on any interface, so a verified neighbour on any interface is enough.
+        """
         for version in versions:
             neighbours = [each for (_, of), found in self._on.items() if of == version for each in found]
             routed = (each for each in self._second.values() if each.version == version and each.has_router)
@@ -67,7 +74,10 @@ def _filtered(second: SecondNetwork | None) -> UnprotectedStatus | None:
 def _gap(
     neighbours: list[ProbedNeighbour], interface: str, version: int, successor: str | None
 ) -> UnprotectedStatus | None:
-    """A neighbour that is silent, or still being probed, proves nothing about the network."""
+    """Return why relaying cannot work: there is no neighbour, or relay probes fail on the successor or on all. Else None.
+
+    Neighbours that are unreachable, or have no probe result yet, show nothing about the network and are not blamed.
+    """
     if not neighbours:
         return UnprotectedStatus(Gap.NO_NEIGHBOUR, version, interface)
     failing = {each.node for each in neighbours if each.state is State.ALIVE}

@@ -9,19 +9,19 @@ from speaker.relay.resetting.resetcounts import DeathSummary
 
 
 def neighbour_line(change: NeighbourChanged) -> Line:
-    """The probes of another node's address have a new result."""
+    """Build the log line for a change in the probe state of another node's address."""
     fields = {"neighbour": change.node, "address": str(change.address), "state": str(change.state)}
     return Line("info", "relayNeighbour", {**fields})
 
 
 def restored_line(event: Restored) -> Line:
-    """The rules were written again."""
+    """Build the warning that another program deleted the relay's rules, and that they were written again."""
     message = f"another program deleted the relay's IPv{event.version} rules; they were written again"
     return Line("warning", "relayRestored", {"msg": message})
 
 
 def resets_line(summary: DeathSummary) -> Line:
-    """What became of a dead node's connections. The targets' counts include the `unanswered`."""
+    """Build the log line that counts a dead node's ended connections. The counts by target include the `unanswered`."""
     withheld = {"withheld": " ".join(sorted(summary.withheld))} if summary.withheld else {}
     fields: dict[str, str | int | None] = {
         "member": summary.node,
@@ -33,5 +33,5 @@ def resets_line(summary: DeathSummary) -> Line:
 
 
 def flows_line(event: FlowsDeleted) -> Line:
-    """Conntrack entries were deleted after a node's death."""
+    """Build the log line that counts the conntrack entries deleted after a node's death."""
     return Line("info", "relayFlowsDeleted", {"tcp": event.tcp, "udp": event.udp})

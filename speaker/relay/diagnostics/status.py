@@ -13,7 +13,10 @@ from speaker.status import ClientListStatus, RelayAddressStatus, RelayNeighbourS
 def of_shares(
     core: RelayCore, address: Address, cannot_spread: str
 ) -> tuple[dict[str, dict[str, float]], str]:
-    """An address's shares on each interface, and why it is not spread. `cannot_spread` is the node's reason."""
+    """Return each node's fraction of an address's new connections, by interface, and any reason why it is not spread.
+
+    `cannot_spread` is why this node cannot spread at all, or empty.
+    """
     if cannot_spread:
         return {}, cannot_spread
     shares = core.shares(address)
@@ -40,7 +43,7 @@ def of_address(
 
 
 def of_client_lists(core: RelayCore, usage: ClientListUsage) -> tuple[ClientListStatus, ...]:
-    """The lists that any namespace still uses."""
+    """Return the fill level of each client list (an nftables set of connections) that a namespace still uses."""
     return tuple(
         ClientListStatus(namespaces, each.version, each.clients, each.size, each.full)
         for each in usage.lists

@@ -1,1 +1,1 @@
-"""Turns decisions and verdicts into the entries of the relay's rules. Pure."""
+"""Turns election results and probe results into the entries of the relay's nftables rules. Pure."""

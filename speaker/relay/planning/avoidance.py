@@ -1,4 +1,4 @@
-"""Which endpoints to avoid or drop, and whose conntrack entries to delete. Pure."""
+"""Decides which endpoints on unreachable nodes get no new flows, and which conntrack entries to delete. Pure."""
 
 from __future__ import annotations
 
@@ -41,13 +41,13 @@ class User(msgspec.Struct, frozen=True, gc=False):
 
 
 Found: TypeAlias = Mapping[bytes, tuple[str, bool, bool]]
-"""The node of each avoided endpoint, whether it is dropped, and whether it is rejected, by its packed address."""
+"""Maps each avoided endpoint's packed address to (node, drop first packets, reset unknown TCP connections)."""
 
 _NOTHING: Final[tuple[str, Found]] = "", {}
 _NEW: Final = "", False, False
 _ANY: Final = "", True, True
 _FAMILIES: Final = {4: AF_INET, 16: AF_INET6}
-"""By the length of a packed address."""
+"""The socket address family for each length of a packed address."""
 
 
 def avoided_endpoints(
@@ -91,7 +91,7 @@ def avoided_endpoints(
 
 
 def _packed(text: str, family: int) -> bytes:
-    """Empty unless `text` is an address of this IP version. `ipaddress` is too slow for thousands of them at a verdict."""
+    """Pack an address, or return empty bytes if it is not of this family. `ipaddress` is too slow for thousands at once."""
     try:
         return inet_pton(family, text)
     except (OSError, ValueError):
@@ -99,21 +99,24 @@ def _packed(text: str, family: int) -> bytes:
 
 
 class Avoidance:
-    """The avoided endpoints of all addresses, and the entries that change them.
+    """Tracks each Service address's endpoints on unreachable nodes, and emits the rule changes that avoid them.
 
-    No entry is shared between two addresses: an EndpointSlice may list another namespace's Pod, and with any node.
+    No entry is shared between two addresses: an EndpointSlice may list another namespace's Pod, and claim any node for
+    it.
     """
 
     def __init__(self) -> None:
         self._by_address: dict[bytes, tuple[str, Found]] = {}
-        """The namespace for which an address's endpoints count, and those endpoints."""
+        """For each Service address: the namespace whose quota it uses, and its avoided endpoints."""
         self._counts: dict[str, int] = {}
         self._flows: dict[bytes, DeleteFlows] = {}
-        """By address and endpoint."""
+        """The pending conntrack deletions, keyed by the packed Service address followed by the packed endpoint."""
         self._removed: dict[bytes, dict[bytes, float]] = {}
-        """Until when each endpoint that a Service's address has lost stays avoided."""
+        """By Service address, the endpoints that have left their EndpointSlice, each with the time until which it is
+        avoided.
+        """
         self._expires: dict[bytes, float] = {}
-        """The earliest of those times for each address."""
+        """By Service address, the earliest time at which a removed endpoint stops being avoided."""
 
     def __len__(self) -> int:
         """The number of avoided endpoints. One that several addresses have counts once."""
@@ -142,14 +145,15 @@ class Avoidance:
         *,
         same_verdicts: bool = False,
     ) -> None:
-        """Bring an address up to date with the endpoints of its Services. Adds the changes of the rules to `commands`.
+        """Recompute an address's avoided endpoints, and append the rule changes to `commands`.
 
         New flows are steered away at once. Open ones are deleted or reset only once their node's grace period is over.
-        With `same_verdicts`, a further endpoint has just been listed. It has had no SYN yet, so it keeps its answered flows.
+        `same_verdicts` means that the probe results are unchanged, so any newly avoided endpoint has only just been
+        listed. It has had no SYN probe yet, so its established flows are kept.
         """
         former, before = self._by_address.pop(address, _NOTHING)
         after: Found = {}
-        # No namespace avoids a node that the default does not.
+        # Each namespace avoids a subset of the default's nodes, so an empty default means that nothing is avoided.
         if verdicts.default.avoided:
             after, living = avoided_endpoints(users, verdicts, _FAMILIES[len(address)])
             if before:
@@ -170,11 +174,11 @@ class Avoidance:
         self._change(address, before, after, commands, spare_new=same_verdicts)
 
     def expired(self, now: float) -> list[bytes]:
-        """The addresses for which `update` has another result by now."""
+        """Return the addresses that need an `update`, because a removed endpoint has been avoided for long enough."""
         return [address for address, until in self._expires.items() if until <= now]
 
     def next_deadline(self) -> float | None:
-        """When `expired` has an address."""
+        """The next time at which a removed endpoint stops being avoided, if any."""
         return min(self._expires.values(), default=None)
 
     def take_flows(self) -> list[DeleteFlows]:
@@ -194,7 +198,8 @@ class Avoidance:
                 entries.append(Dropped(address, endpoint, dropped))
             if rejected != was_rejected:
                 entries.append(Rejected(endpoint, rejected, address))
-            # A flow gains from a new choice only if that cannot be the same endpoint again.
+            # Deleting a flow makes kube-proxy pick again. That helps only once the dead endpoint is dropped, and cannot
+            # get it back.
             unreplied_udp = dropped and not was_dropped
             spared = spare_new if old is None else was_dropped and was_rejected
             every_flow = dropped and rejected and not spared
@@ -220,9 +225,10 @@ class Avoidance:
         verdicts: set[OwnVerdicts],
         now: float,
     ) -> Found:
-        """For PROXY_LAG_S, the former endpoints whose nodes are still avoided, unless a living Pod has their address.
+        """Return the endpoints that have left their EndpointSlice, but stay avoided for PROXY_LAG_S.
 
-        They are not dropped. After a quick reboot, the kubelet withdraws Pods that kube-proxy still takes for ready.
+        Their node must still be avoided, and no live Pod may have their address. Their packets are not dropped. This
+        covers a quick reboot, after which the kubelet withdraws Pods that kube-proxy still considers ready.
         """
         so_far = self._removed.pop(address, {})
         self._expires.pop(address, None)

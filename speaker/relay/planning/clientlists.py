@@ -1,4 +1,7 @@
-"""Gives each namespace a client list of its own, so that a flood fills no other's, and shares out their budget. Pure."""
+"""Assigns and sizes the client lists: the nftables sets that record other nodes' TCP connections. Pure.
+
+Each namespace gets its own list, so that a flood of connections cannot fill another namespace's.
+"""
 
 from __future__ import annotations
 
@@ -12,13 +15,14 @@ from announcer.relay.messages import CLIENT_LISTS, FULL_LIST_SIZE, ClientList, C
 from announcer.relay.probes import version_of
 
 BUDGET: Final = 2000
-"""The connections in all lists of a node, beside a kube-proxy that reads them. Each sync then takes about 0.1 s longer."""
+"""The total capacity of a node's client lists if kube-proxy reads them at each sync, which then takes 0.1 s longer."""
 
 
 class ClientLists:
-    """A list's number is a hash of its namespace, or the next free one. So it mostly stays through a speaker's restart.
+    """Assigns each namespace the number of a client list, an nftables set that records other nodes' connections.
 
-    Beyond CLIENT_LISTS namespaces, the further ones share lists.
+    The number is a hash of the namespace, or the next free number, so it usually survives a speaker's restart. Beyond
+    CLIENT_LISTS namespaces, lists are shared.
     """
 
     def __init__(self) -> None:
@@ -26,13 +30,13 @@ class ClientLists:
         self._uses: Counter[str] = Counter()
         self._numbers: dict[str, int] = {}
         self._lists: Counter[tuple[int, int]] = Counter()
-        """The addresses of each list, by IP version and number."""
+        """How many Service addresses use each client list, by IP version and list number."""
         self.has_budget: bool | None = None
-        """None while that is unknown."""
+        """Whether all client lists together are limited to BUDGET connections. None until that is known."""
         self._size: int | None = None
 
     def set_address(self, address: bytes, services: Iterable[str]) -> list[ClientList]:
-        """Set the keys of an address's Services. The first one's namespace counts. Returns the changes of the rules."""
+        """Assign an address to the client list of its first Service's namespace, and return the rule changes."""
         namespace, before = min(services, default="").partition("/")[0], self._namespaces.get(address, "")
         if namespace == before:
             return []
@@ -52,14 +56,14 @@ class ClientLists:
         return changes
 
     def take_size(self) -> list[ClientListSize]:
-        """The lists' size, if it has changed. They have equal shares of a budget."""
+        """Return the command that resizes the client lists, if their size has changed. A budget is split equally."""
         if self.has_budget is None or not self._lists:
             return []
         before, self._size = self._size, BUDGET // len(self._lists) if self.has_budget else FULL_LIST_SIZE
         return [] if self._size == before else [ClientListSize(self._size)]
 
     def namespaces_of(self, number: int) -> tuple[str, ...]:
-        """Those that use the lists with this number."""
+        """Return the namespaces that use the client list with this number."""
         return tuple(sorted(name for name, its in self._numbers.items() if its == number))
 
     def _release(self, address: bytes) -> int:

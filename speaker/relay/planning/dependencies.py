@@ -1,7 +1,7 @@
-"""The other nodes on which this node's handling of packets depends. A large cluster probes only those. Pure.
+"""Tracks the nodes that this node's packet handling depends on, to limit probing in a large cluster. Pure.
 
-Every node has a next hop for every address. But packets arrive only at the nodes that announce it, at the members of
-its relay group, and at the targets of spreading. Only there does the address count.
+Every node has a next hop for every address. But an address's packets arrive only at the nodes that announce it, at the
+members of its relay group, and at the targets of spreading. Only on those nodes does it create dependencies.
 """
 
 from __future__ import annotations
@@ -21,13 +21,16 @@ class _Entry(NamedTuple):
 
     shortlists: tuple[Shortlist, ...]
     peers: frozenset[str]
-    """The nodes with which this one exchanges its packets."""
+    """The nodes with which this node exchanges relayed packets for the address."""
     hosts: frozenset[str]
     """The nodes with endpoints that this node's kube-proxy may pick."""
 
 
 class Dependencies:
-    """Part of the planner, which fills it only once it is `enabled`."""
+    """Tracks the nodes with which this node exchanges relayed packets (peers), or whose Pods it may pick (hosts).
+
+    The planner fills it only once `enabled` is set.
+    """
 
     def __init__(self, view: DecisionView) -> None:
         self._view = view
@@ -37,7 +40,7 @@ class Dependencies:
         self._routed: set[Address] = set()
         self._spread_to_all: set[Address] = set()
         self.added: set[str] = set()
-        """The nodes that have become peers or hosts. The reader clears it."""
+        """The nodes that have newly become dependencies, and may need probing. `RelayCore` reads and clears the set."""
 
     def set_address(
         self,
@@ -46,7 +49,10 @@ class Dependencies:
         next_hops: Mapping[Shortlist, str | None],
         spread: SpreadRule | None,
     ) -> None:
-        """Replace what an address depends on. `next_hops` has its shortlist on each link, with this node's next hop."""
+        """Recompute the nodes that an address depends on.
+
+        `next_hops` maps each link's shortlist, the top candidates for the relay group, to this node's next hop.
+        """
         old, had_all = self._entries.pop(address, None), bool(self._spread_to_all)
         self._routed.discard(address)
         self._spread_to_all.discard(address)
@@ -59,15 +65,15 @@ class Dependencies:
             _subtract(self._hosts, old.hosts)
 
     def is_peer(self, node: str) -> bool:
-        """Whether this node exchanges packets with another, or will after a few failures."""
+        """Whether this node exchanges relayed packets with `node`, or would after a few other nodes fail."""
         return bool(self._spread_to_all) or node in self._peers
 
     def may_become_peer(self, node: str) -> bool:
-        """Whether a node that cannot relay so far would enter one of this node's shortlists."""
+        """Whether `node`, once verified, would be a top candidate for a relay group that this node uses."""
         return any(each.would_list(node) for entry in self._entries.values() for each in entry.shortlists)
 
     def is_host(self, node: str) -> bool:
-        """Whether this node's kube-proxy may send clients to a Pod on another node."""
+        """Whether this node's kube-proxy may send clients to a Pod on `node`."""
         return node in self._hosts
 
     @property
@@ -108,7 +114,7 @@ class Dependencies:
 
 
 def _targets(spread: SpreadRule | None) -> frozenset[str] | None:
-    """The nodes that may get a share of an address. None stands for all."""
+    """Return the nodes to which an address's connections may be spread. None means all nodes."""
     if spread is None:
         return frozenset()
     return spread.allowed if spread.pods is None else frozenset(each.node for each in spread.pods)

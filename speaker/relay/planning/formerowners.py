@@ -1,4 +1,4 @@
-"""Remembers the nodes from which an edit has taken an address, so that they stay in its relay group. Pure."""
+"""Keeps nodes in an address's relay group after a Service or configuration change has moved the address. Pure."""
 
 from __future__ import annotations
 
@@ -11,19 +11,22 @@ from speaker.relay.planning.spreading import LINGER_S
 
 
 class FormerOwners:
-    """Each node is remembered for LINGER_S, and at most LARGE for one address. Times are monotonic seconds."""
+    """The former owners of each address, which may still carry open connections. Times are monotonic seconds.
+
+    Each node is remembered for LINGER_S, and each address has at most LARGE of them.
+    """
 
     def __init__(self) -> None:
         self._nodes: dict[Address, tuple[str, ...]] = {}
         self._until: dict[tuple[Address, str], float] = {}
-        """The earliest first."""
+        """When each (address, former owner) pair expires, ordered from the earliest."""
 
     def of(self, address: Address) -> tuple[str, ...]:
         """The former owners of an address, the latest first."""
         return self._nodes.get(address, ())
 
     def add(self, address: Address, nodes: Iterable[str], now: float) -> None:
-        """These nodes may have connections to the address, and get no new ones."""
+        """Record nodes that get no new connections to the address, but may still have open ones."""
         for node in sorted(nodes):
             self._remove(address, node)
             for oldest in self.of(address)[LARGE - 1 :]:
@@ -32,12 +35,12 @@ class FormerOwners:
             self._until[address, node] = now + LINGER_S
 
     def forget(self, address: Address) -> None:
-        """No Service has the address any more."""
+        """Forget the former owners of an address that no Service has any more."""
         for node in self.of(address):
             self._remove(address, node)
 
     def expire(self, now: float) -> list[Address]:
-        """Forget the nodes whose time is over. Returns their addresses."""
+        """Forget the expired former owners, and return the affected Service addresses."""
         over = list(takewhile(lambda key: self._until[key] <= now, self._until))
         for address, node in over:
             self._remove(address, node)

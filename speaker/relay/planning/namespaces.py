@@ -1,4 +1,4 @@
-"""Plans the avoided endpoints of each address by the verdicts of its own namespace. Pure."""
+"""Plans which endpoints each Service address avoids, from the probe results of its own namespace. Pure."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from speaker.relay.probing.endpoints import endpoints_to_try, trusted_slices
 from speaker.relay.probing.podprobes import NamespaceVerdicts
 
 MAX_AN_ADDRESS: Final = 10_000
-"""The Services of a shared address are planned in one step. If they have more endpoints together, none is avoided."""
+"""If one address's Services have more endpoints than this, none is avoided, because they are planned in one step."""
 _AVOID_WORK: Final = 5
 _COPIES_A_UNIT: Final = 20
 
@@ -30,11 +30,14 @@ class _Address(msgspec.Struct, eq=False, gc=False):
     users: tuple[User, ...]
     work: int
     hosts: int
-    """The `_bits` of the nodes on which kube-proxy may pick an endpoint."""
+    """A Bloom filter (`_bits`) of the nodes on which kube-proxy may pick an endpoint."""
 
 
 class Namespaces:
-    """The inputs queue work, and `step` does it. Namespaces take turns, so a large one does not keep the others waiting."""
+    """Plans Pod avoidance for all Service addresses. New probe results queue work, which `step` performs.
+
+    Namespaces are served round-robin, so that a large one does not delay the others.
+    """
 
     def __init__(self, view: DecisionView) -> None:
         self._view = view
@@ -44,9 +47,9 @@ class Namespaces:
         self._by_namespace: dict[str, dict[_Address, None]] = {}
         self._queued: dict[str, dict[_Address, None]] = {}
         self._touched: dict[str, int] = {}
-        """The `_bits` of the nodes on which each namespace's endpoints may have changed."""
+        """For each namespace, a Bloom filter of the nodes on which its endpoints may have changed."""
         self._hosts: int | None = 0
-        """The `_bits` of all addresses. None if they must be joined again."""
+        """A cached Bloom filter of all nodes that have endpoints. None if it must be recomputed."""
 
     @property
     def pending(self) -> bool:
@@ -83,7 +86,7 @@ class Namespaces:
         return len(hosts) + count // _COPIES_A_UNIT
 
     def set_verdicts(self, verdicts: NamespaceVerdicts) -> None:
-        """Use the latest verdicts."""
+        """Store new probe results, and queue the addresses with endpoints on nodes whose result has changed."""
         before, self.verdicts = self.verdicts, verdicts
         if verdicts is before:
             return
@@ -95,7 +98,9 @@ class Namespaces:
                     self._queued.setdefault(namespace, {}).update(queued)
 
     def step(self, limit: int, commands: list[Command], now: float) -> int:
-        """Do about so much work. Adds the changes of the rules to `commands`, and returns the work done."""
+        """Replan queued addresses for about `limit` work units. Appends rule changes to `commands`; returns the units
+        used.
+        """
         work = 0
         while self._queued and work < limit:
             namespace = next(iter(self._queued))
@@ -110,7 +115,7 @@ class Namespaces:
         return work
 
     def take_touched(self, nodes: Iterable[str]) -> list[tuple[str, str]]:
-        """Each of these nodes with each namespace whose endpoints there may have changed since the last call."""
+        """Return the (node, namespace) pairs, among `nodes`, whose endpoints may have changed since the last call."""
         touched, self._touched = self._touched, {}
         bits = ((node, _bits([node])) for node in (nodes if touched else ()))
         return [
@@ -119,13 +124,13 @@ class Namespaces:
 
     @property
     def host_bits(self) -> int:
-        """A number that changes whenever `hosts_among` may give other nodes."""
+        """A Bloom filter of all nodes that have endpoints. It changes whenever the result of `hosts_among` may change."""
         if self._hosts is None:
             self._hosts = reduce(or_, (each.hosts for each in self._addresses.values()), 0)
         return self._hosts
 
     def hosts_among(self, nodes: Iterable[str]) -> frozenset[str]:
-        """Those of these nodes on which any namespace may have an endpoint."""
+        """Return the subset of `nodes` that may have an endpoint. False positives are possible."""
         bits = self.host_bits
         return frozenset(node for node in nodes if bits & _bits([node]))
 
@@ -141,7 +146,7 @@ class Namespaces:
         return (name for name, found in self._by_namespace.items() if any(each.hosts & bit for each in found))
 
     def endpoints_on(self, node: str, namespace: str) -> list[EndpointAddress] | None:
-        """A namespace's endpoints to try on a node. None if `on` does not give that namespace."""
+        """Return the namespace's endpoints to probe on a node, or None if the namespace certainly has none there."""
         bit, addresses = _bits([node]), self._by_namespace.get(namespace, ())
         if not any(each.hosts & bit for each in addresses):
             return None
@@ -163,7 +168,7 @@ class Namespaces:
 
 @lru_cache(maxsize=1024)
 def _interned(bits: int) -> int:
-    """Addresses with the same nodes share one number, which takes up to 96 bytes."""
+    """Intern a Bloom filter, so that addresses with the same nodes share one integer of up to 96 bytes."""
     return bits
 
 

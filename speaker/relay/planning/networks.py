@@ -1,7 +1,7 @@
-"""The links on which each address is relayed. Pure.
+"""Decides on which links (interface and IP version) each address is relayed. Pure.
 
-A *second network* is an interface on which clients arrive, but on which no Node lists an address. Its packets are
-relayed over the nodes' own segment: see docs/decisions/065-second-networks.md.
+A *secondary network* is an interface on which clients arrive, but on which no Node lists an address. Its packets are
+relayed over a *transit link* on the nodes' own segment: see docs/decisions/065-second-networks.md.
 """
 
 from __future__ import annotations
@@ -17,24 +17,28 @@ from speaker.relay.topology import Link, link_of
 
 
 class Networks:
-    """This node's links, and the addresses that use each second network."""
+    """This node's links (interface and IP version), and the Service addresses that use each secondary network."""
 
     def __init__(self, view: DecisionView) -> None:
         self._view = view
         self.segments: Collection[LocalSegment] = ()
         self.names: Mapping[int, str] = {}
-        """Of the interfaces, by index."""
+        """Interface names, by interface index."""
         self.unusable: Collection[Link] = ()
         """The links that cannot serve clients. Call `set_segments` after a change."""
         self._ports: dict[int, list[Port]] = {}
         self._addressed: Collection[str] = ()
-        """The interfaces with a subnet of either IP version. One that has only the other version is no spare port."""
+        """The interfaces that have an IPv4 or IPv6 subnet. They never count as spare, even for the IP version that they
+        lack.
+        """
         self._twins: Collection[Link] = ()
-        """Further interfaces in a subnet of the Nodes. The kernel answers ARP there too, so relayed packets may arrive."""
+        """The links in a subnet of the Nodes, including extra interfaces. All answer ARP, so relayed packets may arrive
+        there.
+        """
         self._used: Collection[LocalSegment] = ()
         self._node_links: list[Link] = []
         self._carriers: dict[Link, LocalSegment] = {}
-        """The segment that would carry the packets of each possible second network."""
+        """For each possible secondary network, the segment over which its packets would be relayed."""
         self._users: dict[Link, set[Address]] = {}
 
     def set_segments(
@@ -43,9 +47,10 @@ class Networks:
         used: Collection[LocalSegment],
         interfaces: Mapping[int, str],
     ) -> bool:
-        """Returns whether anything has changed. Then call `assign` for every address.
+        """Set this node's segments, and return whether anything changed. If so, call `assign` again for every address.
 
-        `used` are the segments of Nodes, the largest first. `interfaces` are those on which clients may arrive.
+        `used` are the segments with Node addresses, the largest first. `interfaces` are those on which clients may
+        arrive.
         """
         names = {each.interface: each.name for each in segments} | dict(interfaces)
         node_links = sorted(set(map(link_of, used)))
@@ -69,41 +74,46 @@ class Networks:
         return True
 
     def assign(self, address: Address, *, routed: bool, spread: bool) -> list[Link]:
-        """The address's links: the Nodes' segments that contain it, or else all of them, and its second networks."""
+        """Choose and return the links on which an address is relayed.
+
+        They are the Nodes' segments that contain the address (all of them if none does), plus its secondary networks.
+        """
         inside = {link_of(each) for each in self.segments if address in each.address.network}
         second = self._second_networks(address, routed=routed, spread=spread)
         self._set_users(address, second)
         own = [link for link in self._node_links if link.version == address.version]
-        # A protected next hop may bring a spread address's packets to any link of a node without an endpoint.
+        # An address that is routed and spread keeps all links: a floating next hop may bring its packets to any link of
+        # a node without an endpoint.
         if not (routed and spread) and not inside.isdisjoint(own):
             inside.update(link_of(self._carriers[link]) for link in second)
             own = [link for link in own if link in inside]
         return own + second
 
     def forget(self, address: Address) -> None:
-        """The address is not relayed."""
+        """Remove an address that is no longer relayed from all secondary networks."""
         self._set_users(address, ())
 
     @property
     def links(self) -> list[Link]:
-        """Those of the Nodes' segments, and the second networks in use."""
+        """All links on which packets are relayed: the Nodes' segments, and the secondary networks in use."""
         return [*self._node_links, *self._users]
 
     @property
     def paths(self) -> dict[Link, Link]:
-        """Each second network in use, with the link that carries its packets."""
+        """Maps each secondary network in use to the transit link over which its packets are relayed."""
         return {link: link_of(self._carriers[link]) for link in self._users}
 
     @property
     def entries(self) -> set[Segment]:
-        """What the rules need to know of `links`."""
+        """The `Segment` entries that enable relaying on each link in use."""
         own = {Segment(each.interface, each.address.ip.packed) for each in self._used}
         return own | {Segment(link.interface, self._carriers[link].address.ip.packed) for link in self._users}
 
     def client_of(self, link: Link) -> bytes:
-        """An address that other nodes route like a client of this second network, and that is none of their own.
+        """Return a source address with which probes can imitate a client of this secondary network.
 
-        That rules out the Services' addresses, because kube-proxy's IPVS mode gives them to every node.
+        It must not be local to any other node. That rules out Service addresses, which kube-proxy's IPVS mode assigns
+        to every node.
         """
         if own := self._addresses_on(link):
             return own[0].address.ip.packed
@@ -123,7 +133,11 @@ class Networks:
         )
 
     def _second_networks(self, address: Address, *, routed: bool, spread: bool) -> list[Link]:
-        """A spread address needs a map for each link, and those are few. So its spare ports are left out."""
+        """Return the secondary networks on which the address's packets may arrive.
+
+        For a spread address, spare interfaces without a subnet are left out, because each link uses one of the few
+        bucket maps.
+        """
         possible = [link for link in self._carriers if link.version == address.version]
         names: list[str] = []
         if possible and self._view.is_elected(address):

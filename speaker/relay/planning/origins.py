@@ -1,8 +1,8 @@
-"""The numbers by which a packet names the node where its search began, and the entries that lead it back. Pure.
+"""Numbers the nodes, so that a relayed packet whose connection no node has can return to its first node. Pure.
 
-A search ends elsewhere if its last node cannot relay to the first. That happens beside a speaker before 0.3.0,
-or if only some switch ports filter source addresses. A connection whose conntrack entry was lost is then reset,
-and a stale one may hang.
+The packet stays on the last node that it visits if that node cannot relay to the first. That happens with a speaker
+older than 0.3.0, or if only some switch ports filter source addresses. A connection whose conntrack entry was lost is
+then reset, and a stale one may hang.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ from speaker.relay.topology import Link
 
 
 def node_numbers(nodes: Iterable[str]) -> dict[str, int]:
-    """A different number for each node. It is a hash of the name, or the next free one, so it hardly ever changes.
+    """Assign each node a unique number: a hash of its name, or the next free number, so that it rarely changes.
 
-    Speakers of all releases must agree on it.
+    Speakers of all releases must compute the same numbers.
 
-    If two names have the same hash, the later one gets the next number. Until its speaker has listed the Nodes,
-    it uses the other node's number, so its searches end there.
+    If two names collide, the one that sorts later gets the next number. Until its speaker has listed the Nodes, it
+    uses the other node's number, so the packets that it relays return to that node.
     """
     taken: dict[int, str] = {}
     for node in sorted(set(nodes)):
@@ -33,14 +33,17 @@ def node_numbers(nodes: Iterable[str]) -> dict[str, int]:
 
 
 class Origins:
-    """Each input returns the changes of the rules. They begin with the number that this node has on its own."""
+    """Maintains the rule entries that map node numbers to addresses, by which relayed packets return to their origin.
+
+    Each setter returns the rule changes. Initially, this node has the number that it would get as the only node.
+    """
 
     def __init__(self, node: str) -> None:
         self._node = node
         self._numbers = node_numbers([node])
         self._proven: Mapping[Link, Mapping[str, bytes]] = {}
         self._written: dict[tuple[int, str], Origin] = {}
-        """By IP version and node."""
+        """The `Origin` entries that are in the rules, by IP version and node name."""
 
     def set_names(self, nodes: Iterable[str]) -> list[Origin | OwnNumber]:
         """Set the names of all Nodes."""
@@ -54,7 +57,7 @@ class Origins:
         return self._numbers.get(node) or node_numbers([node])[node]
 
     def set_proven(self, proven: Mapping[Link, Mapping[str, bytes]]) -> list[Origin]:
-        """Set the packed address of each proven neighbour. Of one on several links, the first link counts."""
+        """Set the verified neighbours' addresses, and return the rule changes. A node on several links uses the first."""
         before, self._proven = self._proven, proven
         pairs = ((before.get(link, {}), proven.get(link, {})) for link in before.keys() | proven.keys())
         return self._write(
@@ -62,7 +65,7 @@ class Origins:
         )
 
     def _write(self, nodes: Collection[str]) -> list[Origin]:
-        """Bring the entries of these nodes up to date."""
+        """Recompute the `Origin` entries of these nodes, and return the removals and additions."""
         before = {self._written.pop(key) for key in product((4, 6), nodes) if key in self._written}
         entries = {
             (link.version, node): Origin(self._numbers[node], self._proven[link][node])

@@ -1,6 +1,6 @@
-"""Turns the decisions and the neighbours' verdicts into changes of the relay's rules. Pure.
+"""Turns election results and probe results into changes of the relay's nftables rules. Pure.
 
-The work is done in slices of about 10 ms. An address's old entries stay until a Commit replaces them.
+The work is done in time slices of about 10 ms. An address's old entries stay until a Commit replaces them.
 """
 
 from __future__ import annotations
@@ -47,10 +47,12 @@ from speaker.relay.probing.verdicts import Verdicts
 from speaker.relay.topology import Link
 
 WORK_A_SLICE: Final = 10_000
-"""In units of one hash, which takes about a microsecond.
-With a much higher value, planning would delay the heartbeats."""
+"""The work budget of one planning step, in units of one hash computation (about a microsecond).
+
+With a much higher value, planning would delay the heartbeats.
+"""
 START_SLICES: Final = 40
-"""The first Commit waits for so many slices of spreading's maps. The other maps follow it."""
+"""The first Commit waits at most this many planning steps for spreading's bucket maps. The rest follow later."""
 _READ_WORK: Final = 40
 _VISIT_WORK: Final = 3
 _NOBODY: Final = frozenset[str]()
@@ -61,13 +63,13 @@ _Nodes: TypeAlias = tuple[str, ...] | frozenset[str]
 
 
 class Group(NamedTuple):
-    """An address's relay group on one interface, in the order of the visits, and the member to which this node relays."""
+    """An address's relay group on one interface, in the order in which a packet visits it, and this node's next hop."""
 
     interface: str
     members: tuple[str, ...]
     next_hop: str | None
     by_way_of: str = ""
-    """The interface that carries the packets, if this one is a second network."""
+    """If `interface` is a secondary network, the interface over which its packets are relayed."""
 
 
 class _Hop(msgspec.Struct, gc=False):
@@ -79,48 +81,54 @@ class _Hop(msgspec.Struct, gc=False):
     via: bytes | None = None
     large: bool = False
     before_loss: tuple[str, ...] = ()
-    """The group as it was, while one of its members is awaited."""
+    """The relay group from before a member became unreachable. It is kept while connections wait for that member."""
 
     def group(self) -> tuple[str, ...]:
-        """No node stands in for an awaited one, unless it is needed for the second choice. Its connections would be lost at the return."""
+        """Return the current relay group, without replacements for unreachable members that may still return.
+
+        A replacement's connections would be lost at that return. Replacements are used only if fewer than two members
+        remain, because Pod avoidance needs a second node.
+        """
         members = self.shortlist.group()
         return _without_stand_ins(members, self.before_loss) if self.before_loss else members
 
 
 class _Planned(msgspec.Struct, eq=False, gc=False):
-    """One address of a Service."""
+    """The planner's state for one Service address."""
 
     address: Address
     packed: bytes
     rule: GroupRule | None = None
     owner: str | None = None
     ending: frozenset[str] = _NOBODY
-    """The nodes whose connections end with their Pods."""
+    """The nodes whose Pods are terminating. Their connections end with the Pods, so they are not kept as former owners."""
     former_owners: tuple[str, ...] = ()
     hops: tuple[_Hop, ...] = ()
     awaited: frozenset[str] = _NOBODY
-    """The silent nodes for which its unknown connections wait."""
+    """The unreachable nodes that may still have connections to this address. Meanwhile, unknown connections are not
+    reset.
+    """
     single_datagram_ports: frozenset[int] = _NO_PORTS
 
 
 @dataclass(slots=True)
 class _Members:
-    """The nodes that can be in the groups of one link: the proven neighbours with their addresses, and this node."""
+    """The candidates for the relay groups of one link: this node, and the verified neighbours with their addresses."""
 
     nodes: frozenset[str]
     addresses: Mapping[str, bytes] = field(default_factory=dict)
     silent: frozenset[str] = _NOBODY
-    """The other nodes that are awaited."""
+    """The unreachable nodes, not in `nodes`, for whose return open connections are still waiting."""
 
 
 class Planner:
-    """Holds what the rules contain. The inputs only queue work; `step` does it."""
+    """Tracks the contents of the relay's rules, and computes their changes. Setters queue work, which `step` performs."""
 
     def __init__(self, view: DecisionView, *, client_lists: bool = True) -> None:
         self._view = view
         self.verdicts = Verdicts()
         self.maps_wait = False
-        """Whether to compute no map for now, except for the first Commit."""
+        """Whether to postpone computing spreading's bucket maps. It does not apply before the first Commit."""
         self.networks: Final = Networks(view)
         self._written_segments: set[Segment] = set()
         self._links: dict[Link, _Members] = {}
@@ -134,7 +142,10 @@ class Planner:
         self.dependencies: Final = Dependencies(view)
         self._lists_clients = client_lists
         self._unproven = _NOBODY
-        """The awaited nodes that were in no group. The relay cannot reach their connections, but a reset would end them."""
+        """The unreachable nodes that may still return, but were not verified neighbours and so were in no relay group.
+
+        The relay cannot reach their connections, but a reset would still end them.
+        """
         self._spreading = SpreadPlanner(view.node)
         self._spread_ports = SpreadPorts(view)
         self._targets = SpreadTargets(view)
@@ -151,11 +162,11 @@ class Planner:
     # Input
 
     def touch(self, addresses: Iterable[Address]) -> None:
-        """The Services of these addresses may have changed."""
+        """Queue these addresses for replanning, because their Services may have changed."""
         self._to_read.update(dict.fromkeys(addresses))
 
     def touch_routed(self) -> None:
-        """Other nodes may have BGP peers now."""
+        """Queue all BGP addresses for replanning, because the set of nodes with BGP peers may have changed."""
         self.touch(each.address for each in self._planned.values() if each.rule and each.rule.size == LARGE)
 
     def set_names(self, nodes: Iterable[str]) -> None:
@@ -163,43 +174,43 @@ class Planner:
         self._commands += self.origins.set_names(nodes)
 
     def track_dependencies(self) -> None:
-        """Keep `dependencies` up to date from now on. A small cluster does without that work."""
+        """Start tracking which nodes this node depends on. Only a large cluster needs that, to limit its probes."""
         if not self.dependencies.enabled:
             self.dependencies.enabled = True
             self.touch(self._planned)
 
     def set_uncounted(self, nodes: frozenset[str]) -> None:
-        """Set the nodes that do not count towards a group's size."""
+        """Set the nodes that are excluded from load balancing, and so do not count towards a relay group's size."""
         if nodes != self._uncounted:
             self._uncounted = nodes
             self._to_regroup = list(self._planned.values())
 
     def set_second_chance_only(self, versions: frozenset[int]) -> None:
-        """Set the IP versions for which no endpoint is avoided and nothing is spread."""
+        """Set the IP versions that get only connection relaying, without Pod avoidance or spreading."""
         if versions != self.second_chance_only:
             self.second_chance_only = versions
             self.touch(self._planned)
 
     def set_list_budget(self, *, limited: bool) -> None:
-        """Say whether the client lists must stay small."""
+        """Set whether the client lists (nftables sets of other nodes' connections) must stay small for kube-proxy's sake."""
         self.client_lists.has_budget = limited
         self._commands += self.client_lists.take_size()
 
     def set_time(self, now: float) -> None:
-        """Call it before `step`, and every few seconds."""
+        """Advance the clock, and queue the addresses with expired state. Call it before `step`, and every few seconds."""
         self._now = now
         self._spreading.set_time(now)
         self.touch(map(ip_address, self._avoidance.expired(now)))
         self.touch(self._former_owners.expire(now))
 
     def read_nodes(self) -> None:
-        """Other nodes may be eligible or in maintenance now. That matters only to spread addresses."""
+        """Re-read which nodes are eligible, in maintenance or cordoned, if any address is spread."""
         if self._spreading:
             view = self._view
             self._spreading.set_nodes(self._targets.nodes(), view.maintenance_nodes(), view.cordoned_nodes())
 
     def see(self, member: MemberView) -> None:
-        """Take note of a member of the ring."""
+        """Update the nodes that may get spread connections, after a ring member has changed."""
         if self._targets.see(member):
             self.read_nodes()
 
@@ -209,22 +220,24 @@ class Planner:
         used: Collection[LocalSegment],
         interfaces: Mapping[int, str],
     ) -> None:
-        """See `Networks.set_segments`."""
+        """Pass this node's segments to `Networks.set_segments`, and replan all addresses if anything has changed."""
         if self.networks.set_segments(segments, used, interfaces):
             self._settle_links()
             self.touch(self._view.in_use())
 
     def set_verdicts(self, verdicts: Verdicts) -> None:
-        """Use the latest verdicts."""
+        """Store new probe results, and queue the relay groups that they affect."""
         before, self.verdicts = self.verdicts, verdicts
         if verdicts is before:
             return
         self._settle_members()
         self._spreading.set_proven(verdicts.proven)
         self._commands += self.origins.set_proven(verdicts.proven)
-        # Even if no group changes: the speaker tells the ring of its proven neighbours when a Commit is applied.
+        # Commit even if no group changes: the speaker publishes its verified neighbours to the ring only after a
+        # Commit.
         self._uncommitted |= before.proven != verdicts.proven
-        # Closed entries with the same ports would keep a dead node's connections from their resets.
+        # When a dead node's grace period ends, delete closed conntrack entries. One with the same ports as a connection
+        # of that node would prevent its reset.
         self._delete_closed |= bool((before.in_grace - verdicts.in_grace) & verdicts.avoided)
         unproven = (verdicts.awaited - before.awaited).difference(*before.proven.values())
         self._unproven = self._unproven & verdicts.awaited | unproven
@@ -237,17 +250,17 @@ class Planner:
 
     @property
     def pending(self) -> bool:
-        """Whether `step` has work to do. The first maps do not count: they wait until a Commit is allowed."""
+        """Whether `step` has work to do. Bucket maps do not count before the first Commit, or while they are postponed."""
         return self._pending(maps=self.committed and not self.maps_wait)
 
     @property
     def behind(self) -> bool:
-        """Whether the rules still lack a part of the latest verdicts."""
+        """Whether some of the latest probe results have not been turned into rule changes yet."""
         return bool(self._to_regroup) or self.namespaces.pending
 
     @property
     def committed(self) -> bool:
-        """Whether the first state is complete and committed."""
+        """Whether the first Commit, which holds the complete initial state, has been issued."""
         return self._serial > 0
 
     def next_deadline(self) -> float | None:
@@ -255,14 +268,16 @@ class Planner:
         return self._avoidance.next_deadline()
 
     def step(self, *, may_commit: bool) -> list[Command]:
-        """Do one slice of the work, and return its entries. A Commit follows if no work is left.
+        """Do one time slice of planning, and return its commands, followed by a Commit if no work is left.
 
-        A verdict goes first, and does not wait for the addresses that are still to be read. All its groups change in one
-        Commit. Its avoided endpoints follow with a Commit for each slice, so that the kernel works while this plans.
-        The maps of spreading have a slice of their own, and a Commit follows each one. Only the first Commit waits for them.
+        New probe results have priority over changed Services. All relay groups that they affect change in one Commit.
+        The avoided endpoints follow with one Commit per step, so that the kernel applies them while planning
+        continues. Spreading's bucket maps have a separate work budget, and a Commit follows each finished map. Only
+        the first Commit waits for them.
         """
         work, paths = 0, self.networks.paths
-        # Hashing an address is slow, and a death regroups all of them.
+        # Skip the look-up per address if nothing is spread: hashing an address is slow, and a node's death regroups
+        # them all.
         any_spread = bool(self._spreading)
         while self._to_regroup and work < WORK_A_SLICE:
             planned = self._to_regroup.pop()
@@ -271,7 +286,7 @@ class Planner:
         urgent = self.committed and work > 0 and not self._to_regroup
         while self._to_read and work < WORK_A_SLICE and not urgent:
             work += self._read(self._to_read.popitem()[0])
-        # The first Commit waits for the proofs of second networks, and of newly needed nodes.
+        # The first Commit waits for the relay probes of new secondary networks, and of newly needed nodes.
         may_commit &= self.committed or (paths == self.networks.paths and not self.dependencies.added)
         if self.committed:
             urgent |= not self.maps_wait and self._spreading.step(WORK_A_SLICE) and not self._to_regroup
@@ -280,14 +295,15 @@ class Planner:
             self._start_slices += 1
             urgent = self._start_slices >= START_SLICES
         self._commands += [*self._spreading.take_commands(), *self.client_lists.take_size()]
-        # Only neighbours of one type share a frame. Entries of different types do not depend on each other.
+        # Sort by type, because only consecutive commands of one type share a message to the relay process. Entries of
+        # different types do not depend on each other.
         commands, self._commands = sorted(self._commands, key=_TYPE_NAME), []
         self._uncommitted |= bool(commands)
         if may_commit and self._uncommitted and (urgent or not self._pending(maps=not self.committed)):
             self._serial += 1
             self._uncommitted = False
             commands.append(Commit(self._serial, replace=self._serial == 1))
-        # All deletions share one pass over the conntrack table.
+        # Send the conntrack deletions together, after the last Commit, so that they share one pass over the table.
         if not (self._uncommitted or self.namespaces.pending):
             commands += self._avoidance.take_flows()
             if self._delete_closed:
@@ -296,7 +312,7 @@ class Planner:
         return commands
 
     def groups(self, address: Address) -> list[Group]:
-        """The address's group on each of its links."""
+        """Return the address's relay group on each of its links."""
         names = self.networks.names
         carriers = {link: names[carrier.interface] for link, carrier in self.networks.paths.items()}
         hops = self._planned[address].hops if address in self._planned else ()
@@ -325,16 +341,16 @@ class Planner:
         return {names[link.interface]: shares for link, shares in found.items() if link in self._links}
 
     def lacks_map(self, address: Address) -> bool:
-        """Whether the address asks for spreading, but is beyond the limit on maps."""
+        """Whether the address should be spread, but cannot get a bucket map because all MAX_MAPS are in use."""
         return self._spreading.lacks_map(address)
 
     def avoided(self, address: Address) -> list[AvoidedEndpoint]:
-        """The avoided endpoints of the address's Services."""
+        """Return the address's endpoints that get no new connections, because their node is unreachable."""
         return self._avoidance.describe(address.packed)
 
     @property
     def avoided_count(self) -> int:
-        """The number of avoided endpoints."""
+        """The number of endpoints that get no new connections, because their node is unreachable."""
         return len(self._avoidance)
 
     # Internals
@@ -371,7 +387,7 @@ class Planner:
         return links
 
     def _read(self, address: Address) -> int:
-        """Bring an address up to date with the decisions. Returns the work done."""
+        """Replan one address from its current Services and owner. Returns the work units used."""
         rule = self._view.group_rule(address)
         if any(address == each.address.ip for each in self.networks.segments):
             rule = None
@@ -413,7 +429,12 @@ class Planner:
             self.dependencies.set_address(address, planned.rule, next_hops, self._spreading.rule_of(address))
 
     def _set_rule(self, planned: _Planned, rule: GroupRule | None) -> None:
-        """Another rule means an edit. Under Local its move comes later, once the new endpoints are ready and warm."""
+        """Store the rule that selects an address's relay group, and remember former owners that may still have
+        connections.
+
+        A changed rule means that a Service or the configuration was edited. Under policy Local the address moves later
+        than the edit, once the new endpoints are ready and warmed up.
+        """
         address, before = planned.address, planned.rule
         if rule is None:
             self._former_owners.forget(address)
@@ -437,7 +458,7 @@ class Planner:
                 hop.shortlist = Shortlist(rule, former)
 
     def _left_behind(self, planned: _Planned, before: GroupRule, after: GroupRule) -> frozenset[str]:
-        """The nodes that got connections by BGP or by spreading, and that the search may miss after this edit."""
+        """Return the nodes that got connections by BGP or spreading, and that the new rule's relay group may not include."""
         groups = (hop.shortlist.group() for hop in planned.hops if before.size == LARGE)
         routed = before.candidates_among(_NOBODY.union(*groups))
         serving = routed | self._spreading.targets(planned.address)
@@ -504,12 +525,15 @@ class Planner:
 
 @lru_cache(maxsize=256)
 def _without_stand_ins(members: tuple[str, ...], before_loss: tuple[str, ...]) -> tuple[str, ...]:
-    """A small cluster has few different groups, and there a death changes that of every address."""
+    """Return the `members` that were in the group before a node was lost, or all `members` if fewer than two were.
+
+    Cached, because in a small cluster a node's death changes every address's group, and few groups are distinct.
+    """
     kept = tuple(filter(before_loss.__contains__, members))
     return kept if len(kept) > 1 else members
 
 
 @lru_cache(maxsize=256)
 def _among(silent: frozenset[str], nodes: _Nodes) -> frozenset[str]:
-    """The silent ones of these nodes. Thousands of addresses share one result."""
+    """Return the unreachable (`silent`) nodes among `nodes`. Cached, so that thousands of addresses share one set."""
     return silent.intersection(nodes)

@@ -1,7 +1,7 @@
-"""Keeps the maps of the spread addresses up to date, and turns them into entries of the relay's rules. Pure.
+"""Maintains the bucket maps, which assign a spread address's clients to nodes by hash, as rule entries. Pure.
 
-A map names neighbours by number. So a neighbour that is no longer proven gets no packet from the next Commit on, even
-while the maps are still being computed. Namespaces have equal shares of the maps, and take turns at having them computed.
+A map refers to neighbours by number. So a neighbour that is no longer verified gets no packet from the next Commit on,
+even while the maps are still being recomputed. Namespaces have equal quotas of maps, and are served round-robin.
 """
 
 from __future__ import annotations
@@ -29,14 +29,16 @@ from election.spread import Spread, SpreadRule
 from speaker.relay.topology import Link
 
 LINGER_S: Final = 3600.0
-"""How long open connections are still searched after an address has stopped being spread.
-Connections that last longer can be reset."""
+"""How long packets of open connections are still relayed to their node after an address has stopped being spread.
+
+Connections that last longer can be reset.
+"""
 _BUCKET_WORK: Final = 3
-"""In the planner's units, besides a quarter for each node."""
+"""The cost of computing one hash bucket, in the planner's work units. Each node adds a quarter of a unit."""
 
 
 class _Inputs(NamedTuple):
-    """All that a map's hops depend on. `numbers` lacks this node."""
+    """All inputs from which a bucket map is computed. `numbers` has the neighbours' numbers, and omits this node."""
 
     weights: Mapping[str, int]
     holders: Mapping[str, int]
@@ -44,19 +46,19 @@ class _Inputs(NamedTuple):
 
 
 class _Claim(IntEnum):
-    """A map's claim to a number. At the limit, a map takes the number of one with a weaker claim."""
+    """A bucket map's priority for one of the MAX_MAPS slots. At the limit, a map evicts one with a lower priority."""
 
     LINGERING = auto()
     SURPLUS = auto()
-    """It is beyond the share of each namespace that wants it."""
+    """The map exceeds the quota of every namespace that wants it."""
     OUTDATED = auto()
-    """An address uses it until a map within its namespace's share is ready."""
+    """An address still uses the map until its replacement, which is within the namespace's quota, is ready."""
     SHARE = auto()
 
 
 @dataclass(slots=True, eq=False)
 class _Map:
-    """The buckets of one rule on one link. `number` is 0 while the map is beyond the limit."""
+    """The bucket map of one spreading rule on one link. `number` is its slot in the rules, or 0 while it has none."""
 
     link: Link
     rule: SpreadRule
@@ -65,13 +67,13 @@ class _Map:
     namespaces: Counter[str] = field(default_factory=Counter)
     """How many addresses of `wanted_by` each namespace has."""
     used_by: set[Address] = field(default_factory=set)
-    """The addresses whose entries name it. An address keeps its map until the one that it wants is ready."""
+    """The addresses whose rule entries refer to this map. An address keeps its old map until the new one is ready."""
     ready: bool = False
-    """Whether `written` is for this rule."""
+    """Whether the map has been computed for `rule`. Until then, `written` may be inherited from the map that it replaces."""
     written: _Inputs | None = None
     computing: _Inputs | None = None
     hops: array[int] = field(default_factory=lambda: array("I"))
-    """Of the parts that are computed so far."""
+    """The packed next hops of the buckets that have been computed so far."""
 
 
 @dataclass(slots=True)
@@ -87,9 +89,10 @@ class _Spread:
 
 
 class SpreadPlanner:
-    """Part of the planner. The inputs queue work, `step` does it, and `take_commands` has the entries.
+    """Plans the rule entries that spread addresses' connections over several nodes.
 
-    The entries may be committed at any time.
+    Setters queue work, `step` performs it, and `take_commands` returns the entries, which may be committed at any
+    time.
     """
 
     def __init__(self, node: str) -> None:
@@ -101,24 +104,24 @@ class SpreadPlanner:
         self._turns = cycle(range(1, 2**HOP_BITS))
         self._addresses: dict[Address, _Spread] = {}
         self._lingering: dict[Address, float] = {}
-        """Until when, the earliest first."""
+        """For each address that is no longer spread, until when its open connections are relayed. The earliest is first."""
         self._maps: dict[tuple[Link, SpreadRule], _Map] = {}
         self._free = {version: list(range(MAX_MAPS, 0, -1)) for version in (4, 6)}
         self._numbered: dict[_Map, None] = {}
         self._waiting: dict[int, dict[_Map, None]] = {version: {} for version in self._free}
         self._contested: set[int] = set()
-        """The IP versions for which `step` has to decide which maps have a number."""
+        """The IP versions with more bucket maps than slots, for which `step` must decide which maps get one."""
         self._new: dict[_Map, None] = {}
         self._stale: dict[_Map, None] = {}
         self._current: _Map | None = None
         self._in_line: list[str] = []
-        """The namespaces that wait for a map to be computed. The last one has the current turn."""
+        """The round-robin queue of namespaces that wait for a map to be computed. The last one is being served."""
         self._commands: list[Command] = []
 
     # Input
 
     def set_time(self, now: float) -> None:
-        """Forget the addresses that have lingered long enough."""
+        """Advance the clock, and forget the addresses that stopped being spread more than LINGER_S ago."""
         self._now = now
         while self._lingering and next(iter(self._lingering.values())) <= now:
             self.set_address(next(iter(self._lingering)), (), None)
@@ -132,7 +135,7 @@ class SpreadPlanner:
             self._look_again()
 
     def set_proven(self, proven: Mapping[Link, Mapping[str, bytes]]) -> None:
-        """Set the packed address of each proven neighbour."""
+        """Set the packed address of each verified neighbour, and queue the bucket maps for recomputation."""
         if proven != self._proven:
             self._proven = proven
             self._number_neighbours()
@@ -145,7 +148,11 @@ class SpreadPlanner:
         how: Spread | None,
         other_ports: frozenset[OtherPort] = frozenset(),
     ) -> None:
-        """Say how an address is spread on its links. If it has links but is no longer spread, it lingers."""
+        """Set how an address is spread on its links.
+
+        If `how` becomes None while it has links, the address lingers: its maps stay for LINGER_S, for open
+        connections.
+        """
         known = self._addresses.get(address)
         if known is None:
             if how is None or not links:
@@ -179,11 +186,11 @@ class SpreadPlanner:
     # Results
 
     def __bool__(self) -> bool:
-        """Whether any address is spread, or lingers."""
+        """Whether any address is spread, or was within the last LINGER_S."""
         return bool(self._addresses)
 
     def __contains__(self, address: Address) -> bool:
-        """Whether this address is spread, or lingers."""
+        """Whether this address is spread, or was within the last LINGER_S."""
         return address in self._addresses
 
     @property
@@ -192,7 +199,7 @@ class SpreadPlanner:
         return bool(self._new or self._stale or self._contested or self._commands)
 
     def step(self, allowed: int) -> bool:
-        """Compute maps for about so much work. Returns whether one was finished."""
+        """Compute bucket maps for about `allowed` work units. Returns whether a map was finished."""
         work, finished = 0, False
         while self._contested:
             self._share_out(self._contested.pop())
@@ -220,7 +227,7 @@ class SpreadPlanner:
         return finished
 
     def take_commands(self) -> list[Command]:
-        """The entries since the last call."""
+        """Return the rule changes that have accumulated since the last call."""
         commands, self._commands = self._commands, []
         return commands
 
@@ -231,16 +238,16 @@ class SpreadPlanner:
         return {each.link: spread.shares(each.written.weights) for each in maps if each.written is not None}
 
     def rule_of(self, address: Address) -> SpreadRule | None:
-        """The rule of an address that is spread, or lingers."""
+        """Return the spreading rule of an address that is spread, or was within the last LINGER_S."""
         return self._addresses[address].how.rule if address in self._addresses else None
 
     def targets(self, address: Address) -> set[str]:
-        """The nodes that get a share of the address's new connections, or got one before it began to linger."""
+        """Return the nodes that get a share of the address's new connections, or did until spreading was turned off."""
         maps = self._addresses[address].used.values() if address in self._addresses else ()
         return {node for each in maps if each.written is not None for node in each.written.weights}
 
     def lacks_map(self, address: Address) -> bool:
-        """Whether the map that the address asks for is beyond the limit. It may still have an outdated one."""
+        """Whether a bucket map that the address needs has none of the MAX_MAPS slots. It may still use an outdated map."""
         known = self._addresses.get(address) if address not in self._lingering else None
         return known is not None and not all(each.number for each in known.wanted.values())
 
@@ -280,7 +287,7 @@ class SpreadPlanner:
         self._numbered[waiting] = self._new[waiting] = None
 
     def _admit_waiting(self) -> None:
-        """Give numbers to the waiting maps, if there are enough for all."""
+        """Give slots to the waiting bucket maps if there are enough for all. Otherwise leave the choice to `step`."""
         if not any(self._waiting.values()):
             return
         for outdated in [each for each in self._numbered if not each.wanted_by]:
@@ -299,7 +306,7 @@ class SpreadPlanner:
             self._write(address)
 
     def _share_out(self, version: int) -> None:
-        """Give numbers to the waiting maps with the strongest claims. Among equals, the oldest has or keeps one."""
+        """Give slots to the waiting bucket maps by priority, evicting lower priorities. The oldest map wins a tie."""
         claims = self._claims(version)
         weakest_last = sorted(
             (each for each in self._numbered if each.link.version == version),
@@ -316,7 +323,11 @@ class SpreadPlanner:
             self._admit(waiting)
 
     def _claims(self, version: int) -> Mapping[_Map, _Claim]:
-        """A namespace's share goes to the maps that have a number, then to those that wait, and last to those that linger."""
+        """Return each bucket map's priority for a slot.
+
+        A namespace's quota goes first to maps that have a slot, then to waiting maps, and last to the maps of
+        addresses that are no longer spread.
+        """
         wishes = [
             (address in self._lingering, wanted, known)
             for address, known in self._addresses.items()
@@ -338,7 +349,7 @@ class SpreadPlanner:
         return claims
 
     def _next_map(self) -> _Map | None:
-        """The map to compute. In each turn a namespace gets one, and its new maps go first."""
+        """Return the next bucket map to compute. Namespaces get one map each in rotation, new maps before stale ones."""
         if self._current in self._new or self._current in self._stale:
             return self._current
         first: dict[str, _Map] = {}
@@ -352,7 +363,10 @@ class SpreadPlanner:
         return self._current
 
     def _rewrite_in_place(self, outdated: _Map) -> None:
-        """If all its addresses wait for the same map, that takes over its number. Then only the differences are written."""
+        """Hand an outdated map's slot to its replacement, if all its addresses wait for the same one.
+
+        Only the differences between the two maps are then written.
+        """
         link = outdated.link
         successor = self._addresses[next(iter(outdated.used_by))].wanted[link]
         if successor.number or not outdated.used_by <= successor.wanted_by:
@@ -390,7 +404,10 @@ class SpreadPlanner:
         known.entries = entries
 
     def _number_neighbours(self) -> None:
-        """Numbers are given in turn, so that an outdated map does not name another node by a reused one."""
+        """Give each verified neighbour the number by which bucket maps refer to it.
+
+        Numbers are assigned cyclically, so that an outdated map does not reach the wrong node through a reused number.
+        """
         proven = self._proven if self._maps else {}
         wanted = {(link, node): via for link, nodes in proven.items() for node, via in nodes.items()}
         for key, neighbour in list(self._neighbours.items()):
@@ -414,7 +431,8 @@ class SpreadPlanner:
             *(node for node in self._proven.get(link, ()) if (link, node) in self._neighbours),
         }
         holders = spread.holders(wanted.rule, nodes)
-        # Without a node for new connections, open ones must still be found.
+        # If no node may take new connections, use those that may have open ones, so that their packets are still
+        # relayed.
         weights = (
             spread.weights(wanted.rule, nodes, self._eligible, self._maintenance, self._cordoned) or holders
         )
@@ -422,7 +440,7 @@ class SpreadPlanner:
         return _Inputs(weights, holders, numbers)
 
     def _compute_part(self, wanted: _Map, inputs: _Inputs) -> int:
-        """Returns the work done."""
+        """Compute the next batch of a map's buckets, and return the work units used."""
         size = spread.BUCKETS // spread.PARTS
         if not inputs.numbers:
             wanted.hops.extend([0] * size)

@@ -11,7 +11,7 @@ from election.spread import Spread
 from speaker.decide.readonly import DecisionView
 
 _PROTOCOLS: Final = {"TCP": 6, "UDP": 17}
-"""Those that are spread, with their numbers."""
+"""The protocols whose connections can be spread, with their IP protocol numbers."""
 
 
 class SpreadPorts:
@@ -24,7 +24,7 @@ class SpreadPorts:
     def read(
         self, address: Address, spread: Spread | None
     ) -> tuple[frozenset[OtherPort], list[ServicePort | PortsListed]]:
-        """The ports of the address's Services that are not spread, and the changes of the rules."""
+        """Update an address's port entries. Returns the ports of its Services that are not spread, and the rule changes."""
         others: set[OtherPort] = set()
         wanted: set[ServicePort | PortsListed] = set()
         before = self._written.pop(address, set()) if self._written else set()
@@ -34,7 +34,7 @@ class SpreadPorts:
                 service = self._view.services.get(key)
                 ports = service.spec.ports if service is not None else []
                 if len(ports) > MAX_PORTS:
-                    # A speaker does not hold the further ports, so any port may be open.
+                    # The speaker truncates such a long port list, so it must assume that any port may be open.
                     wanted.discard(PortsListed(address.packed))
                 for each in ports:
                     if each.protocol in _PROTOCOLS and 0 < each.port <= 0xFFFF:

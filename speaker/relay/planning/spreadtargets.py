@@ -1,7 +1,7 @@
 """Which nodes may get the new connections of spread addresses, provided that the relay reaches them. Pure.
 
-A node keeps its share while its speaker restarts, because its kernel goes on forwarding. Another share would move
-UDP flows to other Pods. The probes, and not the ring, take the share from a dead node.
+A node keeps its share while its speaker restarts, because its kernel keeps forwarding, and changing the shares would
+move UDP flows to other Pods. A dead node loses its share through failed probes, not through the ring.
 """
 
 from __future__ import annotations
@@ -12,14 +12,16 @@ from speaker.ring.members import seen
 
 
 class SpreadTargets:
-    """Remembers the members that said last that they may own no address."""
+    """Tracks which nodes may get spread connections. Remembers the members that last declared themselves ineligible."""
 
     def __init__(self, view: DecisionView) -> None:
         self._view = view
         self._ineligible: set[str] = set()
 
     def see(self, member: MemberView) -> bool:
-        """Take note of a member of the ring. Returns whether `nodes` may have changed."""
+        """Record whether a ring member is eligible to own addresses. Returns whether the result of `nodes` may have
+        changed.
+        """
         if not member.state.present or (seen(member) is None) == (member.name in self._ineligible):
             return False
         self._ineligible ^= {member.name}
@@ -27,7 +29,8 @@ class SpreadTargets:
         return True
 
     def nodes(self) -> frozenset[str]:
-        """The eligible nodes, and the others that lack only a speaker.
+        """Return the nodes that may get spread connections: the eligible ones, and those that lack only a running
+        speaker.
 
         A cordoned node needs its speaker, because the speaker's exit may be the start of a reboot.
         """

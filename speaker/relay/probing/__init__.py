@@ -1,1 +1,1 @@
-"""Probes the other nodes and their Pods, and reaches the verdicts on them. Sans-IO."""
+"""Probes the other nodes and their Pods, to find out which are reachable and which can relay. Sans-IO."""

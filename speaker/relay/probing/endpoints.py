@@ -1,4 +1,4 @@
-"""Which endpoints to try when their node does not answer pings. Pure."""
+"""Selects the endpoints to probe with TCP SYNs when their node does not answer pings. Pure."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from cluster.address import is_special
 from cluster.objects import MANAGED_BY, EndpointSlice, Service
 
 MAX_ENDPOINTS: Final = 16
-"""For each node and namespace. They are tried in turn until one answers."""
+"""The most endpoints to probe per node and namespace. They are tried one after another until one answers."""
 MAX_READ: Final = 5000
-"""So many endpoints of a namespace are searched for them."""
+"""The most endpoints of a namespace that are scanned when selecting the ones to probe."""
 CONTROLLER: Final = (MANAGED_BY, "endpointslice-controller.k8s.io")
 """The label of the slices that Kubernetes derives from Pods. Others may name any address, and a wrong node."""
 
@@ -25,7 +25,10 @@ class _Objects(Protocol):
 
 
 def trusted_slices(view: _Objects, keys: Iterable[str]) -> Iterator[EndpointSlice]:
-    """The first slices of those of these Services that have a selector. Kubernetes corrects no other slice with its label."""
+    """Yield the EndpointSlices of the Services in `keys` that have a selector, up to about MAX_READ endpoints.
+
+    Without a selector, Kubernetes does not correct a slice, even one that bears its controller's label.
+    """
     read = 0
     for key in keys:
         service = view.services.get(key)
@@ -36,10 +39,10 @@ def trusted_slices(view: _Objects, keys: Iterable[str]) -> Iterator[EndpointSlic
 
 
 def endpoints_to_try(node: str, slices: Iterable[EndpointSlice]) -> list[EndpointAddress]:
-    """The first few serving Pods on a node, each with a port that clients use, so that a NetworkPolicy admits it.
+    """Select a few serving Pods on a node to probe, each on a port that clients use, so that NetworkPolicies admit it.
 
-    A TCP port is preferred. The number of another port serves too, because a reset is an answer.
-    For the same reason, Pods that are not serving are tried if there is no other. They may still have connections.
+    A TCP port is preferred. Another protocol's port number works too, because a TCP reset counts as a reply. For the
+    same reason, Pods that are not serving are probed if there is no other. They may still have connections.
     """
     found: dict[str, int] = {}
     others: dict[str, int] = {}

@@ -1,7 +1,7 @@
-"""The grace period, for which open connections wait for a silent node: docs/decisions/089-one-grace-period.md. Pure.
+"""The grace period, during which an unreachable node's open connections are not reset. Pure.
 
-If a node is cut off every few seconds, its grace period hardly ever ends, and stale connections wait longer for
-their reset.
+If a node is cut off every few seconds, its grace period hardly ever ends, and stale connections wait longer for their
+reset. See docs/decisions/089-one-grace-period.md.
 """
 
 from __future__ import annotations
@@ -11,39 +11,49 @@ from dataclasses import dataclass
 from typing import Final
 
 DETECTION_S: Final = 0.5
-"""About this much of --connection-grace-period has passed when a node is found silent."""
+"""About this much of --connection-grace-period has already passed when a node is found unreachable."""
 RETURN_S: Final = 2.0
-"""The period ends this long after the node is proven again, when all other nodes have proven it too.
-With a lower value, it may end while another node cannot yet relay to that one."""
+"""The grace period ends this long after a returning node passes a relay probe, so that all nodes can verify it too.
+
+With a lower value, it may end while another node cannot yet relay to the returning one.
+"""
 LAST_MISSES: Final = 4
-"""The period ends with so many quick pings. With fewer, lost packets would hide a node that has just returned."""
+"""The number of rapid pings that must fail at the end of a grace period.
+
+With fewer, packet loss would hide a node that has just returned.
+"""
 LAST_PINGS_S: Final = 0.5
-"""They begin again if they take longer, because the node may have returned during a stall of this process."""
+"""The final pings of a grace period restart if they take longer than this.
+
+This process has then stalled, and the node may have returned meanwhile.
+"""
 
 
 @dataclass(slots=True)
 class Grace:
-    """The period of one address of a node. Times are monotonic seconds."""
+    """The grace period of one unreachable address of a node. Times are monotonic seconds."""
 
     until: float
-    """When the last pings begin."""
+    """When the grace period runs out, and the final pings begin that confirm the node is still unreachable."""
     awaited: bool
-    """The node may have connections, and may return. One that has never answered, or has shut down, is not awaited."""
+    """Whether the node may have open connections and may return. False if it never answered, or has shut down."""
     overdue: bool = False
-    """The time is over, but this node had no majority then. So it may be the one that is cut off."""
+    """The grace period ran out while this node reached no majority of nodes, so it may itself be the one that is cut off."""
     last_pings_at: float = -math.inf
     last_misses: int = 0
 
     def answered(self, now: float) -> None:
-        """The silent node has answered a ping. It gets the time to be proven."""
+        """Extend the grace period when the node answers a ping again, so that it has time to pass a relay probe."""
         self.until, self.overdue = max(self.until, now + RETURN_S), False
 
     def proven(self, now: float) -> None:
-        """The node has answered a proof."""
+        """Shorten the grace period to at most RETURN_S from now, because the node has passed a relay probe."""
         self.until = min(self.until, now + RETURN_S)
 
     def count_last_miss(self, now: float) -> bool:
-        """A ping has got no answer, and the time is over. Returns whether the last pings begin now."""
+        """Count an unanswered ping after the grace period has run out. Returns whether the series of final pings starts
+        now.
+        """
         begins = now > self.last_pings_at + LAST_PINGS_S
         if begins:
             self.last_pings_at = now

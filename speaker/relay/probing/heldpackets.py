@@ -1,7 +1,7 @@
-"""Tells a node that has lost its network from the last survivor, by whether packets of clients still arrive. Sans-IO.
+"""Distinguishes an isolated node from the last surviving node, by whether client packets still arrive. Sans-IO.
 
-Neither has a majority. The first must spare the other nodes' connections until its network returns. The second must not
-let their clients hang.
+Neither reaches a majority of nodes. An isolated node must not reset the other nodes' connections before its network
+returns. The last survivor must reset them, so that their clients do not hang.
 """
 
 from __future__ import annotations
@@ -11,7 +11,11 @@ from speaker.relay.probing.nodeprobes import SILENT_S, NodeProbes
 
 
 class HeldPackets:
-    """Reads the rules' counter of held packets while nodes are awaited without a majority. Times are monotonic seconds."""
+    """Detects whether clients still reach this node while it has no majority and waits for unreachable nodes.
+
+    It polls the counter of held packets: those of unknown connections that were dropped instead of reset. Times are
+    monotonic seconds.
+    """
 
     def __init__(self, node_probes: NodeProbes) -> None:
         self._node_probes = node_probes
@@ -19,7 +23,7 @@ class HeldPackets:
         self._count: int | None = None
 
     def handle_timer(self, now: float) -> list[ReadCounters]:
-        """The commands that are due."""
+        """Return a request for the rules' packet counters, if one is due."""
         verdicts = self._node_probes.verdicts()
         if verdicts.majority or not verdicts.awaited:
             self._read_at = self._count = None
@@ -29,7 +33,7 @@ class HeldPackets:
         return []
 
     def receive(self, count: int, now: float) -> None:
-        """The counter has this value."""
+        """Record the count of packets that were dropped instead of reset. An increase shows that clients still arrive."""
         if self._read_at is not None:
             if self._count is not None and count > self._count:
                 self._node_probes.clients_arrive(now)

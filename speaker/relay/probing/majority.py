@@ -1,6 +1,7 @@
-"""Whether this node reaches enough other nodes to end a connection: docs/decisions/089-one-grace-period.md. Pure.
+"""Decides whether this node reaches enough other nodes to be allowed to reset connections. Pure.
 
-A node that is cut off sees every other node die. So does one whose own firewall drops the probes, and still forwards.
+To an isolated node, every other node looks dead. The same holds for a node whose firewall drops the probes, but still
+forwards. See docs/decisions/089-one-grace-period.md.
 """
 
 from __future__ import annotations
@@ -10,17 +11,20 @@ from collections.abc import Collection
 from typing import Final, Protocol
 
 MISSES: Final = 3
-"""An address no longer counts as answering after so many pings. It is below the misses that make a node silent."""
+"""After this many missed pings, an address no longer counts towards the majority.
+
+It is fewer than the missed pings after which a node is declared unreachable.
+"""
 SAMPLE: Final = 20
 SAMPLE_ABSENT: Final = 3
 """In a large cluster, a node has a majority if at most SAMPLE_ABSENT nodes of its sample do not answer.
 For a node in an isolated quarter of the cluster, the probability of that is 3 in 100 million."""
 WIDE_SAMPLE: Final = 128
-"""If more are absent, half of this larger sample must answer."""
+"""The size of the larger sample that is used if over SAMPLE_ABSENT sampled nodes do not answer. Half of it must answer."""
 
 
 class Pinged(Protocol):
-    """One address of a node."""
+    """The ping history of one address of a node."""
 
     misses: int
     """The unanswered pings since `answered_at`."""
@@ -28,7 +32,7 @@ class Pinged(Protocol):
 
 
 def answers(addresses: Collection[Pinged], *, in_ring: bool, since: float = -math.inf) -> bool:
-    """Whether a node answers pings, and has done so from `since` on. The ring speaks for one that has never answered any."""
+    """Whether a node answers pings, most recently at or after `since`. True for a ring member that never answered any."""
     if in_ring and all(each.answered_at == -math.inf for each in addresses):
         return True
     return any(each.misses < MISSES and each.answered_at >= since for each in addresses)

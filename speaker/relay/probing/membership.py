@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 @dataclass(slots=True)
 class Membership:
-    """Sets of node names. `NodeProbes` keeps them up to date."""
+    """Node names, grouped by their state in the ring and by whether they have a speaker Pod. `NodeProbes` updates them."""
 
     ring: bool = False
     """Whether this speaker has a ring."""
@@ -24,7 +24,7 @@ class Membership:
         return self.speakers - self.present - self.lost
 
     def has_speaker(self, name: str) -> bool:
-        """Whether a node should run a speaker. Former members stand in for the speakers' Pods if none is known."""
+        """Whether a node should run a speaker. If no speaker Pod is known, former ring members are assumed to."""
         return name in self.present or name in (self.speakers or self.lost)
 
     def given_up(self, name: str) -> bool:
@@ -32,5 +32,5 @@ class Membership:
         return self.ring and name not in self.present and (name in self.lost or name in self.speakers)
 
     def without_speaker(self, name: str) -> bool:
-        """Whether the ring is on, but will never say anything about a node."""
+        """Whether the ring is enabled, but this node is no current or former member and has no speaker Pod."""
         return self.ring and name not in self.present and not self.given_up(name)

@@ -14,15 +14,18 @@ DELETED_S: Final = 300.0
 
 
 class NodeList:
-    """`node` is this node's name. Times are monotonic seconds."""
+    """The current and recently deleted Nodes, with the addresses at which to probe them.
+
+    `node` is this node's name. Times are monotonic seconds.
+    """
 
     def __init__(self, node: str) -> None:
         self._node = node
         self.current: Mapping[str, NodeAddresses] = {}
         self._deleted: dict[str, tuple[NodeAddresses, float]] = {}
-        """Each with the time at which it is forgotten, the earliest first."""
+        """The recently deleted Nodes, each with its addresses and the time at which it is forgotten, the earliest first."""
         self.places: dict[str, list[Place]] = {}
-        """By node, as of the last `locate`."""
+        """The addresses at which each node is probed, as computed by the last `locate`."""
         self.shared_addresses = False
         """Whether two Nodes list the same address. `locate` then depends on the ring's members."""
 
@@ -53,7 +56,7 @@ class NodeList:
     def locate(
         self, segments: Collection[LocalSegment], versions: Container[int], members: Container[str]
     ) -> None:
-        """Recompute `places` for this node's segments, with only the addresses of these IP versions."""
+        """Recompute the addresses at which each node is probed, from this node's segments and for these IP versions."""
         listed = {address for node in self.current.values() for address in node.addresses}
         self.shared_addresses = len(listed) < sum(len(node.addresses) for node in self.current.values())
         nodes = {name: node for name, (node, _) in self._deleted.items() if listed.isdisjoint(node.addresses)}
@@ -66,7 +69,10 @@ class NodeList:
                 self.places.setdefault(place.node, []).append(place)
 
     def _kept(self, found: Iterable[Place], segments: Collection[LocalSegment]) -> list[Place]:
-        """A Node keeps a shared address while its speaker restarts, unless the other Node's speaker has joined."""
+        """Return the addresses that two Nodes list, and that stay with their previous Node while its speaker restarts.
+
+        An address changes hands only when the other Node's speaker has joined the ring.
+        """
         taken = {place.address for place in found}
         holders = {place.node for place in chain(*self.places.values()) if place.address not in taken}
         before = places(self._node, self.current, segments, holders)

@@ -1,7 +1,7 @@
-"""Which node to probe when, and the verdicts: which neighbours can relay, and whose endpoints to avoid. Sans-IO.
+"""Schedules the probes of other nodes, and derives which neighbours can relay and whose Pods to avoid. Sans-IO.
 
-Verdicts count unanswered probes, never elapsed time. So a stall of this process cannot make a node silent.
-No Service has a say in them. speaker/relay/probing/podprobes.py adds what each namespace's own endpoints show.
+Results depend on counts of unanswered probes, never on elapsed time, so a stall of this process cannot make a node
+look unreachable. No Service influences them. podprobes.py adds the results for each namespace's own endpoints.
 """
 
 from __future__ import annotations
@@ -28,38 +28,53 @@ from speaker.relay.probing.voters import Voters
 from speaker.relay.topology import Link, NodeAddresses
 
 RETRY_S: Final = 0.02
-"""The interval between the first probes of a silence.
-A higher value delays every verdict. A lower one takes a shorter loss of packets for a death."""
+"""The interval between the first retries after an unanswered probe.
+
+A higher value delays failure detection. A lower one mistakes a shorter burst of packet loss for a dead node.
+"""
 QUICK_MISSES: Final = 5
-"""A node that the ring has lost, and that has not answered since, is silent after this many probes, RETRY_S apart."""
+"""A node that has dropped out of the ring, and has not answered since, is unreachable after this many missed pings."""
 PATIENT_MISSES: Final = 12
-"""Any other node is silent after this many, the later ones WATCH_S apart. A wrong verdict resets its connections."""
+"""The missed pings after which a node is unreachable, if the ring does not corroborate the failure.
+
+The later pings are WATCH_S apart. The number is high, because a false positive resets the node's connections.
+"""
 WATCH_S: Final = 0.1
-"""The interval for a node that answers but is not in the ring: nobody else would notice its death."""
+"""The ping interval for a node that answers but is not in the ring: nothing else would notice its death."""
 WATCHED_AT_FULL_RATE: Final = 10
 HOST_S: Final = 1.0
-"""The interval for a node that has no speaker, but endpoints. With more than BURST such addresses, it grows in proportion."""
+"""The ping interval for a node with endpoints but no speaker. Beyond BURST such addresses, it grows in proportion."""
 SILENT_S: Final = 0.5
-"""The interval for a silent node. It grows to STEADY_S."""
+"""The initial ping interval for an unreachable node. It backs off to STEADY_S."""
 SLOW_REPLY_S: Final = 0.4
-"""A majority that returns within this time was never away. Its replies only took longer than three quick pings."""
+"""Losing the majority of nodes for less than this is ignored: their replies were only slower than three rapid pings."""
 STEADY_S: Final = 10.0
-"""The interval for ring members, and for proofs.
-With a higher value, a neighbour that can no longer relay is noticed later. A lower one costs probes at rest."""
+"""The steady-state interval for pinging ring members, and for relay probes.
+
+With a higher value, a neighbour that can no longer relay is noticed later. A lower one costs more probes when idle.
+"""
 STEADY_AT_FULL_RATE: Final = 50
-"""With more addresses to probe, STEADY_S grows in proportion. So this bounds the rate of probes at rest."""
+"""Beyond this many probed addresses, the interval STEADY_S grows in proportion, which bounds the idle probe rate."""
 NO_RING_SHARE: Final = 0.1
-"""Without a ring, probes alone notice a death. Their interval is this share of the steady one."""
+"""Without a ring, only probes notice a dead node, so their interval is this fraction of the steady-state interval."""
 PROOF_RETRY_S: Final = 0.05
 PROOF_MISSES: Final = 5
-"""A neighbour is not proven after it has answered the echo, but not the proof, this many times in a row.
-With fewer, a few lost packets take a working neighbour out of the relay."""
+"""A neighbour is no longer verified after answering the ping, but not the relay probe, this many times in a row.
+
+With fewer, a few lost packets would take a working neighbour out of the relay.
+"""
 BACKOFF: Final = 0.25
 """The interval between failing probes, as a share of the time for which they have failed."""
 BOOT_S: Final = 60.0
-"""A silent node that answers again may have rebooted. Its endpoints stay avoided until it relays or joins, or this long."""
+"""How long the endpoints of a node that answers again stay avoided, because it may have rebooted.
+
+The wait ends early when the node passes a relay probe or joins the ring.
+"""
 REBOOT_S: Final = 10.0
-"""A node without a speaker cannot end that time early. So it gets none after a silence that is shorter than this."""
+"""A node without a speaker is assumed to have rebooted only if it was unreachable for at least this long.
+
+Its endpoints then stay avoided for all of BOOT_S, because it has no speaker to end that wait early.
+"""
 LATE_S: Final = 0.05
 """A timer that is later than this shows a stall. Replies may be waiting, so the probe gets more time."""
 BURST: Final = 32
@@ -72,10 +87,9 @@ _REPLY_WINDOW: Final = 64
 class NodeProbes:
     """Probes the other Nodes. Until `set_members` is called the ring counts as off, and no node is avoided.
 
-    `service_on` returns the address of any Service of a link.
-    `client_of` gives the source address for a second network's path proof.
-    `grace_s` is the grace period, from a node's last answer.
-    `needs` tells which nodes to probe in a large cluster.
+    `service_on` returns a Service address for the relay probes of a link. `client_of` returns the source address for a
+    secondary network's path probe. `grace_s` is the grace period, measured from a node's last reply. `needs` selects
+    the nodes to probe in a large cluster.
     """
 
     def __init__(
@@ -87,7 +101,7 @@ class NodeProbes:
         needs: Needs | None = None,
     ) -> None:
         self.spared_s: Final = grace_s - DETECTION_S
-        """What is left of the grace period when a node is found silent."""
+        """The part of the grace period that remains when a node is found unreachable."""
         self._client_of = client_of
         self._service_on = service_on
         self._unpinged: Mapping[str, bytes] | None = None
@@ -99,10 +113,10 @@ class NodeProbes:
         self._minority_at = self._majority_at = -math.inf
         self._pinged_all = -math.inf
         self._clients_since = math.inf
-        """Since when clients reach this node, although it has no majority."""
+        """Since when client packets have arrived although this node reaches no majority of nodes. Infinite otherwise."""
         self._hosts: frozenset[str] = frozenset()
         self._host_addresses: int | None = None
-        """How many addresses get the interval HOST_S. None if they must be counted again."""
+        """The cached number of probed addresses on nodes with endpoints but no speaker. None if it must be recounted."""
         self._next_burst = -math.inf
         self._verdicts: Verdicts | None = None
         self._outputs: list[Probe | NeighbourChanged] = []
@@ -121,7 +135,7 @@ class NodeProbes:
         self.table.rebuild(now)
 
     def set_paths(self, paths: Mapping[Link, Link], now: float) -> None:
-        """Set the second networks, each with the link that would carry its packets."""
+        """Set the secondary networks, each with the transit link over which its packets would be relayed."""
         if paths != self.table.paths:
             self.table.paths = paths
             self.table.rebuild(now)
@@ -160,7 +174,7 @@ class NodeProbes:
             self.table.rebuild(now)
 
     def member_changed(self, name: str, state: MemberState, now: float) -> None:
-        """A member joined, changed, is suspected or is lost. It is probed at once."""
+        """Record a ring member's new state, and probe it at once."""
         moved = state.present != (name in self._members.present)
         self._verdicts, self._recount, self._host_addresses = None, True, None
         if state.present:
@@ -187,7 +201,7 @@ class NodeProbes:
         self.doubt(name, now)
 
     def doubt(self, name: str, now: float) -> None:
-        """A member has missed a heartbeat. It is probed at once."""
+        """Probe a node as soon as possible, for example because it has missed a heartbeat."""
         for target in self.table.by_node.get(name, ()):
             target.due = min(target.due, max(now, target.sent + RETRY_S))
 
@@ -200,18 +214,21 @@ class NodeProbes:
                     self.doubt(name, now)
 
     def clients_arrive(self, now: float) -> None:
-        """Packets of clients have waited for a node. If no majority follows in a grace period, this node is the last survivor."""
+        """Record that client packets still arrive while this node reaches no majority of nodes.
+
+        If no majority returns within a grace period, this node considers itself the last survivor.
+        """
         if not self._majority:
             self._clients_since = min(self._clients_since, now)
 
     def set_forwarding(self, name: str, *, forwards: bool) -> None:
-        """Set whether any endpoint on a node answers. That changes what is shown, and no verdict."""
+        """Set whether any endpoint on a node answers SYNs. This affects only the reported state, not the rules."""
         (self._forwarding.add if forwards else self._forwarding.discard)(name)
         for target in self.table.by_node.get(name, ()):
             self._show(target)
 
     def retry_proofs(self, now: float) -> None:
-        """Restart the backoff of the neighbours that are not proven. They may have just written their rules."""
+        """Restart the relay probes' backoff for unverified neighbours, which may have just written their rules."""
         for target in self.table.by_address.values():
             if target.state is State.ALIVE and target.place.link is not None:
                 target.failing_since = now
@@ -219,7 +236,7 @@ class NodeProbes:
                 target.due = min(target.due, target.proof_due)
 
     def receive_reply(self, reply: Probe, now: float) -> None:
-        """A probe was answered."""
+        """Update a node's state after its reply to a ping or relay probe, and schedule its next probe."""
         target = self.table.by_address.get(reply.address)
         if target is None or (target.sequence - reply.sequence) & 0xFFFF >= _REPLY_WINDOW:
             return
@@ -299,7 +316,7 @@ class NodeProbes:
 
     @property
     def settled(self) -> bool:
-        """Whether every neighbour on a segment has its verdicts."""
+        """Whether every neighbour on a local segment has a result for each of its probes."""
         return not any(
             each.state is State.PROBING
             or each.assumed
@@ -310,7 +327,7 @@ class NodeProbes:
 
     @property
     def verdict_is_near(self) -> bool:
-        """Whether a node that the ring has lost is still proven, but has not answered since."""
+        """Whether a verified neighbour has dropped out of the ring and not answered since, so its failure is imminent."""
         targets = (
             each
             for name in self.table.by_node.keys() & self._members.lost
@@ -319,7 +336,10 @@ class NodeProbes:
         return any(each.state is State.PROVEN and not each.outlives_speaker for each in targets)
 
     def unpinged(self) -> Mapping[str, bytes]:
-        """The nodes that have missed their latest ping on every address, each with one. The same object until that may change."""
+        """Return the nodes that missed their latest ping on every address, each with one of its packed addresses.
+
+        The same object is returned until the result may have changed.
+        """
         if self._unpinged is None:
             self._unpinged = {
                 name: targets[0].place.address.packed
@@ -329,7 +349,7 @@ class NodeProbes:
         return self._unpinged
 
     def has_majority(self, since: float = -math.inf) -> bool:
-        """Whether at least half of the speakers' nodes answer, and have done so from `since` on. `ping_all` asks them."""
+        """Whether at least half of the speakers' nodes have answered at or after `since`. `ping_all` gets fresh replies."""
         return self._voters.have_majority(since)
 
     def given_up(self, name: str) -> bool:
@@ -337,17 +357,20 @@ class NodeProbes:
         return self._members.given_up(name)
 
     def watches(self, name: str) -> bool:
-        """Whether silence alone makes a node avoided. One without a speaker must have answered, or it may just drop pings."""
+        """Whether a node is outside the ring, so that failed pings alone make the relay avoid its endpoints.
+
+        A node without a speaker must have answered before, because it may simply drop all pings.
+        """
         if self._members.without_speaker(name):
             return any(each.answered for each in self.table.by_node.get(name, ()))
         return self.given_up(name)
 
     def steady_s(self) -> float:
-        """The interval for a node that is in order."""
+        """The probe interval for a healthy node. It grows with the number of probed addresses."""
         return STEADY_S * max(1.0, len(self.table.by_address) / STEADY_AT_FULL_RATE)
 
     def verdicts(self) -> Verdicts:
-        """The current verdicts. It is the same object while nothing has changed."""
+        """Return the current probe results. The same object is returned while nothing has changed."""
         if self._verdicts is None:
             proven, filtering = proven_neighbours(
                 self.table.by_address.values(),
@@ -397,12 +420,17 @@ class NodeProbes:
     def _may_have_rebooted(self, target: Target, now: float) -> bool:
         if not self._members.without_speaker(target.place.node):
             return self.given_up(target.place.node)
-        # Without a majority, the silence may have been this node's own.
+        # Count the outage only since this node regained its majority. Before that, this node may have been the isolated
+        # one.
         since = max(target.down_since, self._majority_at)
         return self.watches(target.place.node) and self._majority and now >= since + REBOOT_S
 
     def _follow_majority(self, now: float) -> None:
-        """When this node's network returns, the others answer one after the other. The later ones need a grace period then."""
+        """Re-evaluate whether this node reaches a majority, and restart the grace periods when it regains one.
+
+        After this node's network returns, the others answer one by one, and the later ones must not be treated as
+        dead.
+        """
         if not self._recount:
             return
         if self._voters.resize(now):
@@ -425,7 +453,7 @@ class NodeProbes:
         target.grace = Grace(now + self.spared_s - LAST_MISSES * RETRY_S, awaited)
 
     def _follow_grace(self, target: Target, grace: Grace, now: float) -> None:
-        """Call it before each probe, once the time is over."""
+        """Decide whether a grace period that has run out may end now. Call it before each probe from then on."""
         if target.state is not State.SILENT:
             ends = not target.misses
         elif grace.overdue:
@@ -462,7 +490,8 @@ class NodeProbes:
             target.misses += 1
             if target.misses == 1:
                 self._unpinged = None
-            # By the time of its verdict, the others have then missed enough pings if this node is the one that is cut off.
+            # Ping all nodes now. If this node is the isolated one, it will have lost its majority by the time that the
+            # target is declared unreachable.
             if target.misses == QUICK_MISSES - majority.MISSES and not self._members.without_speaker(
                 target.place.node
             ):
@@ -502,7 +531,8 @@ class NodeProbes:
         address = target.place.address.packed
         target.sequence = (target.sequence + 1) & 0xFFFF
         silent, link = target.state is State.SILENT, target.place.link
-        # A proof bypasses the neighbour's input firewall, so its answer shows a living node whose pings get lost.
+        # After a lost ping, also send a relay probe. It bypasses the neighbour's input firewall, so its reply shows
+        # that the node is alive.
         confirms = target.echo_lost and target.state is not State.ALIVE
         target.proof_pending = link is not None and (confirms or self._proof_due(target) <= now)
         target.sent, target.excused = now, False
@@ -531,7 +561,7 @@ class NodeProbes:
         return min(max(least_s, (target.sent - target.failing_since) * BACKOFF), self.steady_s())
 
     def _next_round(self, after: float) -> float:
-        """The last round within the steady interval. The probes of a round share one wakeup."""
+        """Return the time of the last probe round within one steady-state interval. Rounds let probes share a wakeup."""
         rounds = math.ceil(self.steady_s() / STEADY_S)
         gap_s = self.steady_s() / rounds
         return (math.floor(round(after / gap_s, 6)) + rounds) * gap_s

@@ -1,7 +1,7 @@
-"""Whether one neighbour accepts the packets of clients on second networks. Sans-IO.
+"""Tracks whether one neighbour accepts relayed packets from clients on secondary networks. Sans-IO.
 
-A path proof stands for clients inside the second network. It misses a strict filter that drops only those behind a
-router there, unless the default route uses that router.
+A path probe imitates a client inside the secondary network. It does not detect a strict `rp_filter` that drops only
+the clients behind a router there, unless the default route uses that router.
 """
 
 from __future__ import annotations
@@ -12,36 +12,39 @@ from typing import Final
 from speaker.relay.topology import Link
 
 MISSES: Final = 5
-"""A path fails after the neighbour has answered the usual proof, but not this one, so many times in a row."""
+"""A secondary network fails after a neighbour answers the relay probe, but not its path probe, this often in a row."""
 
 
 class PathProofs:
-    """The verdict for each second network. Its proof goes out with each usual one."""
+    """One neighbour's path probe results: whether it accepts relayed packets from each secondary network.
+
+    Path probes are sent together with each ordinary relay probe.
+    """
 
     __slots__ = ("_misses", "_pending", "works")
 
     def __init__(self) -> None:
         self.works: dict[Link, bool | None] = {}
-        """None before the first verdict."""
+        """Whether the neighbour accepts each secondary network's packets. None until there is a result."""
         self._pending: set[Link] = set()
         self._misses = 0
 
     def set_links(self, links: Collection[Link]) -> None:
-        """Set the second networks whose packets would go to this neighbour's address."""
+        """Set the secondary networks whose packets would be relayed to this neighbour's address."""
         self.works = {link: self.works.get(link) for link in links}
         self._pending.intersection_update(links)
 
     @property
     def undecided(self) -> bool:
-        """Whether the proofs should be repeated soon."""
+        """Whether to probe again soon: a secondary network has no result yet, or a working one has an unanswered probe."""
         return None in self.works.values() or any(self.works[link] for link in self._pending)
 
     def sent(self) -> None:
-        """All proofs have gone out."""
+        """Record that a probe has been sent for every secondary network."""
         self._pending = set(self.works)
 
     def answered(self, links: Iterable[Link]) -> bool:
-        """Returns whether a verdict has changed."""
+        """Record that the probes of these secondary networks were answered. Returns whether a result has changed."""
         found = self.works.keys() & links
         changed = not all(self.works[link] for link in found)
         self.works.update(dict.fromkeys(found, True))
@@ -51,7 +54,10 @@ class PathProofs:
         return changed
 
     def count_misses(self) -> bool:
-        """The usual proof was answered, and the next is due. Returns whether a verdict has changed."""
+        """Count the secondary networks' unanswered probes, and return whether a result has changed.
+
+        Call it when the next probe is due, if the ordinary relay probe was answered.
+        """
         missed = [link for link in self._pending if self.works[link] is not False]
         self._misses += bool(missed)
         if self._misses < MISSES:

@@ -1,7 +1,8 @@
-"""Whether a node that does not answer pings still forwards to its Pods, by TCP SYNs to them. Sans-IO.
+"""Tests with TCP SYNs whether a node that does not answer pings still forwards to its Pods. Sans-IO.
 
-A firewall may drop the ring and ping, and still forward. But a namespace decides whether its Pods answer, and may even forge
-them. So each namespace has its own witness on such a node, and its own verdicts: docs/decisions/073-verdicts-by-namespace.md.
+A firewall may drop the ring's packets and pings, and still forward. But a namespace controls whether its Pods answer,
+and may even forge endpoints. So each namespace is probed separately, and its results apply only to its own Services:
+docs/decisions/073-verdicts-by-namespace.md.
 """
 
 from __future__ import annotations
@@ -29,77 +30,87 @@ from speaker.relay.probing.nodeprobes import (
 from speaker.relay.probing.verdicts import Verdicts
 
 ENDPOINT_MISSES: Final = 3
-"""Packets are dropped only after so many SYNs to endpoints. They begin with the second ping, so it is below QUICK_MISSES."""
+"""The number of SYN probes that must go unanswered before packets to a node's endpoints are dropped.
+
+It is below QUICK_MISSES, because the SYNs begin only with the second ping.
+"""
 SYNS_A_ROUND: Final = 32
-"""The most SYNs in RETRY_S, to all nodes together. Further witnesses wait for their turn, so their verdicts come later."""
+"""The most SYN probes per RETRY_S, to all nodes together. Further probes are queued, which delays their results."""
 AT_FULL_RATE: Final = 16
-"""With more witnesses on a node, the intervals from SILENT_S on grow in proportion."""
+"""If more namespaces than this are probed on one node, SYN intervals of SILENT_S and above grow in proportion."""
 
 
 class OwnVerdicts(NamedTuple):
-    """What holds for the Services of one namespace."""
+    """The probe results that apply to the Services of one namespace, as sets of node names."""
 
     avoided: frozenset[str] = frozenset()
-    """The nodes that `Verdicts` avoids, except those on which an endpoint of this namespace answers."""
+    """The nodes whose Pods get no new connections: `Verdicts.avoided`, except where this namespace's endpoints answer."""
     dead: frozenset[str] = frozenset()
-    """Those of them that have answered before, and are silent now, as are its endpoints. Empty without a majority."""
-    in_grace: frozenset[str] = frozenset()
-    """The avoided nodes whose grace period runs, or that of their endpoints. It never ends for a node without a speaker."""
-    disputed: frozenset[str] = frozenset()
-    """The dead nodes that have no speaker, or on which another namespace's endpoint answers.
+    """The avoided nodes that once answered, but now answer neither pings nor SYNs to this namespace's endpoints.
 
-    A NetworkPolicy may drop SYNs and admit UDP.
+    Empty while this node reaches no majority of nodes.
+    """
+    in_grace: frozenset[str] = frozenset()
+    """The avoided nodes that are in a grace period, their own or their endpoints'. Nodes without a speaker always are."""
+    disputed: frozenset[str] = frozenset()
+    """The dead nodes whose failure is uncertain: they have no speaker, or another namespace's endpoint answers there.
+
+    They may still serve UDP, because a NetworkPolicy can drop the SYN probes and admit UDP.
     """
 
 
 class NamespaceVerdicts(NamedTuple):
-    """`default` is for the namespaces that have no witness on an avoided node."""
+    """The probe results by namespace. `default` applies to namespaces that are not probed on any avoided node."""
 
     default: OwnVerdicts = OwnVerdicts()
     own: Mapping[str, OwnVerdicts] = MappingProxyType({})
 
     def of(self, namespace: str) -> OwnVerdicts:
-        """The verdicts of any namespace."""
+        """Return a namespace's own probe results, or else the default ones."""
         return self.own.get(namespace, self.default)
 
 
 @dataclass(slots=True, eq=False)
 class _Witness:
-    """The SYNs to one namespace's endpoints on one node."""
+    """The state of the SYN probes to one namespace's endpoints on one node."""
 
     number: int
-    """The `sequence` of its probes. Two namespaces may list the same endpoint."""
+    """The ID, sent as `Probe.sequence`, by which replies are matched. Two namespaces may list the same endpoint."""
     node: str
     namespace: str
     endpoints: Sequence[EndpointAddress] | None = None
     outdated: bool = True
-    """The endpoints are read again before the next SYN."""
+    """Whether `endpoints` must be read again before the next SYN probe."""
     due: float = math.inf
     sent: float = -math.inf
     failing_since: float = 0.0
     pending: bool = False
     excused: bool = False
-    """The pending SYN has had more time after a stall."""
+    """Whether the pending SYN's timeout was already extended once, because this process stalled."""
     misses: int = 0
     missed: set[EndpointAddress] = field(default_factory=set)
-    """The endpoints that those SYNs went to."""
+    """The endpoints that have left a SYN probe unanswered since the last reply."""
     turn: int = 0
-    """Selects the endpoint. It moves on after a miss."""
+    """The index, modulo their number, of the endpoint to probe next. It advances after each unanswered SYN."""
     heard: EndpointAddress | None = None
     """The endpoint that has answered last."""
     answers: bool = False
     outlives_speaker: bool = False
-    """It has answered since the ring gave up its node."""
+    """Whether an endpoint has answered since its node dropped out of the ring."""
     grace_until: float | None = None
     booting_until: float = -math.inf
-    """A silent node may have rebooted, and its kernel or another Pod may answer for the endpoint. It stays avoided so long."""
+    """Until when the endpoints stay avoided although they answer again.
+
+    Their node may have rebooted, so the reply may come from its kernel or from another Pod.
+    """
 
 
 class PodProbes:
-    """Follows `neighbours`, and never changes their verdicts. Times are monotonic seconds.
+    """Sends SYN probes to the Pods of nodes that miss pings, and derives the probe results of each namespace.
 
-    `namespaces_on` gives those that may have endpoints on a node. `endpoints_on` takes a node and a namespace, and returns a
-    few of them, or None if that namespace is no longer among those.
+    It reads the results of `neighbours`, and never changes them. `namespaces_on` returns the namespaces that may have
+    endpoints on a node. `endpoints_on(node, namespace)` returns a few endpoints to probe, or None if the namespace no
+    longer has any there. Times are monotonic seconds.
     """
 
     def __init__(
@@ -117,11 +128,13 @@ class PodProbes:
         self._by_number: dict[int, _Witness] = {}
         self._numbers = itertools.count()
         self._queue: list[tuple[float, int]] = []
-        """A heap of due times and numbers. An entry is outdated if its witness has another time."""
+        """A heap of (due time, `_Witness.number`) for the SYN probes. An entry is stale if its probe has been
+        rescheduled.
+        """
         self._answering: dict[str, dict[str, bool]] = {}
-        """The namespaces whose endpoints answer on each node, and whether that spares them from being avoided.
+        """By node, the namespaces whose endpoints answer, each with whether that exempts them from Pod avoidance.
 
-        They stay while a node that answers pings again is avoided.
+        A node's entries are kept while it answers pings again but is still avoided.
         """
         self._round_ends = -math.inf
         self._left = 0
@@ -131,23 +144,25 @@ class PodProbes:
     # Input
 
     def follow(self, now: float) -> None:
-        """Start and end witnesses, as nodes miss pings and answer them. Call it after each input of `neighbours`."""
+        """Start probing Pods on nodes that miss pings, and stop when they answer. Call it after each input to
+        `NodeProbes`.
+        """
         self._follow_pings(now)
         before, self._given_up = self._given_up, set(filter(self._node_probes.given_up, self._by_node))
         for node in self._given_up - before:
             for witness in self._by_node[node].values():
-                # Its SYNs are rare by now, so its Pods may have recovered since the last.
+                # These SYN probes have backed off, so the Pods may have recovered since the last one.
                 if witness.misses >= PATIENT_MISSES:
                     self._start_over(witness, now)
             self.doubt(node, now)
 
     @property
     def nodes(self) -> Iterable[str]:
-        """The nodes that `touch` takes."""
+        """The nodes whose Pods are being probed. `touch` accepts only these."""
         return self._by_node.keys()
 
     def touch(self, pairs: Iterable[tuple[str, str]], now: float) -> None:
-        """The endpoints of these nodes and namespaces may have changed."""
+        """Schedule re-reading and probing the endpoints of these (node, namespace) pairs, which may have changed."""
         for node, namespace in pairs:
             if (witness := self._by_node[node].get(namespace)) is None:
                 witness = _Witness(next(self._numbers), node, namespace, failing_since=now)
@@ -166,7 +181,7 @@ class PodProbes:
             self._set_due(witness, min(witness.due, max(now, witness.sent + RETRY_S)))
 
     def receive_reply(self, reply: Probe, now: float) -> None:
-        """A SYN was answered."""
+        """Record that an endpoint has answered a SYN probe, and schedule the next one."""
         if (witness := self._by_number.get(reply.sequence)) is None:
             return
         returns = (
@@ -212,7 +227,7 @@ class PodProbes:
         return outputs
 
     def verdicts(self) -> NamespaceVerdicts:
-        """The same object until something may have changed."""
+        """Return the probe results by namespace. The same object is returned until they may have changed."""
         nodes = self._node_probes.verdicts()
         if self._verdicts is None or self._verdicts[0] is not nodes:
             found: dict[str, list[_Witness]] = {}
@@ -294,7 +309,8 @@ class PodProbes:
             if witness.misses == ENDPOINT_MISSES:
                 self._changed(witness)
             self._judge(witness, now)
-        # By the time of the last SYN, and not the clock: the node may have returned during a stall of this process.
+        # End the grace period only if a SYN was sent shortly before its end: the node may have returned while this
+        # process was stalled.
         until = witness.grace_until
         if until is not None and until <= min(now, witness.sent + SILENT_S + LATE_S):
             witness.grace_until = None
@@ -307,7 +323,10 @@ class PodProbes:
             self._set_answers(witness, now, answers=False)
 
     def _start_over(self, witness: _Witness, now: float) -> None:
-        """Earlier SYNs say nothing about today's Pods. Those get a grace period of their own if their node's is over."""
+        """Discard the history of unanswered SYN probes, which says nothing about the current Pods.
+
+        If their node's grace period is already over, the Pods get one of their own.
+        """
         witness.misses, witness.pending, witness.failing_since = 0, False, now
         witness.missed.clear()
         witness.booting_until = -math.inf
@@ -317,7 +336,9 @@ class PodProbes:
         self._changed(witness)
 
     def _read_endpoints(self, witness: _Witness, now: float) -> None:
-        """The next SYN goes to the endpoint that answers, or else to one that has missed none."""
+        """Re-read the endpoints, and pick the next to probe: the one that answered last, or else one that has missed no
+        SYN.
+        """
         before, witness.outdated = witness.endpoints or (), False
         witness.endpoints = found = self._endpoints_on(witness.node, witness.namespace)
         if not found:
@@ -346,7 +367,7 @@ class PodProbes:
             self._set_due(witness, now + self._interval(witness))
 
     def _interval(self, witness: _Witness) -> float:
-        """From one SYN to the next, as for the pings."""
+        """Return the time until the next SYN probe. It follows the same schedule as the pings of nodes."""
         if witness.pending and witness.misses < PATIENT_MISSES:
             return RETRY_S if witness.misses < QUICK_MISSES else WATCH_S
         steady = self._node_probes.steady_s()

@@ -24,28 +24,34 @@ ALL_UP_TO: Final = 64
 LINK_SAMPLE: Final = 8
 """On a larger segment, at least this many nodes are probed, to show that the segment passes relayed packets."""
 RESTART_S: Final = 85.0
-"""How long a node is assumed to relay after its speaker has stopped. Its rules answer proofs for that long."""
+"""How long a node is assumed to relay after its speaker has stopped. Its rules answer relay probes for that long."""
 LINGER_S: Final = 6.0
-"""Probes continue this long after the last need. Resetting idle clients and avoiding a removed endpoint take up to 5 s."""
+"""How long a node is still probed after nothing needs its results any more.
+
+Resetting idle clients and avoiding a removed endpoint take up to 5 s.
+"""
 
 
 class Needs(NamedTuple):
-    """Asks the relay's other parts whether they need a node's probes. By default they need those of all nodes."""
+    """Callbacks that decide, by node name, whether a node must be probed in a large cluster. By default all are."""
 
     always: Callable[[str], bool] = lambda _: True
-    """This node relays packets to that node, or may soon do so."""
+    """Whether this node relays packets to the given node, or may soon do so."""
     at_join: Callable[[str], bool] = lambda _: False
-    """`always` would hold if the node could relay. So it must be proven before it is used."""
+    """Whether this node would relay to the given node once it is verified, so that it must be probed when it joins."""
     outside_ring: Callable[[str], bool] = lambda _: False
-    """The node's death must be noticed even if the ring cannot report it."""
+    """Whether the given node's death must be noticed even while it is outside the ring."""
     at_death: Callable[[str], bool] = lambda _: False
-    """The ring's report of its death must be confirmed."""
+    """Whether probes must confirm the failure when the ring declares the given node dead."""
     while_down: Callable[[str], bool] = lambda _: False
-    """Something is done about the node until it answers again."""
+    """Whether the given node must be probed for as long as it is down, for example because its Pods are avoided."""
 
 
 class Selection:
-    """Reads `members` and `nodes`, which `NodeProbes` changes. Times are monotonic seconds."""
+    """Selects the nodes to probe, and tracks which others are assumed to relay without being probed.
+
+    It only reads `members` and `nodes`, which `NodeProbes` updates. Times are monotonic seconds.
+    """
 
     def __init__(self, node: str, members: Membership, nodes: NodeList, needs: Needs) -> None:
         self._node, self._members, self._nodes = node, members, nodes
@@ -54,20 +60,23 @@ class Selection:
         """Whether the cluster is so large that only some nodes are probed."""
         self._foreign: set[str] = set()
         self._circle = Circle()
-        """The other nodes that have a speaker. Its order makes the samples mutual, so both ends share neighbour entries."""
+        """The other nodes with a speaker, in a circular order from which the nearest are sampled.
+
+        Nodes thus sample each other, so both directions use the same entries of the kernel's neighbour tables.
+        """
         self._large_links: set[Link] = set()
         self._wide = False
         self._sample: frozenset[str] | None = None
         self._voters: dict[int, list[str]] = {}
         self._assumed: set[str] = set()
         self._assumed_until: dict[str, float] = {}
-        """For the assumed nodes outside the ring, the earliest first."""
+        """For nodes outside the ring, when the assumption that they relay expires, the earliest first."""
         self.assumed_addresses: dict[Link, dict[str, bytes]] = {}
         """The packed address of each node that is assumed to relay, unless its probes show otherwise."""
         self._unneeded_since: dict[str, float] = {}
 
     def places_changed(self, now: float) -> None:
-        """Call it after `NodeList.locate`."""
+        """Recompute the selection after `NodeList.locate` has updated the nodes' addresses."""
         members, places = self._members, self._nodes.places
         before, self.partial = self.partial, members.ring and len(places) >= ALL_UP_TO
         if self.partial and not before:
@@ -83,7 +92,7 @@ class Selection:
             self._add_addresses(name)
 
     def members_changed(self, names: Iterable[str]) -> None:
-        """These nodes may have gained or lost a speaker."""
+        """Update the candidates for the sample, after these nodes may have gained or lost a speaker."""
         for name in names:
             listed = name in self._nodes.current and name in self._nodes.places
             votes = self.partial and listed and self._members.has_speaker(name)
@@ -99,7 +108,7 @@ class Selection:
 
     @property
     def samples_majority(self) -> bool:
-        """Whether there are too many speakers to ask them all for a majority."""
+        """Whether there are so many speakers that only a sample is pinged to check that this node reaches a majority."""
         return len(self._circle) >= ALL_UP_TO
 
     def voters(self, count: int) -> Sequence[str]:
@@ -109,11 +118,11 @@ class Selection:
         return self._voters[count]
 
     def set_wide(self, *, wide: bool) -> None:
-        """Say whether the majority needs the wide sample."""
+        """Set whether the majority check uses the larger sample of WIDE_SAMPLE nodes."""
         self._wide, self._sample = wide, None
 
     def sample(self) -> frozenset[str]:
-        """The nodes that are probed for the majority, and to test the large segments."""
+        """Return the nodes that are probed to check that a majority is reachable, and that large segments can relay."""
         if self._sample is None:
             narrow = self.samples_majority and not self._wide
             on_links = (self._nearest(LINK_SAMPLE, link) for link in self._large_links)
@@ -164,19 +173,19 @@ class Selection:
         return True
 
     def checks(self, name: str, state: MemberState) -> bool:
-        """Whether this news of the ring needs probes of a node that is not probed otherwise."""
+        """Whether a member's new state in the ring requires probing its node, which is not probed otherwise."""
         if state.present:
             return name not in self._assumed and self.needs.at_join(name)
         return state is MemberState.DEAD and (self.needs.at_death(name) or self.needs.while_down(name))
 
-    # Assumptions
+    # Nodes that are assumed to relay without being probed
 
     def is_assumed(self, name: str) -> bool:
-        """Whether a node is assumed to relay."""
+        """Whether a node is assumed to accept relayed packets without having been probed."""
         return name in self._assumed
 
     def follow_member(self, name: str, state: MemberState, now: float) -> None:
-        """A member is assumed to relay, also for RESTART_S after a graceful leave."""
+        """Update whether a node is assumed to relay: it is while in the ring, and for RESTART_S after a graceful leave."""
         self._unneeded_since.pop(name, None)
         if state.present and name not in self._foreign:
             self._assume(name)
@@ -186,7 +195,7 @@ class Selection:
             self._stop_assuming(name)
 
     def _assume(self, name: str, until: float | None = None) -> None:
-        """Assume that a node relays, without a time limit or `until` then."""
+        """Assume without probes that a node can relay, up to the time `until` or else indefinitely."""
         self._assumed.add(name)
         self._assumed_until.pop(name, None)
         if until is not None:
@@ -203,13 +212,13 @@ class Selection:
     def distrust_never_seen(self) -> None:
         """Stop assuming that the speakers which were absent at the start are only restarting.
 
-        After a power cut most of them are down, and probing them one shortlist at a time would delay the start.
+        After a power cut most of them are down, and finding that out a few nodes at a time would delay the start.
         """
         for name in self._assumed_until.keys() - self._members.lost:
             self._stop_assuming(name)
 
     def expire(self, now: float) -> bool:
-        """End the assumptions whose time is over. Returns whether a verdict may have changed."""
+        """Expire the time-limited assumptions that nodes can relay. Returns whether the probe results may have changed."""
         over = list(takewhile(lambda name: self._assumed_until[name] <= now, self._assumed_until))
         for name in over:
             self._stop_assuming(name)

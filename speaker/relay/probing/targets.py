@@ -13,62 +13,62 @@ from speaker.relay.probing.verdicts import State
 from speaker.relay.topology import Link, Place
 
 _LONG_AGO: Final = -1e9
-"""The time of an answer that is only assumed."""
+"""A placeholder for the time of the last reply, for a node that is assumed to have answered but was not probed."""
 
 
 @dataclass(slots=True)
 class Target:
-    """The probes of one address."""
+    """The probe state of one address of another node."""
 
     place: Place
     due: float
     failing_since: float
-    """The start of the backoff, for echoes while it is silent and for proofs otherwise."""
+    """The start of the backoff: for pings while the address is unreachable, and for relay probes otherwise."""
     state: State = State.PROBING
     shown: State = State.PROBING
-    """The same for people: a node without a verdict, or a silent one, is alive while any endpoint on it answers."""
+    """The state for logs and /status. Unlike `state`, it is ALIVE instead of PROBING or SILENT while a Pod answers."""
     sequence: int = 0
     sent: float = -math.inf
     misses: int = 0
     echo_pending: bool = False
-    """Neither the latest echo nor its proof has been answered."""
+    """Whether neither the latest ping nor the relay probe sent with it has been answered."""
     echo_lost: bool = False
-    """The latest echo itself has no answer. A firewall may limit pings."""
+    """Whether the latest ping is unanswered, even if the relay probe was answered. A firewall may rate-limit pings."""
     excused: bool = False
-    """The pending probe has had more time after a stall."""
+    """Whether the pending probe's timeout was already extended once, because this process stalled."""
     answered_at: float = -math.inf
     outlives_speaker: bool = False
-    """It has answered since the ring lost its member."""
+    """Whether the address has answered since its node dropped out of the ring."""
     proof_due: float = -math.inf
     proof_misses: int = 0
     proof_pending: bool = False
     booting_until: float | None = None
     down_since: float = -math.inf
-    """When it last became `down`. A silence during its boot does not change that, nor does another address."""
+    """When the node last became `down`. Neither a second outage while it boots nor a change of address resets this."""
     grace: Grace | None = None
     paths: PathProofs = field(default_factory=PathProofs)
     assumed: bool = False
-    """Its state is PROVEN by assumption, because its probes have only just begun."""
+    """Whether the neighbour is only assumed to be verified (PROVEN), because its probes have just begun."""
 
     @property
     def answered(self) -> bool:
-        """Whether it has ever answered."""
+        """Whether this address has ever answered a probe."""
         return self.answered_at > -math.inf
 
     @property
     def down(self) -> bool:
-        """Whether it is silent, or has only just returned."""
+        """Whether this address is unreachable, or has only just returned and its node may still be booting."""
         return self.state is State.SILENT or self.booting_until is not None
 
     @property
     def healthy(self) -> bool:
-        """Whether it passes every probe that is possible at its place."""
+        """Whether this address passes all applicable probes: pings, and on a local segment also relay probes."""
         best = State.ALIVE if self.place.link is None else State.PROVEN
         return self.state is best and not (self.down or self.misses) and all(self.paths.works.values())
 
 
 def working_links(targets: Collection[Target]) -> set[Link | None]:
-    """The links on which a neighbour answers proofs."""
+    """Return the links on which at least one neighbour has passed a relay probe."""
     return {each.place.link for each in targets if each.state is State.PROVEN and not each.assumed}
 
 
@@ -78,16 +78,17 @@ def answering_links(targets: Collection[Target]) -> set[Link | None]:
 
 
 def assumed_target(place: Place, now: float, *, relays: bool, answers: bool) -> Target:
-    """The target of a node that was assumed to work. It starts as if its last probe had succeeded long ago."""
+    """Create the probe state for a node that was assumed to work, as if its last probe had succeeded long ago."""
     state, answered_at = State.PROVEN if relays else State.PROBING, _LONG_AGO if answers else -math.inf
     return Target(place, now, now, state, shown=state, answered_at=answered_at, assumed=relays)
 
 
 def new_target(place: Place, former: Sequence[Target], now: float) -> Target:
-    """The target of a new place. `former` are those that its node has had so far.
+    """Create the probe state for a node's new address or link, inheriting from the node's `former` targets.
 
-    This node may lose its own address with the carrier. The others then change their links, but stay awaited.
-    A dead node that gets another address has been replaced. As after a reboot, its old Pods are still listed.
+    This node may lose its own address when it loses carrier. The other nodes' links then change, but their grace
+    periods must continue. A dead node that gets another address has been replaced. It stays down, because its old Pods
+    are still listed, as after a reboot.
     """
     before = next((each for each in former if each.place.address == place.address), None)
     if before is None and former and all(each.down for each in former):
@@ -108,9 +109,11 @@ def proven_neighbours(
     paths: Mapping[Link, Link],
     assumed: Mapping[Link, Mapping[str, bytes]],
 ) -> tuple[dict[Link, dict[str, bytes]], dict[Link, frozenset[str]]]:
-    """The fields `proven` and `filtering` of `Verdicts`, among these nodes. `paths` has each second network's carrier.
+    """Return the verified neighbours by link, and the neighbours that drop each secondary network's packets.
 
-    An `assumed` neighbour counts if it is not probed, and another neighbour on its link answers proofs.
+    These are `Verdicts.proven` and `Verdicts.filtering`, limited to `nodes`. `paths` maps each secondary network to
+    its transit link. An `assumed` neighbour counts if it is not probed, and another one on its link passes relay
+    probes.
     """
     proven = {link: dict(found) for link, found in assumed.items() if link in working_links(targets)}
     filtering: dict[Link, frozenset[str]] = {}

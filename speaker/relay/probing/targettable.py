@@ -19,9 +19,10 @@ An isolated node sees all others die, and probing them all would fill the kernel
 
 
 class TargetTable:
-    """Call `rebuild` after a change of `nodes`, `segments`, `versions` or `paths`.
+    """The probe state of every address that is being probed, indexed by address and by node.
 
-    `on_change` is called whenever targets are added or removed. Times are monotonic seconds.
+    Call `rebuild` after a change of `nodes`, `segments`, `versions` or `paths`. `on_change` is called whenever targets
+    are added or removed. Times are monotonic seconds.
     """
 
     def __init__(self, node: str, members: Membership, needs: Needs, on_change: Callable[[], None]) -> None:
@@ -35,7 +36,7 @@ class TargetTable:
         self.by_node: dict[str, list[Target]] = {}
 
     def rebuild(self, now: float) -> None:
-        """Bring the targets up to date. One that stays keeps its verdict."""
+        """Recompute which addresses are probed. An address that stays keeps its probe results."""
         before, selection = self.nodes.places, self.selection
         self.nodes.locate(self.segments, self.versions, self._members.present)
         selection.places_changed(now)
@@ -59,7 +60,7 @@ class TargetTable:
         self._start([name for name in idle if name in self.nodes.places and self.selection.wants(name)], now)
 
     def stop_if_unneeded(self, name: str, now: float) -> bool:
-        """Returns whether the node is no longer probed."""
+        """Stop probing a node if nothing needs its results any more. Returns whether it is now unprobed."""
         if name in self.by_node and self.selection.release(name, self.by_node[name], now):
             for target in self.by_node.pop(name):
                 del self.by_address[target.place.address.packed]
@@ -67,7 +68,10 @@ class TargetTable:
         return name not in self.by_node
 
     def follow_member(self, name: str, state: MemberState, now: float) -> None:
-        """Probes start before the assumption changes. So a dead node keeps its grace period, and a new one needs a proof."""
+        """Start the probes that a member's new state requires, and then update whether it is assumed to relay.
+
+        In this order, a dead node keeps its grace period, and a new node must pass a relay probe.
+        """
         self.selection.members_changed([name])
         if self._may_add(name, optional=not state.present) and self.selection.checks(name, state):
             self._start([name], now)

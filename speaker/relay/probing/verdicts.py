@@ -15,11 +15,11 @@ class State(StrEnum):
     """What the probes show about one address of a node."""
 
     PROBING = "probing"
-    """No verdict yet."""
+    """The probes have no result yet."""
     PROVEN = "proven"
     """Relayed packets arrive there and are forwarded. Only such neighbours are in relay groups."""
     ALIVE = "alive"
-    """Its kernel or an endpoint on it answers, but it is behind a router or its proofs fail."""
+    """The node's kernel or one of its Pods answers, but it cannot relay: it is behind a router, or fails relay probes."""
     SILENT = "silent"
 
 
@@ -35,7 +35,7 @@ class ProbedNeighbour(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class NeighbourChanged:
-    """An address of a node has a new state."""
+    """Reports that the probe state of another node's address has changed."""
 
     node: str
     address: Address
@@ -47,22 +47,29 @@ class Verdicts:
     """The result of all probes so far."""
 
     proven: Mapping[Link, Mapping[str, bytes]] = field(default_factory=dict)
-    """The packed address of each proven neighbour. A second network has those of its carrier, or none.
+    """The packed address of each verified neighbour, by link and node name.
 
-    In a large cluster, this includes the neighbours that are assumed to relay (selection.py).
+    A secondary network has the neighbours of its transit link, or none. In a large cluster, this includes the
+    neighbours that are assumed to relay (selection.py).
     """
     avoided: frozenset[str] = frozenset()
-    """The nodes outside the ring whose kernel does not answer or has only just returned."""
+    """The nodes whose Pods get no new connections: they are outside the ring, and unreachable or only just back."""
     silent: frozenset[str] = frozenset()
-    """The avoided nodes whose kernel does not answer."""
+    """The subset of `avoided` that currently answers no pings."""
     in_grace: frozenset[str] = frozenset()
-    """The nodes whose grace period runs. One that is proven again stays for RETURN_S at most."""
+    """The nodes whose grace period is running. A node that is verified again stays for at most RETURN_S."""
     filtering: Mapping[Link, frozenset[str]] = field(default_factory=dict)
-    """The proven neighbours that fail the path proof of a second network. One is enough: a search may end there."""
+    """For each secondary network, the verified neighbours that drop its relayed packets.
+
+    A single one disables relaying for that network, because a packet's search for its connection may end there.
+    """
     heard: frozenset[str] = frozenset()
-    """The avoided nodes whose kernel has answered before."""
+    """The subset of `avoided` that has answered a probe at some time."""
     awaited: frozenset[str] = frozenset()
-    """The nodes for which packets of unknown connections wait. Without a majority, they stay beyond their grace period."""
+    """The unreachable nodes that may return, for whose sake unknown connections' packets are dropped instead of reset.
+
+    While this node reaches no majority, they stay in the set beyond their grace period.
+    """
     majority: bool = True
     """Whether at least half of the speakers' nodes answer."""
     without_speaker: frozenset[str] = frozenset()
@@ -70,5 +77,7 @@ class Verdicts:
 
     @property
     def dead(self) -> frozenset[str]:
-        """The silent nodes whose connections may be reset. One that has never answered may be behind a firewall."""
+        """The unreachable nodes whose connections may be reset. A node that never answered is left out: it may be
+        firewalled.
+        """
         return (self.silent & self.heard) - self.without_speaker

@@ -1,4 +1,4 @@
-"""The nodes among which this one counts its majority: all speakers' nodes, or a sample of them in a large cluster. Pure."""
+"""Selects the nodes of which this node must reach a majority: all speakers' nodes, or a sample if many. Pure."""
 
 from __future__ import annotations
 
@@ -17,17 +17,19 @@ class Voters:
     def __init__(self, table: TargetTable, members: Membership) -> None:
         self._table, self._selection, self._members = table, table.selection, members
         self._wide_since: float | None = None
-        """Since when the wide sample is in use. Earlier answers of its nodes may be stale, or only assumed."""
+        """Since when the larger sample of nodes is in use, or None. Replies from before then may be stale, or only
+        assumed.
+        """
 
     def names(self) -> Sequence[str]:
-        """The nodes whose answers count. All of them are being probed."""
+        """Return the nodes whose replies count towards the majority. All of them are being probed."""
         if self._selection.samples_majority:
             return self._selection.voters(SAMPLE if self._wide_since is None else WIDE_SAMPLE)
         nodes = self._table.nodes.current
         return [name for name in self._table.by_node if name in nodes and self._members.has_speaker(name)]
 
     def have_majority(self, since: float) -> bool:
-        """Whether enough of them answer, and have done so from `since` on."""
+        """Whether this node reaches a majority of the speakers' nodes, counting only replies at or after `since`."""
         if self._selection.samples_majority:
             if self._answers(self._selection.voters(SAMPLE), since).count(False) <= SAMPLE_ABSENT:
                 return True

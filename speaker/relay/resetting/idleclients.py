@@ -1,4 +1,4 @@
-"""When the clients of a dead node are probed, so that idle ones get their reset too. Pure."""
+"""Decides when to send TCP keepalive probes to a dead node's clients, so that idle connections are reset too. Pure."""
 
 from __future__ import annotations
 
@@ -10,7 +10,10 @@ from speaker.relay.resetting.resetcounts import ResetCounts, Target
 
 
 class IdleClients:
-    """`number_of` gives the number by which the client lists name a node."""
+    """Starts and stops the TCP keepalive probes that get the idle clients of dead nodes a reset.
+
+    `number_of` returns the number that identifies a node in the recorded client connections.
+    """
 
     def __init__(self, number_of: Callable[[str], int], counts: ResetCounts) -> None:
         self._number_of = number_of
@@ -18,10 +21,10 @@ class IdleClients:
         self._probed: dict[str, ProbeClients] = {}
 
     def follow(self, verdicts: Verdicts, now: float, *, behind: bool) -> list[ProbeClients]:
-        """The commands for these verdicts.
+        """Return the commands that start or stop probing the clients of dead nodes, given the nodes' probe results.
 
-        While any node is awaited, the clients' answers may be dropped. So the probes wait for that too, and while
-        the rules are `behind` these verdicts.
+        While connections wait for any unreachable node, the clients' replies may be dropped, so no client is probed.
+        Nor does probing start while the rules are `behind` the probe results.
         """
         waits = verdicts.awaited or not verdicts.majority
         dead = frozenset() if waits else verdicts.dead - verdicts.in_grace

@@ -9,14 +9,14 @@ from typing import Final, TypeAlias
 from announcer.relay.messages import ConnectionsReset
 
 QUIET_S: Final = 7.0
-"""A death is summed up when no reset has come for so long."""
+"""A dead node's summary is logged once no connection has been reset for this long."""
 AFTER_GRACE_S: Final = 2.0
-"""The first summary also waits for so long after the grace period, so that it has all targets."""
+"""A dead node's first summary waits at least this long beyond the grace period, so that it includes all resets."""
 EXPECTED_S: Final = 120.0
-"""How long after the latest command its answers are still expected."""
+"""How long after the latest reset command the relay process's replies are still counted."""
 
 Order: TypeAlias = tuple[int, bytes, int]
-"""The fields by which a ConnectionsReset names its command."""
+"""The (death, endpoint, port) that match a `ConnectionsReset` event to the command that caused it."""
 
 
 class Target(StrEnum):
@@ -25,13 +25,13 @@ class Target(StrEnum):
     API_SERVER = "apiServer"
     MARKED_POD = "markedPod"
     LOAD_BALANCER = "loadBalancer"
-    """A Pod behind a LoadBalancer's address, marked or not."""
+    """The connection led to a Pod behind a LoadBalancer address, whether or not the reporter marked that Pod."""
     THROUGH_NODE = "throughNode"
-    """The node itself carried a connection to a LoadBalancer. One whose end its neighbour has missed counts too."""
+    """The dead node forwarded the connection to a LoadBalancer. Includes closed ones whose end was not recorded."""
 
 
 class Withheld(StrEnum):
-    """Why some connections were left alone."""
+    """Why some connections to a dead node were not reset."""
 
     NO_MAJORITY = "noMajority"
     TARGET_ANSWERS = "targetAnswers"
@@ -43,19 +43,25 @@ def _zeros() -> dict[str, int]:
 
 @dataclass(slots=True)
 class DeathSummary:
-    """A node's connections that were ended, by `Target`. `unanswered` of them got no reset: only their entry was deleted."""
+    """The counts, by `Target`, of a dead node's connections that this node has ended.
+
+    `unanswered` of them got no reset: only their conntrack entry was deleted.
+    """
 
     node: str
     due: float
     first_at: float | None = None
-    """When the first was ended."""
+    """When the first of the dead node's connections was ended, if any was."""
     counts: dict[str, int] = field(default_factory=_zeros)
     unanswered: int = 0
     withheld: set[Withheld] = field(default_factory=set)
 
 
 class ResetCounts:
-    """Times are monotonic seconds. `grace_s` is the relay's grace period."""
+    """Counts the connections that were reset, and produces a summary for each dead node.
+
+    `grace_s` is the relay's grace period. Times are monotonic seconds.
+    """
 
     def __init__(self, grace_s: float = 0.0) -> None:
         self._first_summary_s = max(QUIET_S, grace_s + AFTER_GRACE_S)
@@ -66,20 +72,22 @@ class ResetCounts:
         self._outputs: list[DeathSummary] = []
 
     def begin(self, node: str, now: float) -> None:
-        """A node gets a summary after its grace period, even if nothing is reset."""
+        """Open a dead node's summary, so that it is logged after the grace period even if nothing is reset."""
         self._summary(node, now + self._first_summary_s)
 
     def withhold(self, node: str, reason: Withheld) -> None:
-        """Add a reason to a node's summary, unless that is out."""
+        """Add a reason for not resetting connections to a node's summary, unless the summary is already logged."""
         if node in self._open:
             self._open[node].withheld.add(reason)
 
     def expect(self, order: Order, node: str, target: Target, now: float) -> None:
-        """A command may reset connections to this node."""
+        """Register a reset command, so that the connections it ends are counted for `node` and `target`."""
         self._expected[order], self._expected_until = (node, target), now + EXPECTED_S
 
     def receive(self, event: ConnectionsReset, now: float) -> None:
-        """Count an answer. A connection whose client stayed silent has lost its entry, so it has ended too."""
+        """Count the reported resets. A connection whose client never replied counts too, as its conntrack entry is
+        deleted.
+        """
         if (expected := self._expected.get((event.death, event.endpoint, event.port))) is None:
             return
         node, target = expected
@@ -92,7 +100,7 @@ class ResetCounts:
             summary.first_at = now
 
     def handle_timer(self, now: float) -> None:
-        """Sum up the deaths whose resets have ended."""
+        """Emit the summaries of dead nodes whose resets have finished, and forget expired commands."""
         ended = [node for node, summary in self._open.items() if now >= summary.due]
         self._outputs += map(self._open.pop, ended)
         if self._expected_until is not None and now >= self._expected_until:

@@ -1,11 +1,11 @@
-"""Which connections to a dead node are reset, and when: those to its API server, and to its marked Pods. Sans-IO.
+"""Decides when to reset connections to a dead node's API server, and to its Pods that the reporter marked. Sans-IO.
 
-A reset must never hit a connection that works. So each needs all of this (docs/decisions/078-resets.md):
+A reset must never hit a working connection. So each requires all of this (docs/decisions/078-resets.md):
 
-* The ring has given up the node, and it has stopped answering this speaker's pings.
-* The connection existed at that verdict.
-* A round of SYNs to that very target has just gone unanswered.
-* A majority has just answered a ping (speaker/relay/probing/majority.py).
+* The node has dropped out of the ring, and has stopped answering this speaker's pings.
+* The connection already existed when the node was found dead.
+* A round of SYN probes to the connection's own destination has just gone unanswered.
+* A majority of nodes has just answered a ping (speaker/relay/probing/majority.py).
 
 New connections to a marked Pod are refused from the same moment on (docs/decisions/097-refused-syns.md).
 """
@@ -37,28 +37,34 @@ from speaker.relay.resetting.resetcounts import ResetCounts, Target, Withheld
 
 SYN_GAP_S: Final = 0.05
 MISSES: Final = 3
-"""Once half of the nodes have answered, each target gets so many SYNs. With fewer, lost packets could cause a reset."""
+"""The SYN probes that a destination must miss before a reset, counted once a majority of nodes has answered pings.
+
+With fewer, packet loss could cause a reset.
+"""
 MAX_SYNS: Final = 12
-"""A round waits for half of the nodes for so many SYNs. If they stay silent, this node is the one that is cut off."""
+"""The most SYN probes that a round sends while waiting for a majority of nodes. After that, this node counts as isolated."""
 TARGETS_A_ROUND: Final = 32
-"""Rounds follow each other, so over 150 targets are probed in a second. Each SYN holds one of MAX_OPEN_SYNS sockets."""
+"""The most API servers and Pods in one round of SYN probes. Each SYN holds one of MAX_OPEN_SYNS sockets.
+
+Rounds run back to back, so over 150 targets are probed in a second.
+"""
 PING_VALID_S: Final = 1.0
-"""For so long, a node's answer counts for further rounds. With a lower value, many rounds would ping all nodes more often."""
+"""How long a ping reply counts towards the majority that a reset requires. A lower value pings all nodes more often."""
 OWN_DELAY_S: Final = 1.0, 2.5
 """The speaker's own connections to an API server are reset this much later, so that other clients reconnect first.
 With higher values, its view of Services and endpoints stays stale for longer."""
 DISTRUST_S: Final = 600.0
-"""For so long after a wrong verdict, a node's API server gets the grace period too."""
+"""For this long after a node was wrongly found dead, resets for its API server also wait for the grace period."""
 SWEEP_GAP_S: Final = 0.5
-"""Unanswered entries are deleted this often. It must be less than the second after which a client repeats its SYN."""
+"""The interval for deleting unreplied conntrack entries to a dead target. It must be below the 1 s of a SYN retry."""
 SWEEP_S: Final = 45.0
-"""And for so long. kube-proxy picks a dead API server for up to 30 s."""
+"""How long unreplied conntrack entries keep being deleted. kube-proxy picks a dead API server for up to 30 s."""
 ACTIVE_S: Final = 120.0
-"""So long after a verdict, nothing more is done about it, and the list of connections is freed."""
+"""How long after a node is found dead its connections may be reset. The snapshot of connections is then freed."""
 
 
 class ResetOptions(NamedTuple):
-    """`own_ports` returns the local ports of the speaker's own connections."""
+    """The dependencies of --reset-connections. `own_ports` returns the local ports of the speaker's own connections."""
 
     rng: random.Random
     own_ports: Callable[[], Collection[int]]
@@ -70,7 +76,7 @@ class ApiServerDead:
 
 
 class _Key(NamedTuple):
-    """The packed address of a target, and its port, or 0 for all."""
+    """The packed address and the port of an API server or Pod. Port 0 means all ports."""
 
     endpoint: bytes
     port: int
@@ -84,7 +90,7 @@ class _Death:
     at: float
     grace_until: float
     patient: bool
-    """Its API server gets the grace period too."""
+    """Whether resets for the node's API server wait for the grace period too, instead of happening at once."""
     targets: dict[_Key, _Target] = field(default_factory=dict)
     active: bool = True
 
@@ -96,11 +102,11 @@ class _Target:
     kind: Target
     probe: Probe
     due: float
-    """When it joins a round. Infinite once it has answered, or all its connections are reset."""
+    """When the target is next probed with SYNs. Infinite once it has answered, or all its connections are reset."""
     sweep_until: float | None = None
-    """None until a round has found it silent."""
+    """Until when unreplied conntrack entries to the target are deleted. None until SYN probes have found it unreachable."""
     others_reset: bool = False
-    """Only the speaker's own connections are left."""
+    """Whether all connections to this API server have been reset, except the speaker's own."""
 
     @property
     def not_before(self) -> float:
@@ -115,13 +121,14 @@ class _Round:
     due: float = 0.0
     sent: int = 0
     in_majority: int = 0
-    """How many of those SYNs were sent after half of the nodes had answered."""
+    """How many of the round's SYNs to each target were sent after a majority of nodes had answered pings."""
 
 
 class Resets:
-    """Follows the verdicts of `neighbours`. Without `options` it does nothing. Times are monotonic seconds.
+    """Probes the API server and marked Pods of each node that `neighbours` finds dead, and resets their connections.
 
-    `node_object` returns an empty Node for an unknown name.
+    Without `options` it does nothing. `node_object` returns an empty Node for an unknown name. Times are monotonic
+    seconds.
     """
 
     def __init__(
@@ -141,7 +148,7 @@ class Resets:
         self._verdicts = Verdicts()
         self._deaths: dict[str, _Death] = {}
         self._returned: dict[str, tuple[str, float]] = {}
-        """The boot in which each node was last taken for dead, and when that ended."""
+        """For each node that was recently considered dead: its boot ID at that time, and when it returned."""
         self._numbers = itertools.count(1)
         self._by_sequence: dict[int, _Target] = {}
         self._round: _Round | None = None
@@ -163,12 +170,12 @@ class Resets:
         self._update_targets(self._deaths, now)
 
     def set_marked(self, nodes: Mapping[str, MarkedNode], now: float) -> None:
-        """Replace what the reporter has published."""
+        """Set the Pods that the reporter has marked as not ready, by dead node."""
         before, self._marked = self._marked, nodes
         self._update_targets([node for node in self._deaths if before.get(node) != nodes.get(node)], now)
 
     def follow(self, now: float) -> None:
-        """Begin and end deaths. Call it after each input of `neighbours`."""
+        """Start handling newly dead nodes, and stop for those that returned. Call it after each input to `NodeProbes`."""
         if self._options is None or (verdicts := self._node_probes.verdicts()) is self._verdicts:
             return
         self._verdicts = verdicts
@@ -183,7 +190,8 @@ class Resets:
         new = sorted(dead - self._deaths.keys())
         for node in new:
             boot = self._boot(node)
-            # It has returned without a reboot, so it was never dead.
+            # An unchanged boot ID means that the node's previous failure was a false positive, so wait longer this
+            # time.
             patient = node in self._returned and self._returned[node][0] == boot
             grace_until = now + self._node_probes.spared_s
             death = self._deaths[node] = _Death(node, next(self._numbers), boot, now, grace_until, patient)
@@ -192,13 +200,13 @@ class Resets:
         self._update_targets(new, now)
 
     def receive_reply(self, reply: Probe) -> None:
-        """A SYN was answered. Its target is left alone until the next verdict."""
+        """Stop the resets for a target that has answered a SYN probe, until its node is next found dead."""
         if (target := self._by_sequence.get(reply.sequence)) is not None:
             self._stop(target)
             self._counts.withhold(target.death.node, Withheld.TARGET_ANSWERS)
 
     def handle_timer(self, now: float) -> None:
-        """Send the SYNs and commands that are due. Pass in the waiting replies first."""
+        """Send the SYNs and commands that are due. Call `receive_reply` for pending replies first."""
         if now < self._due:
             return
         for death in self._deaths.values():
@@ -231,7 +239,7 @@ class Resets:
         return any(key.endpoint in own for key in self._api_servers)
 
     def take_outputs(self) -> list[Probe | ResetCommand | ApiServerDead]:
-        """The SYNs and commands to send, and what to tell the watches, in order."""
+        """Return the SYN probes, the reset commands and the notices of dead API servers, in order."""
         outputs, self._outputs = self._outputs, []
         return outputs
 
@@ -251,12 +259,13 @@ class Resets:
                 if version_of(key.endpoint) in self._versions
             }
             for key, target in list(death.targets.items()):
-                # A dead API server leaves its Service, but its connections stay.
+                # Keep an API server as a target after it has left its Service's endpoints, because its connections
+                # remain.
                 if key not in wanted and target.kind is not Target.API_SERVER:
                     self._remove(target)
             for key, (kind, port) in wanted.items():
                 if key not in death.targets:
-                    # The sequences of the Pod probes' SYNs are not negative.
+                    # Negative sequence numbers keep these SYNs apart from those of `PodProbes`.
                     probe = Probe(
                         Kind.ECHO, key.endpoint, -next(self._numbers), EndpointAddress(key.endpoint, port)
                     )
@@ -265,7 +274,10 @@ class Resets:
         self._plan()
 
     def _wanted(self, death: _Death) -> Iterator[tuple[_Key, Target, int]]:
-        """Each target with its kind, and the port to probe. Of a node's own address, only single ports count."""
+        """Yield a dead node's API server and marked Pods, each as (key, kind, port to probe).
+
+        On the node's own addresses, only specific ports are targets, never the whole address.
+        """
         own = self._addresses_of(death.node)
         marked = self._marked.get(death.node)
         for pod in marked.addresses if marked is not None and marked.boot == death.boot else ():
@@ -311,7 +323,10 @@ class Resets:
             self._send(self._round, now)
 
     def _has_majority(self, probing: _Round) -> bool:
-        """An answer from before a verdict does not count: this node may have been cut off since."""
+        """Whether a majority of nodes has answered pings recently, and since the round's nodes were found dead.
+
+        Earlier replies do not count, because this node may have been cut off since.
+        """
         verdicts = (target.death.at for target in probing.targets)
         return self._node_probes.has_majority(max(probing.started - PING_VALID_S, *verdicts))
 
@@ -324,7 +339,8 @@ class Resets:
     def _count_miss(self, probing: _Round, now: float) -> None:
         probing.targets = [target for target in probing.targets if target.due < math.inf]
         self._round = None
-        # After a stall of this process, the node may be back. A short one costs another SYN, and a long one a new round.
+        # The node may have returned while this process was stalled. So send another SYN after a short stall, and start
+        # a new round after a long one.
         late_s = now - probing.due
         if not probing.targets or late_s > PING_VALID_S:
             return
@@ -335,7 +351,8 @@ class Resets:
             self._round = probing
             self._send(probing, now)
         else:
-            # When the network returns, the nodes answer one after the other. The later ones need a grace period then.
+            # This node seems isolated, so restart the grace periods. When its network returns, the nodes answer one by
+            # one, and the later ones must not be treated as dead.
             for death in self._deaths.values():
                 death.grace_until, death.patient = now + self._node_probes.spared_s, True
             for target in probing.targets:
@@ -360,7 +377,8 @@ class Resets:
             self._outputs.append(ApiServerDead())
         target.due = now + self._options.rng.uniform(*OWN_DELAY_S) if own_ports else math.inf
         if target.kind is Target.MARKED_POD:
-            # This goes first, because a proxy dials the same Pod again as soon as it has its reset.
+            # Refuse new connections before resetting the open ones, because a proxy redials the same Pod right after a
+            # reset.
             self._outputs.append(RefuseConnections(death.number, *target.key))
         self._outputs.append(ResetConnections(death.number, *target.key, tuple(sorted(own_ports))))
         self._counts.expect((death.number, *target.key), death.node, target.kind, now)
