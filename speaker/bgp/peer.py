@@ -72,9 +72,7 @@ class PeerSession:
     ) -> None:
         self.config = config
         self.name = key_of(config)
-        """The session's name in logs and status. `PeerSessions` appends the source address if a router has several
-        sessions.
-        """
+        """The session's name in logs and status, with the source address if its router has several sessions."""
         self.since = time.monotonic()
         """The monotonic time of the session's last state change."""
         self.last_error = ""
@@ -101,7 +99,7 @@ class PeerSession:
         )
 
     def takes(self, config: Peer) -> bool:
-        """Apply another configuration if the session can go on with it. False where it needs a new session."""
+        """Apply a new peer configuration to the running session. Returns False if it requires a new session."""
         if session_settings(config) != session_settings(self.config) or ends_bfd(self.config, config):
             return False
         timers = session_config(config)

@@ -29,9 +29,10 @@ class OwnSession(NamedTuple):
 
 
 class OtherSession(NamedTuple):
-    """An established session of another node's speaker. `services` are keys of Services that this node announces by BGP.
+    """An established BGP session of the speaker on another `node`.
 
-    `peer` is the router's address and port, or the name of its BGPPeer.
+    `services` are the keys of the Services that it announces by BGP. `peer` is the router's address and port, or the
+    name of its BGPPeer.
     """
 
     node: str
@@ -59,9 +60,7 @@ class Expectation:
             if not any(version in each.versions and _is_with(each, needed) for each in stable):
                 routers.update(map(place_of, needed))
         self._lacking = [peer for peer in self._peers if place_of(peer) in routers]
-        """The configured peers, of any node, whose router this node needs for an IP version that has no stable session
-        yet.
-        """
+        """The peers, of any node, whose router this node needs for an IP version without a stable session."""
         self._routed: dict[str, bool] = {}
 
     @property

@@ -52,7 +52,7 @@ class Takeovers:
         self._counts = [0] * (len(TAKEOVER_BOUNDS_S) + 1)
 
     def add(self, seconds: float) -> None:
-        """Count one address."""
+        """Add the takeover time of one address to the histogram."""
         self._counts[bisect_left(TAKEOVER_BOUNDS_S, seconds)] += 1
         self.sum += seconds
 
@@ -307,9 +307,7 @@ class Journal:
     # Internals
 
     def _on_wire(self, change: OwnerChange, now: float) -> OwnerChange:
-        """Return `change` with `previous` corrected to the last real owner, if the node elected in between never
-        announced.
-        """
+        """Correct `change.previous` to the last real owner, if the node elected in between never announced."""
         due, elsewhere = self._due.pop(change.ip, None), self._elsewhere.pop(change.ip, None)
         if elsewhere is not None and now - (elsewhere.elected or now) < ELECTION_KEPT_S:
             due = elsewhere

@@ -179,9 +179,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
 
     @override
     def tick(self, now: float) -> None:
-        """Log changes of the relay's availability, count connections in maintenance, and check routes and the child
-        process.
-        """
+        """Log changes of availability, count connections in maintenance, and check routes and the child process."""
         if self._addresses_changed:
             self._addresses_changed = False
             self._availability.needed = {address.version for address in self._decider.in_use()}

@@ -100,8 +100,9 @@ class Availability:
         return {part.value: next((one for one in each if not one.on), _ON) for part, each in found.items()}
 
     def resets(self, *, ring: bool) -> RelayPartStatus:
-        """Whether connections to a dead node's API server and marked Pods can be reset. It requires working Pod
-        avoidance.
+        """Whether connections to a dead node's API server and marked Pods can be reset.
+
+        This has the same requirements as Pod avoidance.
         """
         if self.mode == "off" or not ring:
             reason = Reason.RELAY_OFF if self.mode == "off" else Reason.NO_RING

@@ -128,9 +128,7 @@ class RelayCore:
         return bool(self._planner.networks.paths)
 
     def set_strict(self, interfaces: frozenset[str], now: float) -> None:
-        """Set the interfaces with a strict `rp_filter`, which would drop a secondary network's packets that are relayed
-        back.
-        """
+        """Set the interfaces whose strict `rp_filter` would drop relayed packets of a secondary network."""
         if interfaces != self._strict:
             self._strict = interfaces
             self._prove_paths(now)
@@ -224,8 +222,9 @@ class RelayCore:
         self._schedule(now)
 
     def handle_timer(self, now: float) -> None:
-        """Send the probes that are due, and do one batch of rule planning. Call `receive_reply` for pending replies
-        first.
+        """Send the probes that are due, and do one batch of rule planning.
+
+        Call `receive_reply` for pending replies first.
         """
         self._node_probes.handle_timer(now)
         self._pod_probes.follow(now)
@@ -302,7 +301,7 @@ class RelayCore:
         return self._planner.groups(address)
 
     def interfaces(self, address: Address) -> list[str] | None:
-        """The interfaces on which the address has a group. None if it is not relayed, or not planned yet."""
+        """The interfaces on which the address has a relay group. None if it is not relayed, or not planned yet."""
         return self._planner.interfaces(address)
 
     def second_networks(self) -> list[SecondNetwork]:

@@ -18,7 +18,7 @@ Reader: TypeAlias = Callable[[Iterable[str]], Awaitable[str]]
 INTERVAL_S: Final = 300.0
 """The interval between requests for kube-proxy's version. Each makes kube-proxy collect all its metrics."""
 RETRY_S: Final = 2.0
-"""The first wait after a failure. It doubles with each further one."""
+"""The first retry delay after a failed request for kube-proxy's version. It doubles with each failure."""
 PORT: Final = 10249
 """The default of kube-proxy's metricsBindAddress."""
 _TIMEOUT_S: Final = 5.0

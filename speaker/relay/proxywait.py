@@ -30,7 +30,7 @@ class KubeProxyWait:
         self._booting = self._ended = False
 
     def set_missing(self, version: int, *, missing: bool) -> None:
-        """Say whether this node lacks kube-proxy's rules for an IP version."""
+        """Record whether this node lacks kube-proxy's rules for an IP version."""
         (self._missing.add if missing else self._missing.discard)(version)
         self._booting |= self._missing.issuperset(VERSIONS)
 

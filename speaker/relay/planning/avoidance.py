@@ -79,7 +79,8 @@ def avoided_endpoints(
             texts += each.addresses
             for text in each.addresses:
                 if packed := _packed(text, family):
-                    # The rules cannot tell apart the Services of a shared address, so all must agree.
+                    # The rules cannot tell apart Services that share an address, so drop or reset only if all of them
+                    # allow it.
                     _, may_drop, may_reject = found.get(packed, _ANY)
                     found[packed] = node, dropped and may_drop, may_reject and node not in in_grace
     # A Pod on another node may get an address while the old endpoint is still listed.
@@ -112,9 +113,7 @@ class Avoidance:
         self._flows: dict[bytes, DeleteFlows] = {}
         """The pending conntrack deletions, keyed by the packed Service address followed by the packed endpoint."""
         self._removed: dict[bytes, dict[bytes, float]] = {}
-        """By Service address, the endpoints that have left their EndpointSlice, each with the time until which it is
-        avoided.
-        """
+        """By Service address, until when each endpoint that has left its EndpointSlice stays avoided."""
         self._expires: dict[bytes, float] = {}
         """By Service address, the earliest time at which a removed endpoint stops being avoided."""
 

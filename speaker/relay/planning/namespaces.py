@@ -98,8 +98,9 @@ class Namespaces:
                     self._queued.setdefault(namespace, {}).update(queued)
 
     def step(self, limit: int, commands: list[Command], now: float) -> int:
-        """Replan queued addresses for about `limit` work units. Appends rule changes to `commands`; returns the units
-        used.
+        """Replan queued addresses for about `limit` work units, and return the units used.
+
+        The rule changes are appended to `commands`.
         """
         work = 0
         while self._queued and work < limit:

@@ -28,12 +28,14 @@ class Networks:
         """The links that cannot serve clients. Call `set_segments` after a change."""
         self._ports: dict[int, list[Port]] = {}
         self._addressed: Collection[str] = ()
-        """The interfaces that have an IPv4 or IPv6 subnet. They never count as spare, even for the IP version that they
-        lack.
+        """The interfaces that have an IPv4 or IPv6 subnet.
+
+        They never count as spare (unconfigured) interfaces, even for the IP version that they lack.
         """
         self._twins: Collection[Link] = ()
-        """The links in a subnet of the Nodes, including extra interfaces. All answer ARP, so relayed packets may arrive
-        there.
+        """All links in a subnet of the Nodes, including additional interfaces in the same subnet.
+
+        The kernel answers ARP on all of them, so relayed packets may arrive on any.
         """
         self._used: Collection[LocalSegment] = ()
         self._node_links: list[Link] = []

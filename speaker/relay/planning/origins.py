@@ -53,7 +53,7 @@ class Origins:
         return [*own, *self._write(changed)]
 
     def number_of(self, node: str) -> int:
-        """The number of a node, also of one whose Node was deleted."""
+        """Return the number that identifies a node in relayed packets, even if its Node was deleted."""
         return self._numbers.get(node) or node_numbers([node])[node]
 
     def set_proven(self, proven: Mapping[Link, Mapping[str, bytes]]) -> list[Origin]:

@@ -101,12 +101,16 @@ class _Planned(msgspec.Struct, eq=False, gc=False):
     rule: GroupRule | None = None
     owner: str | None = None
     ending: frozenset[str] = _NOBODY
-    """The nodes whose Pods are terminating. Their connections end with the Pods, so they are not kept as former owners."""
+    """The nodes that have endpoints under policy Local, but no ready one.
+
+    Their connections end with their Pods, so they are not remembered as former owners.
+    """
     former_owners: tuple[str, ...] = ()
     hops: tuple[_Hop, ...] = ()
     awaited: frozenset[str] = _NOBODY
-    """The unreachable nodes that may still have connections to this address. Meanwhile, unknown connections are not
-    reset.
+    """The unreachable nodes that may still have connections to this address.
+
+    While there are any, packets of unknown connections are dropped instead of reset.
     """
     single_datagram_ports: frozenset[int] = _NO_PORTS
 
@@ -329,7 +333,7 @@ class Planner:
         ]
 
     def interfaces(self, address: Address) -> list[str] | None:
-        """The interfaces on which the address has a group. None if it is not relayed, or not planned yet."""
+        """The interfaces on which the address has a relay group. None if it is not relayed, or not planned yet."""
         if address not in self._planned or address in self._to_read:
             return None
         return [self.networks.names[hop.link.interface] for hop in self._planned[address].hops]
@@ -429,8 +433,7 @@ class Planner:
             self.dependencies.set_address(address, planned.rule, next_hops, self._spreading.rule_of(address))
 
     def _set_rule(self, planned: _Planned, rule: GroupRule | None) -> None:
-        """Store the rule that selects an address's relay group, and remember former owners that may still have
-        connections.
+        """Store the rule that selects an address's relay group, and remember former owners with connections.
 
         A changed rule means that a Service or the configuration was edited. Under policy Local the address moves later
         than the edit, once the new endpoints are ready and warmed up.

@@ -19,9 +19,7 @@ class SpreadTargets:
         self._ineligible: set[str] = set()
 
     def see(self, member: MemberView) -> bool:
-        """Record whether a ring member is eligible to own addresses. Returns whether the result of `nodes` may have
-        changed.
-        """
+        """Record whether a ring member may own addresses. Returns whether `nodes()` may have changed."""
         if not member.state.present or (seen(member) is None) == (member.name in self._ineligible):
             return False
         self._ineligible ^= {member.name}
@@ -29,8 +27,7 @@ class SpreadTargets:
         return True
 
     def nodes(self) -> frozenset[str]:
-        """Return the nodes that may get spread connections: the eligible ones, and those that lack only a running
-        speaker.
+        """Return the nodes that may get spread connections: those that are eligible or lack only a speaker.
 
         A cordoned node needs its speaker, because the speaker's exit may be the start of a reboot.
         """

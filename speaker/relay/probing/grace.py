@@ -51,9 +51,7 @@ class Grace:
         self.until = min(self.until, now + RETURN_S)
 
     def count_last_miss(self, now: float) -> bool:
-        """Count an unanswered ping after the grace period has run out. Returns whether the series of final pings starts
-        now.
-        """
+        """Count a missed ping after the grace period has run out. Returns whether the final pings start now."""
         begins = now > self.last_pings_at + LAST_PINGS_S
         if begins:
             self.last_pings_at = now

@@ -81,7 +81,7 @@ BURST: Final = 32
 BURST_GAP_S: Final = 0.002
 """At most BURST nodes are probed at once, so that the replies fit the socket's buffer."""
 _REPLY_WINDOW: Final = 64
-"""A reply counts if it answers one of this many latest probes."""
+"""A reply is accepted only if it answers one of the last this many probes to its address."""
 
 
 class NodeProbes:

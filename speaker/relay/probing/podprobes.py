@@ -128,9 +128,7 @@ class PodProbes:
         self._by_number: dict[int, _Witness] = {}
         self._numbers = itertools.count()
         self._queue: list[tuple[float, int]] = []
-        """A heap of (due time, `_Witness.number`) for the SYN probes. An entry is stale if its probe has been
-        rescheduled.
-        """
+        """A heap of (due time, probe ID) for the SYN probes. Rescheduling a probe leaves a stale entry."""
         self._answering: dict[str, dict[str, bool]] = {}
         """By node, the namespaces whose endpoints answer, each with whether that exempts them from Pod avoidance.
 
@@ -144,8 +142,9 @@ class PodProbes:
     # Input
 
     def follow(self, now: float) -> None:
-        """Start probing Pods on nodes that miss pings, and stop when they answer. Call it after each input to
-        `NodeProbes`.
+        """Start probing the Pods of nodes that miss pings, and stop when the nodes answer.
+
+        Call it after each input to `NodeProbes`.
         """
         self._follow_pings(now)
         before, self._given_up = self._given_up, set(filter(self._node_probes.given_up, self._by_node))
@@ -336,9 +335,7 @@ class PodProbes:
         self._changed(witness)
 
     def _read_endpoints(self, witness: _Witness, now: float) -> None:
-        """Re-read the endpoints, and pick the next to probe: the one that answered last, or else one that has missed no
-        SYN.
-        """
+        """Re-read the endpoints, and probe next the one that answered last, or else one that missed no SYN."""
         before, witness.outdated = witness.endpoints or (), False
         witness.endpoints = found = self._endpoints_on(witness.node, witness.namespace)
         if not found:

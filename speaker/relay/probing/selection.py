@@ -22,7 +22,7 @@ from speaker.relay.topology import Link
 ALL_UP_TO: Final = 64
 """In a cluster or on a segment with at most this many nodes, all nodes are probed."""
 LINK_SAMPLE: Final = 8
-"""On a larger segment, at least this many nodes are probed, to show that the segment passes relayed packets."""
+"""On a segment too large to probe fully, at least this many nodes are probed to verify that relaying works."""
 RESTART_S: Final = 85.0
 """How long a node is assumed to relay after its speaker has stopped. Its rules answer relay probes for that long."""
 LINGER_S: Final = 6.0
@@ -101,7 +101,7 @@ class Selection:
                 self._sample, self._voters = None, {}
 
     def set_foreign(self, name: str, *, foreign: bool) -> None:
-        """Say whether a member runs MetalLB, or a release that may lack the relay. Such a member is always probed."""
+        """Set whether a member runs MetalLB, or a release that may lack the relay. If so, it is always probed."""
         (self._foreign.add if foreign else self._foreign.discard)(name)
 
     # The sample
@@ -203,7 +203,7 @@ class Selection:
         self._add_addresses(name)
 
     def _stop_assuming(self, name: str) -> None:
-        """From now on, only probes can show that a node relays."""
+        """Stop assuming that a node can relay, so that only probes can verify it."""
         self._assumed.discard(name)
         self._assumed_until.pop(name, None)
         for addresses in self.assumed_addresses.values():

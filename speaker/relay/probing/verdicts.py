@@ -17,7 +17,7 @@ class State(StrEnum):
     PROBING = "probing"
     """The probes have no result yet."""
     PROVEN = "proven"
-    """Relayed packets arrive there and are forwarded. Only such neighbours are in relay groups."""
+    """A verified neighbour: it receives and forwards relayed packets. Only such nodes are in relay groups."""
     ALIVE = "alive"
     """The node's kernel or one of its Pods answers, but it cannot relay: it is behind a router, or fails relay probes."""
     SILENT = "silent"
@@ -77,7 +77,8 @@ class Verdicts:
 
     @property
     def dead(self) -> frozenset[str]:
-        """The unreachable nodes whose connections may be reset. A node that never answered is left out: it may be
-        firewalled.
+        """The unreachable nodes whose connections may be reset.
+
+        A node that has never answered is left out, because it may be behind a firewall.
         """
         return (self.silent & self.heard) - self.without_speaker

@@ -17,9 +17,7 @@ class Voters:
     def __init__(self, table: TargetTable, members: Membership) -> None:
         self._table, self._selection, self._members = table, table.selection, members
         self._wide_since: float | None = None
-        """Since when the larger sample of nodes is in use, or None. Replies from before then may be stale, or only
-        assumed.
-        """
+        """Since when the larger sample of nodes is in use, or None. Earlier replies may be stale or assumed."""
 
     def names(self) -> Sequence[str]:
         """Return the nodes whose replies count towards the majority. All of them are being probed."""

@@ -85,8 +85,9 @@ class ResetCounts:
         self._expected[order], self._expected_until = (node, target), now + EXPECTED_S
 
     def receive(self, event: ConnectionsReset, now: float) -> None:
-        """Count the reported resets. A connection whose client never replied counts too, as its conntrack entry is
-        deleted.
+        """Count the connections that the relay process reports as reset.
+
+        A connection whose client never replied counts too, because its conntrack entry was deleted.
         """
         if (expected := self._expected.get((event.death, event.endpoint, event.port))) is None:
             return
