@@ -94,7 +94,7 @@ class Authorizer:
         return Review.START
 
     def reviewed(self, token: bytes, result: Verdict, now: float) -> Verdict:
-        """A review has ended, with UNAVAILABLE if it failed. Returns the verdict for the requests that wait for it."""
+        """Cache a token review's result (UNAVAILABLE if it failed), and return the status for waiting requests."""
         self._expire(now)
         client = self._in_flight.pop(token)
         known = self._allowed.pop(token, None)

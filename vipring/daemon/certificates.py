@@ -36,7 +36,7 @@ _SUITE: Final = re.compile(
 def new_context(options: SecureOptions) -> ssl.SSLContext:
     """Create a TLS server context, restricted by the --tls-* flags and without a certificate. Raises FlagError."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    # A client could repeat the handshake without end.
+    # Forbid renegotiation, with which a client could repeat the costly handshake without end.
     context.options |= ssl.OP_NO_RENEGOTIATION
     if options.min_version not in _VERSIONS:
         raise FlagError(

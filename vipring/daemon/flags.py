@@ -367,7 +367,7 @@ def parse_speaker(argv: Sequence[str], env: Mapping[str, str]) -> SpeakerOptions
     source = Source(flags, env)
     node_name = _name(source, "node", "spec.nodeName")
     if not source.text("ml-namespace", "METALLB_ML_NAMESPACE")[0]:
-        # MetalLB 0.13 dropped the flag: its ring is in the pod's namespace.
+        # MetalLB 0.13 dropped --ml-namespace, and uses the Pod's own namespace.
         flags.ml_namespace = _own_namespace(source)
     ignore = source.one_of("ignore-exclude-lb", "", ("true", "false", ALWAYS), "false")
     in_pod = bool(env.get("KUBERNETES_SERVICE_HOST")) and not (flags.kubeconfig or env.get("KUBECONFIG"))
