@@ -21,11 +21,11 @@ def _count(messages: Mapping[Kind, int], name: str) -> int:
 
 
 _GAUGES: Final[tuple[tuple[str, str, Callable[[PeerSession], float]], ...]] = (
-    ("session_up", "1 while the session is established.", lambda one: one.state == ESTABLISHED),
-    ("announced_prefixes_total", "Prefixes that the router has been told.", lambda one: len(one.told)),
+    ("session_up", "1 while the BGP session is established.", lambda one: one.state == ESTABLISHED),
+    ("announced_prefixes_total", "Prefixes currently advertised to the peer.", lambda one: len(one.told)),
     (
         "pending_prefixes_total",
-        "Prefixes that the router is to have.",
+        "Prefixes that should be advertised to the peer, including those already sent.",
         lambda one: len(one.wanted) - len(one.untold),
     ),
 )
@@ -45,8 +45,8 @@ _COUNTERS: Final[tuple[tuple[str, str, Callable[[PeerSession], float]], ...]] = 
 _BFD: Final[tuple[tuple[str, str, Callable[[SessionReport], float]], ...]] = (
     ("control_packet_input", "Control packets received.", lambda one: one.received),
     ("control_packet_output", "Control packets sent.", lambda one: one.sent),
-    ("session_up_events", "Times the session came up.", lambda one: one.ups),
-    ("session_down_events", "Times the session went down.", lambda one: one.downs),
+    ("session_up_events", "Times the BFD session came up.", lambda one: one.ups),
+    ("session_down_events", "Times the BFD session went down.", lambda one: one.downs),
 )
 
 
@@ -61,7 +61,7 @@ def bgp_metrics(routers: Mapping[str, PeerSession]) -> Iterator[Metric]:
 def bfd_metrics(routers: Mapping[str, PeerSession], reports: Mapping[str, SessionReport]) -> Iterator[Metric]:
     """Yield the BFD session metrics, labelled by peer."""
     up = {routers[peer]: one.path == "up" for peer, one in reports.items()}
-    yield _metric("bfd_session_up", "1 while the session is up.", "gauge", up)
+    yield _metric("bfd_session_up", "1 while the BFD session is up.", "gauge", up)
     for name, text, value in _BFD:
         yield _metric(
             f"bfd_{name}", text, "unknown", {routers[peer]: value(one) for peer, one in reports.items()}

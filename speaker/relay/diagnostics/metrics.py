@@ -19,25 +19,41 @@ def relay_metrics(status: RelayStatus, counters: Counters, resets: Mapping[str, 
     )
     yield GaugeMetricFamily(
         "vipring_relay_unavailable",
-        "1 while the relay is wanted on this node and cannot work.",
+        "1 while the relay is enabled on this node but cannot work.",
         value=int(status.state == "unavailable"),
     )
     for name, text, value in (
         ("packets", "TCP packets of other nodes' connections that were relayed.", counters.relayed),
         (
             "second_choices",
-            "SYNs that were relayed to avoid an endpoint, or for lack of one.",
+            "SYNs and UDP datagrams relayed to another node because kube-proxy picked a Pod on an unreachable node, or none.",
             counters.second_choices,
         ),
-        ("unknown_packets", "Relayed TCP packets whose connection no node had.", counters.unknown),
+        (
+            "unknown_packets",
+            "Relayed TCP packets that matched no connection on any node of the relay group.",
+            counters.unknown,
+        ),
         (
             "held_packets",
             "TCP packets of unknown connections that were dropped instead of causing a reset.",
             counters.held,
         ),
-        ("dropped_packets", "First packets that were dropped to avoid an endpoint.", counters.dropped),
-        ("refused_packets", "SYNs to a dead node's marked Pods that got a reset.", counters.refused),
-        ("spread_packets", "Packets that were handed to the node of their bucket.", counters.spread),
+        (
+            "dropped_packets",
+            "First packets of flows that were dropped because kube-proxy picked a Pod on a dead node.",
+            counters.dropped,
+        ),
+        (
+            "refused_packets",
+            "SYNs answered with a reset because their Pod is on a dead node and was marked not ready by the reporter.",
+            counters.refused,
+        ),
+        (
+            "spread_packets",
+            "Packets forwarded to another node to spread an address's connections over several nodes.",
+            counters.spread,
+        ),
     ):
         yield CounterMetricFamily(f"vipring_relay_{name}", text, value=value)
     reset = CounterMetricFamily(
@@ -49,7 +65,9 @@ def relay_metrics(status: RelayStatus, counters: Counters, resets: Mapping[str, 
         reset.add_metric([target], count)
     yield reset
     neighbours = GaugeMetricFamily(
-        "vipring_relay_neighbours", "Probed addresses of other nodes.", labels=["state"]
+        "vipring_relay_neighbours",
+        "Addresses of other nodes that the relay probes, by probe result.",
+        labels=["state"],
     )
     states = Counter(each.state for each in status.neighbours)
     for state in State:
@@ -67,14 +85,18 @@ def relay_metrics(status: RelayStatus, counters: Counters, resets: Mapping[str, 
 def _client_lists(lists: Sequence[ClientListStatus]) -> Iterator[Metric]:
     labels = ["namespaces", "family"]
     clients = GaugeMetricFamily(
-        "vipring_relay_client_list_clients", "Other nodes' connections in a client list.", labels=labels
+        "vipring_relay_client_list_clients",
+        "Other nodes' TCP connections recorded in a client list, so that they can be reset if their node dies.",
+        labels=labels,
     )
     size = GaugeMetricFamily(
-        "vipring_relay_client_list_size", "The connections for which a client list has room.", labels=labels
+        "vipring_relay_client_list_size",
+        "Capacity of a client list, the nftables set that records other nodes' TCP connections.",
+        labels=labels,
     )
     full = GaugeMetricFamily(
         "vipring_relay_client_list_full",
-        "1 while connections may be missing from a client list.",
+        "1 while a client list may lack some of other nodes' TCP connections, because it is or was full.",
         labels=labels,
     )
     for each in lists:
