@@ -138,6 +138,6 @@ class Expectation:
 
 
 def _is_with(session: OwnSession | OtherSession, peers: Iterable[Peer]) -> bool:
-    # The name of one of several sessions with a router ends in its source address.
-    router = session.peer.partition(" ")[0]
+    # A session's name may end in "@" and its VRF, and in its source address if the router has several sessions.
+    router = session.peer.partition(" ")[0].partition("@")[0]
     return any(router in (peer.name, place_of(peer)) for peer in peers)

@@ -120,6 +120,10 @@ def test_a_session_for_ipv6_is_expected_only_with_an_advertised_pool(pools, adve
     assert bool(expected.missed(OtherSession("n2", "[2001:2::1]:179"))) is needed
 
 
+def test_a_session_in_a_vrf_counts():
+    assert Expectation(decider(peer("vrf: red")), [OwnSession(f"{ROUTER}@red", 9.0, "")], None).met
+
+
 @pytest.mark.parametrize(("up_s", "met"), [(None, False), (STABLE_S / 2, False), (STABLE_S, True)])
 def test_one_session_is_enough_once_it_has_lasted(up_s, met):
     sessions = [OwnSession("other", None, "refused"), OwnSession(ROUTER, up_s, "")]
