@@ -16,8 +16,10 @@ from typing import Annotated, Any, Final, NoReturn, Protocol
 import msgspec
 import typer
 from rich.console import Console
+from rich.text import Text
 
 from cluster.text import quoted
+from cluster.text import shown as printable
 from vipring.tables import conclude
 from vipring.times import DURATIONS_ALLOWED, duration
 
@@ -142,6 +144,17 @@ def all_or_nothing() -> Iterator[None]:
     with console.capture() as held:
         yield
     sys.stdout.write(held.get())
+
+
+@contextmanager
+def progress_line() -> Iterator[Callable[[str], None]]:
+    """Show the current step on standard error, if that is a terminal. The line is erased at the end."""
+    errors = Console(stderr=True)
+    if not errors.is_terminal:
+        yield lambda _: None
+        return
+    with errors.status("") as line:
+        yield lambda text: line.update(Text(printable(text)))
 
 
 def tell(text: str) -> None:

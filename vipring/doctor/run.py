@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Callable, Iterator
 from dataclasses import replace as replace_fields
 from pathlib import Path
 from typing import NamedTuple
 
 import anyio
 from msgspec.structs import replace
-from rich.console import Console
-from rich.text import Text
 
 from cluster.text import few, shown
 from vipring import __version__
@@ -34,9 +30,8 @@ from vipring.history.merge import merge
 from vipring.kube import lab
 from vipring.kube.client import SourceError, Where
 from vipring.kube.installation import locate
-from vipring.terminal import console, fail, print_json, tell
-
-Progress = Callable[[str], None]
+from vipring.kube.scale import Progress
+from vipring.terminal import console, fail, print_json, progress_line, tell
 
 
 class Wanted(NamedTuple):
@@ -65,7 +60,7 @@ def from_cluster(where: Where, namespace: str | None, wanted: Wanted, *, as_json
         fail(refusal, 2)
     try:
         where = locate(where, namespace, assume=tell)
-        with _progress() as progress:
+        with progress_line() as progress:
             snapshot, report = anyio.run(examine, where, wanted, progress)
     except SourceError as error:
         snapshot, report = failed(str(error)), None
@@ -78,15 +73,13 @@ def from_cluster(where: Where, namespace: str | None, wanted: Wanted, *, as_json
 async def examine(where: Where, wanted: Wanted, progress: Progress) -> tuple[Snapshot, bundle.Bundle | None]:
     """A snapshot with its inspection, and the bundle if one is wanted. Raises SourceError."""
     async with collector(where) as opened:
-        progress("asking the speakers")
-        snapshot, journals = await opened.snapshot(), Journals()
+        snapshot, journals = await opened.snapshot(progress), Journals()
         if snapshot.failure:
             return snapshot, None
         progress("reading the cluster's objects")
         seen = await inspect(opened.client, snapshot, opened.pods, before_install=wanted.pre)
         if not wanted.pre:
-            progress("reading the speakers' journals")
-            journals = await _journals(where, opened, snapshot)
+            journals = await _journals(where, opened, snapshot, progress)
             seen = _with_moves(seen, journals)
         if wanted.connect:
             seen = replace(seen, connections=await connect_all(wanted_connections(snapshot), progress))
@@ -94,7 +87,7 @@ async def examine(where: Where, wanted: Wanted, progress: Progress) -> tuple[Sna
         return snapshot, await gather(opened.client, snapshot, journals, progress) if wanted.bundle else None
 
 
-async def _journals(where: Where, opened: Collector, snapshot: Snapshot) -> Journals:
+async def _journals(where: Where, opened: Collector, snapshot: Snapshot, progress: Progress) -> Journals:
     """A speaker or reporter that was silent is not waited for again."""
     reader, heard = timeline.Collector(where), snapshot.heard()
     answering = {each.pod.name for each in snapshot.reporters if each.status is not None}
@@ -102,6 +95,7 @@ async def _journals(where: Where, opened: Collector, snapshot: Snapshot) -> Jour
         opened.client,
         (pod for pod in opened.pods if pod.spec.node_name in heard),
         (pod for pod in opened.reporters if pod.metadata.name in answering),
+        progress,
     )
     return reader.journals()
 
@@ -113,17 +107,6 @@ def _with_moves(seen: Inspection, journals: Journals) -> Inspection:
             seen, unchecked={**seen.unchecked, "addresses that keep moving": f"{node}: {problem.text}"}
         )
     return replace(seen, flapping=facts.unplanned_moves(merge(journals, journals.wall - FLAPPING_S)))
-
-
-@contextlib.contextmanager
-def _progress() -> Iterator[Progress]:
-    """One line on a terminal, which is gone at the end."""
-    errors = Console(stderr=True)
-    if not errors.is_terminal:
-        yield lambda _: None
-        return
-    with errors.status("") as line:
-        yield lambda text: line.update(Text(shown(text)))
 
 
 def _print(found: Diagnosis, where: Where, *, as_json: bool) -> int:

@@ -5,8 +5,9 @@ Times are RFC 3339. Every field has a default, so that a snapshot of an earlier 
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from datetime import UTC, datetime
+from functools import cached_property
 from typing import Final
 
 import msgspec
@@ -201,13 +202,15 @@ class DaemonSetFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     """How many nodes without a ready Pod stop a rolling update. 0 under OnDelete, and in a snapshot from before 0.7.0."""
 
 
-class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, dict=True):
     """The statuses of speakers, controllers and reporters, and the Kubernetes objects.
 
     `taken` is by the clock of the user's machine. `source` is the API server, or with `by_url` the one speaker that was
     asked; Kubernetes' objects and the controllers are then unknown. `failure` says why the source could not be asked.
     `table` is one speaker's view of all members, addresses and unserved Services. `unread` says for a kind of object
     why it could not be listed.
+
+    Many checks need the same summaries of all answers. These are cached, because they are slow to compute in a large cluster.
     """
 
     taken: str = ""
@@ -236,13 +239,17 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     def missed(self) -> dict[str, str]:
         """The nodes that most of the other speakers do not see alive: each is suspect, dead, left, or absent from the ring."""
-        witnesses = {node: each.ring for node, each in self._recent().items() if each.ring.enabled}
-        said: dict[str, Counter[str]] = {}
+        return dict(self._missed)
+
+    @cached_property
+    def _missed(self) -> dict[str, str]:
+        witnesses = {node: each.ring for node, each in self._recent.items() if each.ring.enabled}
+        said: dict[str, Counter[str]] = defaultdict(Counter)
         for ring in witnesses.values():
             states = dict.fromkeys(ring.missing, "absent") | {each.name: each.state for each in ring.members}
             for node, state in states.items():
                 if state != "alive":
-                    said.setdefault(node, Counter())[state] += 1
+                    said[node][state] += 1
         return {
             node: states.most_common(1)[0][0]
             for node, states in said.items()
@@ -252,9 +259,7 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     def heard(self) -> dict[str, SpeakerStatus]:
         """The statuses by node. The old answer of a late speaker counts only until the others miss it."""
         gone = (
-            self.missed().keys() - self._recent().keys()
-            if any(each.late for each in self.speakers)
-            else set()
+            self._missed.keys() - self._recent.keys() if any(each.late for each in self.speakers) else set()
         )
         return {
             each.node: each.status
@@ -262,6 +267,20 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
             if each.status is not None and not (each.late and each.node in gone)
         }
 
+    def member_age_s(self, node: str) -> float:
+        """Seconds since a member's state last changed, by the speaker that saw it latest. 0 if no speaker lists the member."""
+        return self._member_ages_s.get(node, 0.0)
+
+    @cached_property
+    def _member_ages_s(self) -> dict[str, float]:
+        ages: dict[str, float] = {}
+        for status in self.heard().values():
+            for member in status.ring.members:
+                age_s = seconds_between(member.since, status.now)
+                ages[member.name] = min(age_s, ages.get(member.name, age_s))
+        return ages
+
+    @cached_property
     def _recent(self) -> dict[str, SpeakerStatus]:
         answers = [
             (self.age_s(each.answered), each.node, each.status) for each in self.speakers if each.status

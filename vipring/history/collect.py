@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable
+from itertools import count
+from statistics import median
 from typing import TYPE_CHECKING, Final
 
 import anyio
@@ -17,6 +19,7 @@ from vipring.kube.client import Where, proxied
 from vipring.kube.fanout import AT_ONCE, WAIT_S, Fanout, Silence, side_by_side
 from vipring.kube.pods import RunningPod
 from vipring.kube.pods import by_node as pods_by_node
+from vipring.kube.scale import Progress, is_large, no_progress
 from vipring.serve import JOURNAL
 
 if TYPE_CHECKING:
@@ -60,7 +63,11 @@ class Collector:
         )
 
     async def poll(
-        self, client: ApiClient, pods: Iterable[RunningPod], reporters: Iterable[RunningPod] = ()
+        self,
+        client: ApiClient,
+        pods: Iterable[RunningPod],
+        reporters: Iterable[RunningPod] = (),
+        progress: Progress = no_progress,
     ) -> None:
         """Ask each of these speakers and reporters for what is new. One that fails becomes a problem, and raises nothing."""
         self._polls += 1
@@ -72,7 +79,7 @@ class Collector:
         async with anyio.create_task_group() as tasks:
             for pod in listed.values():
                 tasks.start_soon(self._read_reports, Fanout(client), pod)
-            await self._poll_speakers(client, pods)
+            await self._poll_speakers(client, pods, progress)
 
     async def _read_reports(self, fanout: Fanout, pod: RunningPod) -> None:
         name = pod.metadata.name
@@ -93,33 +100,57 @@ class Collector:
             min(self._wait_s, SILENT_WAIT_S) if was_silent and self._polls % PATIENT_EVERY else self._wait_s
         )
 
-    async def _poll_speakers(self, client: ApiClient, pods: Iterable[RunningPod]) -> None:
+    async def _poll_speakers(self, client: ApiClient, pods: Iterable[RunningPod], progress: Progress) -> None:
         by_node = pods_by_node(pods)
         for node in (self._runs.keys() | self._problems.keys()) - by_node.keys():
             self._report(node, Problem("notRunning", "it has no speaker Pod any more"))
         fanout = Fanout(client)
         known = {run.instance for runs in self._runs.values() for run in runs}
         asked = set(by_node) if len(by_node) <= WITNESSES else self._witnesses()
-        await side_by_side(lambda node: self._read(fanout, by_node[node], node in asked), by_node)
+        finished = count(1)
+
+        async def read(node: str) -> None:
+            await self._read(fanout, by_node[node], node in asked)
+            progress(f"reading the speakers' journals: {next(finished)} of {len(by_node)}")
+
+        await side_by_side(read, by_node)
         await side_by_side(lambda node: self._read(fanout, by_node[node], True), self._witnesses() - asked)
         answering = by_node.keys() - self._problems.keys()
-        new = (node for node in answering if self._runs[node][-1].instance not in known)
-        await side_by_side(lambda node: self._set_clock(client, by_node[node]), new, AT_ONCE)
+        new = [node for node in answering if self._runs[node][-1].instance not in known]
+        witnesses = self._witnesses()
+        progress("comparing the speakers' clocks")
+        await side_by_side(
+            lambda node: self._set_clock(client, by_node[node], witness=node in witnesses),
+            self._worth_asking_again(new, witnesses),
+            AT_ONCE,
+        )
+
+    def _worth_asking_again(self, nodes: list[str], witnesses: set[str]) -> list[str]:
+        """Of many speakers, only those whose clocks date the moves, and those whose first answer was unusually slow."""
+        if not is_large(len(nodes)):
+            return nodes
+        runs = {node: self._runs[node][-1] for node in nodes}
+        slow_s = 2 * median(run.uncertainty_s for run in runs.values())
+        return [
+            node
+            for node, run in runs.items()
+            if node in witnesses or run.claims.entries or run.uncertainty_s > slow_s
+        ]
 
     def _witnesses(self) -> set[str]:
         answering = self._runs.keys() - self._problems.keys()
         return set(sorted(answering, key=lambda node: self._runs[node][-1].started)[:WITNESSES])
 
-    async def _set_clock(self, client: ApiClient, pod: RunningPod) -> None:
-        """The first round trip includes a queue and new connections, so later ones are usually much shorter.
+    async def _set_clock(self, client: ApiClient, pod: RunningPod, *, witness: bool) -> None:
+        """The first round trip includes new connections, so later ones are usually much shorter.
 
         They also bring what has happened during the wait for a silent speaker.
         """
-        node, witnesses = pod.spec.node_name, self._witnesses()
+        node = pod.spec.node_name
         for again in range(CLOCK_TRIES if len(self._runs) <= AT_ONCE else 1):
             precise = self._runs[node][-1].uncertainty_s <= PRECISE_S
             if node not in self._problems and not (again and precise):
-                await self._read(Fanout(client), pod, witness=node in witnesses)
+                await self._read(Fanout(client), pod, witness)
 
     async def _read(self, fanout: Fanout, pod: RunningPod, witness: bool) -> None:
         node = pod.spec.node_name
@@ -130,8 +161,7 @@ class Collector:
         wait_s = self._patience_s(was_silent=node in self._problems)
         for _ in range(MAX_PAGES):
             run = self._runs[node][-1] if node in self._runs else None
-            sent = time.monotonic()
-            page = await fanout.get(path, JournalPage, wait_s, **_params(run, witness=witness))
+            page, sent = await fanout.timed_get(path, JournalPage, wait_s, **_params(run, witness=witness))
             if isinstance(page, Silence):
                 self._report(node, _problem(page, pod))
                 return

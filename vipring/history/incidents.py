@@ -10,7 +10,7 @@ from typing import Final, NamedTuple, TypeVar
 from rich.console import Console
 
 from reporter.status import Ending
-from speaker.journal.causes import Cause, in_words
+from speaker.journal.causes import OF_PREVIOUS, Cause, in_words
 from vipring.history.folding import consequences
 from vipring.history.merge import GROUP_S
 from vipring.history.model import (
@@ -26,7 +26,8 @@ from vipring.history.model import (
     Wait,
 )
 from vipring.history.reports import UNKNOWN, spared_in_words
-from vipring.tables import conclude, footnote, say, some
+from vipring.kube.scale import is_large
+from vipring.tables import FEW, conclude, footnote, say, some
 
 Event = TypeVar("Event", MemberEvent, SessionEvent)
 
@@ -37,7 +38,17 @@ UNCERTAIN_MOVE_S: Final = 0.25
 """Less than this is usually a slow connection, which gets one note instead of a remark on each line."""
 STAGGERED_S: Final = 1.0
 """An interruption gets a range of lengths if its nodes return further apart."""
+SERIES_S: Final = 120.0
+"""In a large cluster, routine events of one kind share a line until they pause for longer than this."""
 
+_ROUTINE_EVENTS: Final = frozenset({"started", "joined", "left", "limited", "restored"})
+_PLANNED_MOVES: Final[dict[str, str]] = {
+    Cause.SPEAKER_LEFT: "handed over addresses to shut down",
+    Cause.SPEAKER_JOINED: "took over addresses after joining",
+    Cause.MAINTENANCE: "handed over addresses for maintenance",
+    Cause.MAINTENANCE_OVER: "took over addresses after maintenance",
+    Cause.LINK_RESTORED: "took over addresses once able to announce",
+}
 _MEMBERS: Final = {
     "started": "speaker started",
     "joined": "joined the ring",
@@ -107,7 +118,8 @@ _STYLES: Final = {"outage": "red", "interruption": "bold", "gap": "yellow", "mem
 class Incident(NamedTuple):
     """One line. `kind` is move, outage (a move with time without an owner), interruption, member, report, resets, session or gap.
 
-    `waits` has a line for each step that made a move slow. `nodes` are those of an interruption.
+    `waits` has a line for each step that made a move slow. `nodes` are the line's subject.
+    `routine` is what they did, if every node does that in a rolling update. Such lines can be combined into one, which lasts `until`.
     """
 
     at: float
@@ -117,10 +129,15 @@ class Incident(NamedTuple):
     moves: tuple[Move, ...] = ()
     waits: tuple[str, ...] = ()
     nodes: tuple[str, ...] = ()
+    routine: str = ""
+    until: float | None = None
 
 
-def incidents(timeline: Timeline) -> list[Incident]:
-    """The moves by group, interruptions, the events of members and sessions, reports, resets, and unwitnessed periods, in order."""
+def incidents(timeline: Timeline, *, everything: bool = False) -> list[Incident]:
+    """The moves by group, interruptions, the events of members and sessions, reports, resets, and unwitnessed periods, in order.
+
+    In a large cluster, each series of routine events is one incident, unless `everything` is wanted.
+    """
     folded = {each: consequences(each, timeline) for each in timeline.interruptions}
     told = {each for events, moves in folded.values() for each in (*events, *moves)}
     groups: dict[int, list[Move]] = {}
@@ -139,7 +156,31 @@ def incidents(timeline: Timeline) -> list[Incident]:
         *map(_of_resets, timeline.resets),
         *_two_owners(timeline),
     ]
+    if is_large(len(timeline.speakers)) and not everything:
+        found = [
+            *(each for each in found if not each.routine),
+            *_combined(each for each in found if each.routine),
+        ]
     return sorted(found, key=lambda each: each.at)
+
+
+def _combined(routine: Iterable[Incident]) -> Iterator[Incident]:
+    """One incident for each series of more than a few."""
+    found: list[list[Incident]] = []
+    for each in sorted(routine, key=lambda each: (each.routine, each.at)):
+        if not found or found[-1][-1].routine != each.routine or each.at - found[-1][-1].at > SERIES_S:
+            found.append([])
+        found[-1].append(each)
+    for series in found:
+        if len(series) <= FEW:
+            yield from series
+            continue
+        first, nodes = series[0], tuple(node for each in series for node in each.nodes)
+        text = (
+            f"{_nodes(nodes)}: {first.routine} ({len(nodes)} times in {_seconds(series[-1].at - first.at)})"
+        )
+        moves = tuple(move for each in series for move in each.moves)
+        yield Incident(first.at, first.kind, text, moves=moves, nodes=nodes, until=series[-1].at)
 
 
 def _alike(events: Iterable[Event], key: Callable[[Event], tuple[str, ...]]) -> list[list[Event]]:
@@ -211,14 +252,15 @@ def _of_members(events: Sequence[MemberEvent]) -> Incident:
     first = events[0]
     detail = f" ({first.detail})" if first.detail and len(events) == 1 else ""
     text = f"{_nodes(each.node for each in events)}: {_MEMBERS.get(first.event, first.event)}{detail}"
-    return Incident(first.at, "member", text)
+    routine = _MEMBERS[first.event] if first.event in _ROUTINE_EVENTS else ""
+    return Incident(first.at, "member", text, nodes=tuple(each.node for each in events), routine=routine)
 
 
 def _of_sessions(events: Sequence[SessionEvent]) -> Incident:
     first = events[0]
     why = f": {first.detail}" if first.detail else ""
-    text = f"{_nodes(each.node for each in events)}: BGP session with {first.peer} {first.event}{why}"
-    return Incident(first.at, "session", text)
+    what, nodes = f"BGP session with {first.peer} {first.event}{why}", tuple(each.node for each in events)
+    return Incident(first.at, "session", f"{_nodes(nodes)}: {what}", nodes=nodes, routine=what)
 
 
 def _of_report(report: DeathReport) -> Incident:
@@ -289,7 +331,11 @@ def _of_moves(moves: Sequence[Move]) -> Incident:
     slowest = max(moves, key=lambda move: sum(each.seconds for each in move.waits))
     waits = tuple(_wait(slowest, each) for each in slowest.waits)
     detail = _phases(slowest) if outage else ""
-    return Incident(first.at, "outage" if outage else "move", text, detail, tuple(moves), waits)
+    found = Incident(first.at, "outage" if outage else "move", text, detail, tuple(moves), waits)
+    node = first.previous if first.cause in OF_PREVIOUS else first.owner
+    if node and first.cause in _PLANNED_MOVES and not (outage or contested or waits):
+        return found._replace(nodes=(node,), routine=_PLANNED_MOVES[first.cause])
+    return found
 
 
 def _wait(move: Move, wait: Wait) -> str:
@@ -341,10 +387,19 @@ def _roughly(seconds: float) -> str:
     return f"{seconds:.1f} s" if seconds < 60 else _seconds(seconds)
 
 
-def show(console: Console, timeline: Timeline, zone: tzinfo | None = None, *, past: bool = False) -> None:
+def show(
+    console: Console,
+    timeline: Timeline,
+    zone: tzinfo | None = None,
+    *,
+    past: bool = False,
+    everything: bool = False,
+) -> None:
     """Print the incidents under their date, in the local time zone unless another is given. `past`: it ends before now."""
-    day = ""
-    for incident in incidents(timeline):
+    day, lines = "", incidents(timeline, everything=everything)
+    if is_large(len(timeline.speakers)) and (faults := "; ".join(_faults(timeline))):
+        say(console, f"In this period: {faults}.", "bold red")
+    for incident in lines:
         moment = datetime.fromtimestamp(incident.at).astimezone(zone)
         if f"{moment:%Y-%m-%d %Z}" != day:
             day = f"{moment:%Y-%m-%d %Z}"
@@ -361,9 +416,27 @@ def show(console: Console, timeline: Timeline, zone: tzinfo | None = None, *, pa
             say(
                 console, f"{each.address} is now announced by {_nodes(each.periods[-1].owners) or 'no node'}."
             )
-    if any(len(each.moves) > 1 for each in incidents(timeline)):
+    if any(len(each.moves) > 1 for each in lines):
         footnote(console, "Name a Service or an address to see its moves alone; --json lists all.")
+    if len(lines) < len(incidents(timeline, everything=True)):
+        footnote(console, "Routine events are combined; --all shows each.")
     conclude(console, list(_notes(timeline)), [])
+
+
+def _faults(timeline: Timeline) -> Iterator[str]:
+    """The first line for a large cluster, where a fault is easily missed among the other lines."""
+    interrupted = [node for each in timeline.interruptions for node in each.nodes]
+    # A witness that is cut off takes healthy nodes for dead.
+    explained = {event for each in timeline.interruptions for event in consequences(each, timeline).events}
+    if dead := [each.node for each in timeline.members if each.event == "dead" and each not in explained]:
+        yield f"{_nodes(dead)} declared dead"
+    if interrupted:
+        yield f"{_nodes(interrupted)} paused or cut off"
+    if gaps := [move for move in timeline.moves if move.ownerless_s]:
+        longest = _seconds(max(move.ownerless_s or 0.0 for move in gaps))
+        yield f"{some(sorted({move.address for move in gaps}), ', ')} without an owner for up to {longest}"
+    if lost := {move.address for move in timeline.moves if not move.owner and move.cause != Cause.RELEASED}:
+        yield f"{some(sorted(lost), ', ')} left for no node"
 
 
 def _notes(timeline: Timeline) -> Iterator[str]:

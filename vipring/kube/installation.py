@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from cluster.text import few
 from vipring.kube.client import SourceError, Where, fetch_status, if_allowed
-from vipring.kube.pods import speakers
+from vipring.kube.pods import speaker_namespaces
 from vipring.manifests import NAMESPACE
 
 if TYPE_CHECKING:
@@ -110,5 +110,4 @@ async def _namespaces(client: ApiClient) -> tuple[list[str], bool]:
 
 async def _with_speakers(client: ApiClient, namespace: str) -> list[str] | None:
     """None where the user may not look."""
-    pods = await if_allowed(speakers(client, namespace))
-    return None if pods is None else sorted({pod.metadata.namespace for pod in pods})
+    return await if_allowed(speaker_namespaces(client, namespace))

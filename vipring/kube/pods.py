@@ -163,6 +163,15 @@ async def speakers(client: ApiClient, namespace: str) -> list[RunningPod]:
     return _each_once(found)
 
 
+async def speaker_namespaces(client: ApiClient, namespace: str) -> list[str]:
+    """The namespaces of `speakers`, sorted. For a single namespace, one Pod is usually enough. Raises ClusterError."""
+    if namespace:
+        page = await client.list_page(Ref("Pod", namespace).path, Pod, label_selector=SPEAKER_LABELS, limit=1)
+        if page.items:
+            return [namespace]
+    return sorted({pod.metadata.namespace for pod in await speakers(client, namespace)})
+
+
 async def controllers(client: ApiClient, namespace: str, beside: Iterable[RunningPod]) -> list[RunningPod]:
     """The controller's pods that belong to these speakers, and not to an ingress in the namespace. Raises ClusterError."""
     found = await _listed(client, namespace, CONTROLLER_LABELS)

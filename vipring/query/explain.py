@@ -27,7 +27,7 @@ from vipring.health.findings import findings as all_findings
 from vipring.health.render import report_with
 from vipring.health.snapshot import Snapshot
 from vipring.health.subjects import about_services
-from vipring.health.wording.relaylines import relay_lines, spread_lines
+from vipring.health.wording.relaylines import relay_lines, spread_lines, unknown_groups
 from vipring.kube.client import SourceError, Where, fetch_status, survey
 from vipring.kube.installation import locate_service
 from vipring.query import findings, renderexplain
@@ -143,7 +143,8 @@ def explain(
         renderexplain.explain(console, key, status, vips, layer2)
         # The owner's view counts, because clients' packets arrive there.
         viewer = next((vip.owner for vip in vips if vip.owner in relays), None) or status.node
-        for line in (*spread_lines(spread), *relay_lines(relays, viewer)) if vips or routes else ():
+        unknown = unknown_groups(heard.get(viewer))
+        for line in (*spread_lines(spread), *relay_lines(relays, viewer, unknown)) if vips or routes else ():
             say(console, line)
 
     shown = [route for route, _ in samples]

@@ -46,7 +46,10 @@ def status(
         ),
     ] = False,
     everything: Annotated[
-        bool, typer.Option("--all", help="Show all rows (default: ten per table).")
+        bool,
+        typer.Option(
+            "--all", help="Show all rows (default: ten per table, and few healthy ones above 64 speakers)."
+        ),
     ] = False,
     url: Annotated[
         str | None,

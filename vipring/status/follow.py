@@ -20,7 +20,7 @@ from vipring.kube.client import SourceError, Where
 from vipring.kube.installation import locate
 from vipring.status.render import show
 from vipring.tables import footnote
-from vipring.terminal import console, print_json, tell
+from vipring.terminal import console, print_json, progress_line, tell
 
 AGAIN_S: Final = 1.0
 """The pause between two snapshots."""
@@ -91,10 +91,13 @@ async def _follow(where: Where, namespace: str | None, take: Callable[[Where, Ov
                     return
             else:
                 async with collector(located) as opened:
-                    while not take(located, overview(snapshot := await opened.snapshot())):
+                    with progress_line() as progress:
+                        snapshot = await opened.snapshot(progress)
+                    while not take(located, overview(snapshot)):
                         if not snapshot.speakers:
                             break
                         await anyio.sleep(AGAIN_S)
+                        snapshot = await opened.snapshot()
                     else:
                         return
         except SourceError as error:

@@ -13,17 +13,21 @@ from vipring import tables
 from vipring.health.overview import AddressRow, Overview, PeerRow, SpeakerRow
 from vipring.health.render import show_finding, show_verdict
 from vipring.health.wording.words import counted
+from vipring.kube.scale import is_large
 
 T = TypeVar("T")
 MOST: Final = 10
 """The rows of a table, or the findings, that are shown without --all. Those with trouble come first then."""
+_PLANNED: Final = frozenset({"starting", "maintenance", "metallb", "moving", "notAsked"})
+"""The states that are no fault. In a large cluster, an update must not push a dead node out of the table."""
 
 
 def show(
     console: Console, known: Overview, advice: Callable[[str], str], *, everything: bool = False
 ) -> None:
-    """The verdict, the findings, and the tables."""
+    """The verdict, the findings, and the tables. In a large cluster, a long table only counts its healthy rows."""
     most = None if everything else MOST
+    summarise = is_large(len(known.speakers)) and not everything
     show_verdict(console, known.verdict, known.summary)
     for found in known.findings[:most]:
         show_finding(console, found, advice)
@@ -42,14 +46,21 @@ def show(
     ) -> None:
         if not items:
             return
-        if most is not None and len(items) > most:
+        count = most or len(items)
+        if summarise and len(items) > tables.FEW:
+            items = sorted(items, key=lambda each: (state(each) == well, state(each) in _PLANNED))
+            count = min(count, sum(state(each) != well for each in items))
+        elif len(items) > count:
             items = sorted(items, key=lambda each: state(each) == well)
         rows = tables.table(*headers.split())
-        for each in items[:most]:
+        for each in items[:count]:
             rows.add_row(*(cell or "-" for cell in cells(each)))
         console.line()
-        tables.print_table(console, rows)
-        _rest(console, [state(each) for each in items[MOST:] if most], noun)
+        if count:
+            tables.print_table(console, rows)
+            _rest(console, [state(each) for each in items[count:]], noun)
+        else:
+            tables.say(console, f"{counted(len(items), noun)} ({well}); --all shows them")
 
     section(
         "speaker",

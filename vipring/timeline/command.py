@@ -56,6 +56,10 @@ def timeline(
             "--until", metavar="TIME|DURATION", help="End at this time, or this long ago (default: now)."
         ),
     ] = None,
+    everything: Annotated[
+        bool,
+        typer.Option("--all", help="Show every event (default: combine routine ones above 64 speakers)."),
+    ] = False,
 ) -> None:
     """Show when addresses moved, why, and how long they had no owner.
 
@@ -90,4 +94,11 @@ def timeline(
         window = window._replace(end=end, end_ago_s=ago_s or 0.0)
     from vipring.timeline.run import run
 
-    run(name, window, bundle or Where(kubeconfig=kubeconfig, context=context), namespace, as_json=as_json)
+    run(
+        name,
+        window,
+        bundle or Where(kubeconfig=kubeconfig, context=context),
+        namespace,
+        as_json=as_json,
+        everything=everything,
+    )

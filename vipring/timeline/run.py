@@ -21,7 +21,7 @@ from vipring.kube import bundlefile
 from vipring.kube.client import SourceError, Where
 from vipring.kube.installation import locate, locate_beside, meanings, service_namespaces
 from vipring.kube.pods import reporters, speakers
-from vipring.terminal import all_or_nothing, console, fail, print_json
+from vipring.terminal import all_or_nothing, console, fail, print_json, progress_line
 from vipring.timeline.select import Window, as_address, of_addresses, select, until
 
 
@@ -32,22 +32,28 @@ class _Bundle(msgspec.Struct):
 
 
 def run(
-    name: str | None, window: Window, source: Where | Path, namespace: str | None, *, as_json: bool
+    name: str | None,
+    window: Window,
+    source: Where | Path,
+    namespace: str | None,
+    *,
+    as_json: bool,
+    everything: bool = False,
 ) -> None:
-    """Print a period, of everything or of one name."""
+    """Print a period, of the cluster or of one name. `everything` is --all."""
     try:
         if isinstance(source, Path):
             journals = bundlefile.read(source, _Bundle).journals
             keys = meanings(name or "", service_namespaces(namespace)).keys
             with all_or_nothing(), bundlefile.evaluating(source):
                 bundlefile.require_date(journals.wall)
-                _print(journals, window, name, keys, None, as_json=as_json)
+                _print(journals, window, name, keys, None, as_json=as_json, everything=everything)
         elif name is None:
             where = locate(source, namespace)
-            _print(_collect(where), window, None, (), where, as_json=as_json)
+            _print(_collect(where), window, None, (), where, as_json=as_json, everything=everything)
         else:
             where, meant = locate_beside(source, namespace, name)
-            _print(_collect(where), window, name, meant.keys, where, as_json=as_json)
+            _print(_collect(where), window, name, meant.keys, where, as_json=as_json, everything=everything)
     except SourceError as error:
         fail(str(error))
     except bundlefile.BundleError as error:
@@ -62,6 +68,7 @@ def _print(
     where: Where | None,
     *,
     as_json: bool,
+    everything: bool,
 ) -> None:
     _require_one(journals)
     start, end = window.bounds(journals.wall)
@@ -78,18 +85,20 @@ def _print(
     if as_json:
         print_json(found)
     else:
-        show(console, found, past=past)
+        show(console, found, past=past, everything=everything)
 
 
 def _collect(where: Where) -> Journals:
     collector = Collector(where)
 
     async def poll(client: ApiClient) -> None:
+        progress("listing the Pods")
         if not (pods := await speakers(client, where.namespace)):
             raise SourceError(f"no speaker in namespace {where.namespace}: without -n, all are searched")
-        await collector.poll(client, pods, await reporters(client, where.namespace))
+        await collector.poll(client, pods, await reporters(client, where.namespace), progress)
 
-    where.run(poll)
+    with progress_line() as progress:
+        where.run(poll)
     return collector.journals()
 
 

@@ -44,10 +44,11 @@ class About(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class News(msgspec.Struct, frozen=True):
-    """The answer to a tab."""
+    """The answer to a tab. `progress` has the current step for each document that is still to come."""
 
     about: About
     entries: dict[str, Entry]
+    progress: dict[str, str] = {}
 
 
 @dataclass(slots=True)
@@ -79,6 +80,7 @@ class Board:
     about: About
     inspector: Inspector | None = None
     _slots: dict[str, _Slot] = field(default_factory=dict)
+    _steps: dict[str, str] = field(default_factory=dict)
     _posted: anyio.Event = field(default_factory=anyio.Event)
     _asked: anyio.Event = field(default_factory=anyio.Event)
     _wanted_until: float = 0.0
@@ -89,6 +91,10 @@ class Board:
         self._slots[name] = _Slot(body, f"{zlib.crc32(body):08x}", time.monotonic(), good_for_s)
         self._posted.set()
         self._posted = anyio.Event()
+
+    def progress(self, name: str, step: str) -> None:
+        """Say how far the reading of a document has come. Tabs show that until they have the document."""
+        self._steps[name] = step
 
     def fail(self, name: str, error: str) -> None:
         """Say why a document could not be renewed. The last one stays."""
@@ -114,5 +120,7 @@ class Board:
                 await self._posted.wait()
         now = time.monotonic()
         return News(
-            self.about, {name: slot.entry(known.get(name), now) for name, slot in self._slots.items()}
+            self.about,
+            {name: slot.entry(known.get(name), now) for name, slot in self._slots.items()},
+            {name: step for name, step in self._steps.items() if name not in self._slots},
         )

@@ -14,7 +14,14 @@ from vipring.health.overview import AddressRow, Overview, SpeakerRow
 from vipring.health.snapshot import Snapshot
 from vipring.health.subjects import about_services
 from vipring.health.wording.explanation import owner_lines, ranking, why, without_route
-from vipring.health.wording.relaylines import relay_lines, resets_line, spread_lines, state_line
+from vipring.health.wording.relaylines import (
+    relay_lines,
+    resets_line,
+    spread_lines,
+    state_line,
+    unknown_groups,
+)
+from vipring.kube.scale import is_large
 
 ADDRESS: Final = "address"
 NODE: Final = "node"
@@ -114,7 +121,11 @@ def _bgp(row: AddressRow, heard: Mapping[str, SpeakerStatus]) -> Iterator[Sectio
         for each in (views[node].routes if node in views else ())
     )
     backups = (f"only as a backup from {', '.join(route.backups)}: cordoned",) if route.backups else ()
-    yield Section("BGP routes", backups, ("Node", "Peer", "Prefix", "Next hop"), sent)
+    sample = []
+    if is_large(len(route.nodes)):
+        sample.append(f"a sample of the {len(route.nodes)} announcing nodes")
+        known = msgspec.structs.replace(known, unknown=())
+    yield Section("BGP routes", (*sample, *backups), ("Node", "Peer", "Prefix", "Next hop"), sent)
     others = without_route(route, known, metallb_nodes(heard[first]))
     yield Section(
         "No route from", (), ("Node", "Why"), tuple((node, why(each)) for node, each in others.items())
@@ -124,9 +135,9 @@ def _bgp(row: AddressRow, heard: Mapping[str, SpeakerStatus]) -> Iterator[Sectio
 def _relay(row: AddressRow, heard: Mapping[str, SpeakerStatus]) -> Section:
     relays = {node: each.relay for node, each in heard.items() if each.relay is not None}
     # The owner's view counts, because clients' packets arrive there.
-    viewer = next((node for node in (row.owner, *row.nodes, *relays) if node in relays), "")
+    viewer = next((node for node in (row.owner, *row.nodes, *relays) if node and node in relays), "")
     spread = spread_lines({node: each.spread for node, each in heard.items()})
-    return Section("Relay", (*spread, *relay_lines(relays, viewer or "")))
+    return Section("Relay", (*spread, *relay_lines(relays, viewer, unknown_groups(heard.get(viewer)))))
 
 
 def of_node(row: SpeakerRow, snapshot: Snapshot, overview: Overview) -> Details:

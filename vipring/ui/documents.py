@@ -62,7 +62,7 @@ def history(timeline: Timeline, services: Collection[str] | None = None) -> Hist
         until=timeline.until,
         addresses=timeline.addresses,
         speakers=timeline.speakers,
-        lines=tuple(map(_row, incidents(timeline))),
+        lines=tuple(sorted(map(_row, incidents(timeline)), key=lambda row: row.at)),
         deleted=tuple(sorted(named.difference(services))) if services is not None else (),
     )
 
@@ -72,7 +72,8 @@ def _row(incident: Incident) -> TimelineRow:
     for move in incident.moves:
         names.update(filter(None, (move.address, *move.services, move.previous, move.owner)))
     return TimelineRow(
-        at=incident.at,
+        # The page shows the last minutes, which must include a series that began earlier.
+        at=incident.until or incident.at,
         kind=incident.kind,
         text=incident.text,
         detail=incident.detail,

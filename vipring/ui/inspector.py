@@ -12,7 +12,8 @@ from speaker.status import SpeakerStatus
 from vipring.health.overview import AddressRow, Overview
 from vipring.health.snapshot import Snapshot
 from vipring.kube.client import Where, proxied
-from vipring.kube.fanout import Fanout, Silence, side_by_side
+from vipring.kube.fanout import AT_ONCE, Fanout, Silence, side_by_side
+from vipring.kube.scale import is_large
 from vipring.ui.details import NODE, Details, of_address, of_node
 
 if TYPE_CHECKING:
@@ -46,9 +47,11 @@ class Inspector:
         fanout, key = Fanout(self.client), row.services[0]
         heard = await self._ask(fanout, key, (self.snapshot.table.node, row.owner))
         routes = (route for each in heard.values() for route in each.routes if route.address == row.address)
-        return heard | await self._ask(
-            fanout, key, (n for each in routes for n in each.nodes if n not in heard)
-        )
+        nodes = list(dict.fromkeys(node for each in routes for node in each.nodes))
+        if is_large(len(nodes)):
+            # Each answer lists all members, so the bytes of all answers would grow with the square of their number.
+            nodes = nodes[:: len(nodes) // AT_ONCE]
+        return heard | await self._ask(fanout, key, (node for node in nodes if node not in heard))
 
     async def _ask(self, fanout: Fanout, key: str, nodes: Iterable[str | None]) -> dict[str, SpeakerStatus]:
         answering = self.snapshot.heard()

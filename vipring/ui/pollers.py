@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 import anyio
@@ -34,7 +35,7 @@ JOURNALS_PER_S: Final = 25.0
 REST: Final = 4.0
 """A pause is at least so many times as long as the making of the document took."""
 PATIENCE_S: Final = 5.0
-"""How much longer than the pause a round may take before its document counts as stale.
+"""How much longer than the pause a round may take before its document counts as stale. A longer pause takes its place.
 With a lower value, a slow API server makes the page look disconnected."""
 RETRY_S: Final = 1.0
 
@@ -66,7 +67,8 @@ class Pollers:
                 self._board.inspector = replace(self._board.inspector, client=None)
 
     async def _visit(self, cluster: Collector, tasks: TaskGroup) -> None:
-        pause_s = self._post_overview(await cluster.snapshot(), cluster.client)
+        first = await cluster.snapshot(partial(self._board.progress, OVERVIEW))
+        pause_s = self._post_overview(first, cluster.client)
         # The first snapshot has listed the Pods.
         tasks.start_soon(self._timelines, cluster)
         while True:
@@ -87,8 +89,9 @@ class Pollers:
         return self._post(OVERVIEW, known, began, max(OVERVIEW_S, len(known.addresses) / ROWS_PER_S))
 
     async def _timelines(self, cluster: Collector) -> None:
+        progress = partial(self._board.progress, TIMELINE)
         while True:
-            await self._journals.poll(cluster.client, cluster.pods, cluster.reporters)
+            await self._journals.poll(cluster.client, cluster.pods, cluster.reporters, progress)
             began = time.process_time()
             timeline, last = merge(self._journals.journals(), time.time() - HISTORY_S), self._board.inspector
             known = history(timeline, existing(last.snapshot) if last is not None else None)
@@ -99,5 +102,5 @@ class Pollers:
     def _post(self, name: str, document: object, began: float, least_s: float) -> float:
         """Post a document whose making `began` at this process time. Returns the pause before the next round."""
         pause_s = max(least_s, REST * (time.process_time() - began))
-        self._board.post(name, document, good_for_s=pause_s + PATIENCE_S)
+        self._board.post(name, document, good_for_s=pause_s + max(PATIENCE_S, pause_s))
         return pause_s

@@ -124,17 +124,19 @@ def _dead_nodes(snapshot: Snapshot) -> set[str]:
     """The nodes whose speakers are down, unless something shows that only the speaker is."""
     down = {node for node, each in conditions(snapshot).items() if each.state == "down"}
     certain = lost_nodes(snapshot) | {each.node for each in _open_reports(snapshot, down)}
-    return {node for node in down if node in certain or not _lives(snapshot, node)}
+    probes = {node: Counter[str]() for node in down}
+    for status in snapshot.heard().values():
+        for each in status.relay.neighbours if status.relay else ():
+            if each.node in down and each.state != "probing":
+                probes[each.node][each.state] += 1
+    return {node for node in down if node in certain or not _lives(snapshot, node, probes[node])}
 
 
-def _lives(snapshot: Snapshot, node: str) -> bool:
-    """A missing report shows nothing, since the reporter never reports a node that it could not reach before."""
-    probes = Counter(
-        each.state
-        for status in snapshot.heard().values()
-        for each in (status.relay.neighbours if status.relay else ())
-        if each.node == node and each.state != "probing"
-    )
+def _lives(snapshot: Snapshot, node: str, probes: Counter[str]) -> bool:
+    """`probes` counts the node's states among the speakers that probe it.
+
+    A missing report shows nothing, since the reporter never reports a node that it could not reach before.
+    """
     if probes:
         return 2 * probes["silent"] < probes.total()
     # While Kubernetes calls the Node ready, only its kubelet can have found the speaker unready.

@@ -16,6 +16,7 @@ from vipring.health.snapshot import ResourceFacts, Snapshot
 from vipring.health.wording.subnets import subnets_of, without_layer2
 from vipring.health.wording.words import grouped, of_nodes, of_services
 from vipring.kube import codes
+from vipring.kube.scale import is_large
 from vipring.kube.scheduling import OF_KUBERNETES
 
 _LACKING: Final = {
@@ -177,7 +178,7 @@ def check_unused(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _watched_nodes(snapshot: Snapshot) -> dict[str, bool]:
-    """Each node that the speakers probe, and whether all of them would avoid its Pods after its death outside the ring."""
+    """For each node, whether all speakers would avoid its Pods after its death outside the ring. Unknown ones are left out."""
     relays = [status.relay if status.ring.enabled else None for status in snapshot.heard().values()]
     avoiding = [
         each for each in relays if each and (part := each.parts.get(RelayPart.SECOND_CHOICE)) and part.on
@@ -186,6 +187,10 @@ def _watched_nodes(snapshot: Snapshot) -> dict[str, bool]:
     for each in (each for relay in avoiding for each in relay.neighbours if each.state != "probing"):
         if each.watched is not None:
             watched[each.node] = watched.get(each.node, len(avoiding) == len(relays)) and each.watched
+    if is_large(len(snapshot.nodes)) and avoiding and len(avoiding) == len(relays):
+        # In a large cluster, speakers begin to probe such a node only when it gets an endpoint.
+        probed = {each.node for relay in avoiding for each in relay.neighbours}
+        watched |= {each.name: True for each in snapshot.nodes if each.name not in probed}
     return watched
 
 

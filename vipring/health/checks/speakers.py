@@ -165,7 +165,9 @@ def _unheard(snapshot: Snapshot, speaker: Speaker, in_ring: str, *, lost: bool) 
 def _missed(snapshot: Snapshot, node: str, in_ring: str) -> Condition:
     if in_ring == "left":
         # The list of Pods may be a moment older than the ring's news.
-        return Condition("starting" if _left_s(snapshot, node) < FIRST_S else "down", "it has left the ring")
+        return Condition(
+            "starting" if snapshot.member_age_s(node) < FIRST_S else "down", "it has left the ring"
+        )
     return Condition(
         "down", "it is no member of the ring" if in_ring == "absent" else f"it is {in_ring} in the ring"
     )
@@ -190,18 +192,6 @@ def _is_alive(snapshot: Snapshot, node: str, in_ring: str) -> bool:
     """Whether a ring vouches for a node. Only its kubelet may have died."""
     members = snapshot.table.ring.members if snapshot.table is not None else ()
     return not in_ring and any(each.name == node and each.state == "alive" for each in members)
-
-
-def _left_s(snapshot: Snapshot, node: str) -> float:
-    return min(
-        (
-            seconds_between(member.since, status.now)
-            for status in snapshot.heard().values()
-            for member in status.ring.members
-            if member.name == node
-        ),
-        default=0.0,
-    )
 
 
 def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
@@ -295,7 +285,8 @@ def is_creating_pods(snapshot: Snapshot, daemon_set: DaemonSetFacts) -> bool:
         (snapshot.age_s(each.pod.created) for each in snapshot.speakers if each.pod), default=SPEAKER_START_S
     )
     leaving = any(
-        state == "left" and _left_s(snapshot, node) < WAITING_S for node, state in snapshot.missed().items()
+        state == "left" and snapshot.member_age_s(node) < WAITING_S
+        for node, state in snapshot.missed().items()
     )
     return leaving or min(newest_s, snapshot.age_s(daemon_set.created)) < WAITING_S
 

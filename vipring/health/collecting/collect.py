@@ -57,6 +57,7 @@ from vipring.kube.client import (
 )
 from vipring.kube.fanout import AT_ONCE, WAIT_S, Fanout, Silence
 from vipring.kube.objects import Ref
+from vipring.kube.scale import Progress, is_large, no_progress
 from vipring.kube.scheduling import PlacedNode
 
 if TYPE_CHECKING:
@@ -82,6 +83,7 @@ OBJECTS_S: Final = 15.0
 Lower values load the API server more. With higher ones, findings rest on older objects."""
 REST: Final = 10.0
 """A list is also kept this many times as long as it took."""
+_PROGRESS_S: Final = 0.2
 _ENDPOINTS: Final = "endpointslices"
 
 
@@ -134,8 +136,11 @@ class Collector:
         self._resources: tuple[ResourceFacts, ...] = ()
         self._config_namespace = ""
 
-    async def snapshot(self) -> Snapshot:
-        """The cluster as of now. What cannot be had is said in the snapshot, and nothing is raised."""
+    async def snapshot(self, progress: Progress = no_progress) -> Snapshot:
+        """The cluster as of now. What cannot be had is said in the snapshot, and nothing is raised.
+
+        Only the first snapshot takes long enough to report `progress`.
+        """
         lists = [
             self._list("pods", self._list_pods, PODS_S),
             self._list("nodes", self._list_nodes, OBJECTS_S),
@@ -143,17 +148,48 @@ class Collector:
             self._list(RESOURCES, self._list_resources, OBJECTS_S),
         ]
         if self._first:
+            progress("listing the Pods, Nodes and Services")
             await lists[0].wait()
-            await self._first_answers(lists)
+            await self._first_answers(lists, progress)
             self._first = bool(self._failure)
         else:
             with anyio.move_on_after(LATER_S):
                 await _all([*self._ask_pods(), *self._ask_table(), *self._ask_endpoints(), *self._compare()])
         return self._assembled()
 
-    async def _first_answers(self, lists: list[anyio.Event]) -> None:
+    async def _first_answers(self, lists: list[anyio.Event], progress: Progress) -> None:
         if self._failure:
             return
+        if is_large(len(self._speakers)):
+            # Beside so many requests, a list could miss its deadline.
+            await _all(lists)
+            await self._ask_many(progress)
+        else:
+            progress("asking the speakers")
+            await self._ask_few()
+            await _all(lists)
+        await _all(self._compare())
+        if down_nodes(self._assembled()) != self._down:
+            await _all(self._ask_endpoints())
+        if (best := self._best()) is not None and best.node != self._teller:
+            await _all(self._ask_table())
+        if self._is_small() and any(each.status and not each.status.view for each in self._speakers.values()):
+            await _all(self._ask_pods())
+
+    async def _ask_many(self, progress: Progress) -> None:
+        """Ask all Pods, and then for the table. One more list of Pods serves for all that were silent."""
+        asked = waiting = self._ask_pods()
+        while waiting := [done for done in waiting if not done.is_set()]:
+            progress(f"asking the Pods: {len(asked) - len(waiting)} of {len(asked)}")
+            with anyio.move_on_after(_PROGRESS_S):
+                await waiting[-1].wait()
+        progress("reading the addresses")
+        silences = [each.silence for kind in (self._speakers, self._replicas) for each in kind.values()]
+        relisted = [self._list("pods", self._list_pods, 0.0)] if any(silences) else []
+        await _all([*self._ask_table(), *self._ask_endpoints(), *relisted])
+
+    async def _ask_few(self) -> None:
+        """Ask all Pods, and for the table while the silent ones are still awaited."""
         asked = self._ask_pods()
         async with anyio.create_task_group() as choice:
 
@@ -164,14 +200,7 @@ class Collector:
             choice.start_soon(soon)
             await _all(asked)
             choice.cancel_scope.cancel()
-        await _all([*self._ask_table(), *self._ask_endpoints(), *asked, *lists])
-        await _all(self._compare())
-        if down_nodes(self._assembled()) != self._down:
-            await _all(self._ask_endpoints())
-        if (best := self._best()) is not None and best.node != self._teller:
-            await _all(self._ask_table())
-        if self._is_small() and any(each.status and not each.status.view for each in self._speakers.values()):
-            await _all(self._ask_pods())
+        await _all([*self._ask_table(), *self._ask_endpoints(), *asked])
 
     def _assembled(self) -> Snapshot:
         return Snapshot(
@@ -412,6 +441,8 @@ class Collector:
 
     async def _check_pods(self, answer: object, before: Speaker | Controller | Reporter | None) -> None:
         """List the Pods again when one falls silent, also at its first question. If an update has ended it, that is no fault."""
+        if self._first and is_large(len(self._speakers)):
+            return  # `_ask_many` lists them once.
         if isinstance(answer, Silence) and before is not None and not before.silence:
             await self._list("pods", self._list_pods, 0.0).wait()
 

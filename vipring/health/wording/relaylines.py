@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from itertools import product
 from typing import Final
 
 from cluster.text import few
-from speaker.status import RelayPart, RelayPartStatus, RelayStatus, SpreadStatus
+from speaker.status import RelayPart, RelayPartStatus, RelayStatus, SpeakerStatus, SpreadStatus
+from vipring.kube.scale import is_large
 from vipring.tables import shares_line
 
 _PARTS: Final[dict[str, str]] = {
@@ -28,10 +29,24 @@ def spread_lines(spread: Mapping[str, Sequence[SpreadStatus]]) -> Iterator[str]:
         yield f"{address}  spread by {few(names)} on {interface}: {line}"
 
 
-def relay_lines(relays: Mapping[str, RelayStatus], viewer: str) -> Iterator[str]:
-    """One Service's relay as the speaker on `viewer` sees it, and the connections of any node in maintenance."""
+def unknown_groups(status: SpeakerStatus | None) -> set[str]:
+    """The addresses whose relay groups a speaker may not know. In a large cluster, it does not probe other owners' groups."""
+    if status is None or not is_large(status.ring.alive):
+        return set()
+    own = {each.address for each in status.vips if each.owner == status.node}
+    own |= {each.address for each in status.routes if each.announcing}
+    return {each.address for each in (status.relay.addresses if status.relay else ())} - own
+
+
+def relay_lines(
+    relays: Mapping[str, RelayStatus], viewer: str, unknown: Container[str] = ()
+) -> Iterator[str]:
+    """One Service's relay as the speaker on `viewer` sees it, and the connections of any node in maintenance.
+
+    The groups of the addresses in `unknown` are left out.
+    """
     if viewer in relays:
-        yield from _view(viewer, relays[viewer])
+        yield from _view(viewer, relays[viewer], unknown)
     for node, relay in relays.items():
         if relay.connections is not None:
             yield f"{node} is in maintenance; open TCP connections that it still carries: {relay.connections}"
@@ -61,14 +76,14 @@ def resets_line(relay: RelayStatus) -> str:
     return "" if relay.resets is None else "on"
 
 
-def _view(node: str, relay: RelayStatus) -> Iterator[str]:
+def _view(node: str, relay: RelayStatus, unknown: Container[str]) -> Iterator[str]:
     if relay.state != "active" or not all(each.on for each in relay.parts.values()):
         yield f"relay on {node}: {state_line(relay)}"
     for each in relay.addresses:
-        for interface, members in each.groups.items():
+        for interface, members in each.groups.items() if each.address not in unknown else ():
             detour = f", by way of {each.by_way_of[interface]}" if interface in each.by_way_of else ""
             yield f"{each.address}  relay group on {node}'s {interface}{detour}: {', '.join(members)}"
-        if not each.groups:
+        if not each.groups and each.address not in unknown:
             yield f"{each.address}  no relay group on {node}: the interface that announces it is no known segment of Nodes or clients"
         for endpoint, where in each.avoided.items():
             yield f"{each.address}  avoids the endpoint {endpoint}: its node {where} is down"

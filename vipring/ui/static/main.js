@@ -40,7 +40,7 @@ function card(id, content, place = id) {
 }
 
 function draw() {
-  const { about, entries } = news;
+  const { about, entries, progress } = news;
   const overview = entries.overview?.document;
   const old = outdated(news);
   if (filter.value !== view.filter) filter.value = view.filter;
@@ -49,7 +49,7 @@ function draw() {
   render(byId("source"), about && `${about.source} · ${about.namespace}`);
   render(byId("link"), old ? state("warning", old[0]) : overview && freshness(about, overview));
   notice(old?.[1]);
-  render(byId("verdict"), verdict(overview, old));
+  render(byId("verdict"), verdict(overview, old, progress?.overview));
   byId("panels").hidden = !overview?.speakers.length && !overview?.addresses.length;
   if (!overview) return;
   knowNames([
@@ -58,7 +58,7 @@ function draw() {
   ]);
   render(byId("findings"), findings(overview));
   card("addresses", (overview.addresses.length > 0 || Boolean(view.filter)) && addresses(overview), "address-list");
-  card("timeline", overview.speakers.length > 0 && timeline(entries.timeline, overview));
+  card("timeline", overview.speakers.length > 0 && timeline(entries.timeline, overview, progress?.timeline));
   card("ring", ring(overview));
   card("pools", pools(overview));
   card("sessions", sessions(overview));

@@ -21,6 +21,8 @@ const TONES = {
 const RADIUS = 84;
 // Up to so many nodes, the picture has room for all names and all heartbeats.
 const ROOMY = 12;
+// A smaller dot would be invisible. In a large cluster the dots overlap and form a band.
+const SMALLEST = 3;
 
 export const tone = (row) => TONES[row.state] ?? "unknown";
 // The findings give the reason in full.
@@ -85,7 +87,7 @@ function picture(speakers) {
       ? 22
       : notable(speaker)
         ? 16
-        : Math.min(12, (1.5 * Math.PI * RADIUS) / speakers.length);
+        : Math.max(SMALLEST, Math.min(12, (1.5 * Math.PI * RADIUS) / speakers.length));
     const [x, y] = place(speaker.node);
     const transform = `translate(${x - size / 2} ${y - size / 2}) scale(${size / 16})`;
     return h(

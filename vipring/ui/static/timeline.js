@@ -17,7 +17,7 @@ const STEPS = [5, 10, 30, 60, 300, 600, 3600, 14400];
 const COLOURS = 6;
 const NODES_IN_LEGEND = 12;
 
-export function timeline(entry, overview) {
+export function timeline(entry, overview, step) {
   const choice = ([seconds, text]) =>
     h(
       "button",
@@ -30,7 +30,7 @@ export function timeline(entry, overview) {
     h("div.choices", { role: "group", "aria-label": "Period" }, WINDOWS.map(choice)),
   );
   const history = entry?.document;
-  if (!history) return [heading, empty("Asking the speakers for their journals …")];
+  if (!history) return [heading, empty(step ? `Still ${step} …` : "Asking the speakers for their journals …")];
   if (!history.speakers.length) return null;
   const start = history.until - (view.window || fitting(history));
   const pools = new Map(overview.addresses.map((row) => [row.address, row.pool]));

@@ -7,9 +7,12 @@ import { icon, paged, prose, state } from "./parts.js";
 const VERDICTS = { well: "good", atRisk: "warning", affected: "bad" };
 const SEVERITIES = { error: "bad", warning: "warning", note: "info" };
 
-export function verdict(overview, outdated) {
+export function verdict(overview, outdated, step) {
   if (!overview)
-    return h("h1", icon("unknown"), outdated ? "Nothing is known of the cluster" : "Asking the cluster …");
+    return [
+      h("h1", icon("unknown"), outdated ? "Nothing is known of the cluster" : "Asking the cluster …"),
+      !outdated && step && h("p.quiet", step),
+    ];
   const tone = (!outdated && VERDICTS[overview.verdict]) || "unknown";
   return h(
     "h1",

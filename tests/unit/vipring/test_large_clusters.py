@@ -1,0 +1,204 @@
+"""What the commands ask, compute and print in a cluster of more than SMALL_NODES nodes."""
+
+import io
+import time
+from datetime import UTC, datetime
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+import anyio
+import pytest
+from msgspec.structs import replace
+from rich.console import Console
+
+from cluster.objects import ObjectMeta
+from speaker.journal.entries import JournalPage
+from speaker.status import TABLE, RelayAddressStatus, RelayPart, RelayPartStatus, RelayStatus, RouteStatus
+from tests.clusterapi import served
+from tests.clusters import Cluster, snapshot
+from tests.simulation.controller.clock import run_virtually
+from tests.unit.vipring.health.snapshots import each_of, says
+from vipring.health.checks.mistakes import check_taints
+from vipring.health.collecting.collect import collector
+from vipring.health.overview import overview
+from vipring.health.snapshot import NodeFacts, Snapshot
+from vipring.history import collect as journals
+from vipring.history import incidents
+from vipring.history.model import MemberEvent, Move, Timeline, Witness
+from vipring.kube import fanout
+from vipring.kube.client import Where
+from vipring.kube.pods import RunningPod, RunningSpec, RunningStatus
+from vipring.kube.scale import SMALL_NODES
+from vipring.status import render
+from vipring.ui.board import OVERVIEW, About, Board
+from vipring.ui.details import ADDRESS, of_address
+from vipring.ui.documents import history
+from vipring.ui.inspector import Inspector
+
+NODES = [f"n{number}" for number in range(1, 101)]
+
+
+def printed(show, *arguments, **options):
+    console = Console(file=io.StringIO())
+    show(console, *arguments, **options)
+    return console.file.getvalue().splitlines()
+
+
+def answering(answer, delay_s=0.0):
+    """A client whose Pods answer with `answer(node)`. `asked` lists the nodes, and `peak` is the most open requests."""
+    client = SimpleNamespace(asked=[], open=0, peak=0)
+
+    async def get(path, _model, **_params):
+        client.asked.append(node := path.partition("speaker-")[2].partition(":")[0])
+        client.open += 1
+        client.peak = max(client.peak, client.open)
+        async with server:
+            await anyio.sleep(delay_s)
+        client.open -= 1
+        return answer(node)
+
+    server, client.get = anyio.Lock(), get
+    return client
+
+
+def test_a_healthy_status_fits_on_one_screen():
+    known = overview(snapshot(100, 300, routed=10, reporters=["n1", "n2"]))
+    lines = printed(render.show, known, str)
+    assert len(lines) < 24
+    assert "100 speakers (ready); --all shows them" in lines
+    assert len(printed(render.show, known, str, everything=True)) > 400
+
+
+def test_a_dead_node_is_listed_before_those_in_maintenance():
+    known = says(snapshot(100, dead=["n99"]), *NODES[:20], maintenance=True)
+    rows = [line.split()[0] for line in printed(render.show, overview(known), str) if line]
+    assert rows[rows.index("SPEAKER") + 1] == "n99"
+
+
+def test_the_checks_do_not_read_all_answers_again_for_each_node_that_has_left(monkeypatch):
+    def passes(count):
+        known = snapshot(100, dead=NODES[-count:])
+        known = says(
+            known, *NODES, ring=lambda ring: replace(ring, members=each_of(state="left")(ring.members))
+        )
+        calls.clear()
+        overview(known)
+        return len(calls)
+
+    calls, heard = [], Snapshot.heard
+    monkeypatch.setattr(Snapshot, "heard", lambda self: calls.append(1) or heard(self))
+    assert passes(25) == passes(1)
+
+
+@pytest.mark.system
+async def test_progress_is_reported_and_silent_speakers_cost_one_more_list_of_pods(tmp_path):
+    steps = []
+    with served(Cluster(70, dead=["n10", "n40", "n9"], now=datetime.now(UTC)), tmp_path) as api:
+        async with collector(Where(kubeconfig=api.kubeconfig)) as opened:
+            known = await opened.snapshot(steps.append)
+    assert [(each.id, len(each.nodes)) for each in overview(known).findings] == [("NodeDown", 3)]
+    assert "asking the Pods: 0 of 71" in steps
+    # The DaemonSets are listed with the Pods.
+    assert api.asked["daemonsets"] == 2
+
+
+def test_requests_do_not_pile_up_at_a_busy_api_server():
+    async def ask_all():
+        client = answering(str, delay_s=0.01)
+        paced = fanout.Fanout(client)
+        await fanout.side_by_side(lambda _: paced.get("", str), range(300))
+        assert client.peak <= 2 * fanout.AT_ONCE
+
+    run_virtually(ask_all)
+
+
+def test_most_journals_are_read_once_and_the_queue_does_not_blur_their_clocks(monkeypatch):
+    for module in (fanout, journals):
+        monkeypatch.setattr(module, "time", Mock(wraps=time, monotonic=anyio.current_time))
+    pods = [
+        RunningPod(ObjectMeta(f"speaker-{node}"), RunningSpec(node), RunningStatus("Running"))
+        for node in NODES
+    ]
+
+    async def poll():
+        client = answering(
+            lambda node: JournalPage(node=node, instance=node, now=anyio.current_time(), wall=0), 0.001
+        )
+        reader = journals.Collector(Where())
+        await reader.poll(client, pods)
+        assert len(client.asked) == len(NODES) + 2 * journals.WITNESSES
+        assert max(run.uncertainty_s for run in reader.journals().runs) < 0.001 * fanout.AT_ONCE
+
+    run_virtually(poll)
+
+
+def rolling_update(nodes):
+    """A speaker restarts every 10 s. Only the handover from n7 has a gap, and n9 dies."""
+    members = [MemberEvent(at=10.0 * place, node=node, event="left") for place, node in enumerate(nodes)]
+    handover = Move(at=0, address="198.19.1.1", services=(), previous="", owner="n0", cause="speakerLeft")
+    moves = (
+        replace(handover, at=each.at, previous=each.node, group=group, ownerless_s=0.5 * (each.node == "n7"))
+        for group, each in enumerate(members)
+    )
+    return Timeline(
+        since=0,
+        until=2000,
+        moves=tuple(moves),
+        members=(*members, MemberEvent(at=1500, node="n9", event="dead")),
+        speakers=tuple(Witness(node=node) for node in nodes),
+    )
+
+
+def test_the_timeline_leads_with_faults_and_combines_a_rolling_update():
+    lines = printed(incidents.show, rolling_update(NODES), UTC)
+    assert lines[0] == "In this period: n9 declared dead; 198.19.1.1 without an owner for up to 0.50 s."
+    assert [line.partition("  ")[2] for line in lines[2:-2]] == [
+        "n1, n10, n100 and 96 more: handed over addresses to shut down (99 times in 16 min)",
+        "n1, n10, n100 and 97 more: left the ring (100 times in 16 min)",
+        "198.19.1.1 moved from n7 to n0: the speaker on n7 shut down; 0.50 s without an owner",
+        "n9: declared dead",
+    ]
+    assert len(printed(incidents.show, rolling_update(NODES), everything=True)) > 2 * len(NODES)
+    assert len(incidents.incidents(rolling_update(NODES[:SMALL_NODES]))) == 2 * SMALL_NODES + 1
+
+
+def test_the_page_dates_a_series_by_its_last_event():
+    assert [each.at for each in history(rolling_update(NODES)).lines] == [60, 990, 990, 1500]
+
+
+def test_a_node_that_no_speaker_needs_to_probe_does_not_count_as_unwatched():
+    relay = RelayStatus("auto", "active", parts={RelayPart.SECOND_CHOICE: RelayPartStatus(True)})
+    known = says(snapshot(100), *NODES, relay=relay)
+    (found,) = check_taints(
+        replace(known, nodes=(*known.nodes, NodeFacts(name="gpu", taint="gpu:NoSchedule")))
+    )
+    assert "new connections avoid its Pods" in found.cause
+
+
+def test_only_the_owner_can_tell_that_an_address_has_no_relay_group():
+    known = snapshot(100, 1)
+    (row,) = (seen := overview(known)).addresses
+    relay = RelayStatus("auto", "active", addresses=(RelayAddressStatus(row.address),))
+    for node, status in known.heard().items():
+        details = of_address(row, known, seen, {node: replace(status, relay=relay)})
+        assert ("no relay group" in repr(details)) == (node == row.owner)
+
+
+async def test_the_page_asks_a_sample_of_the_nodes_that_route_an_address():
+    cluster = Cluster(100, 1, routed=1)
+    (row,), known = cluster.rows, cluster.snapshot()
+    route = RouteStatus(row.address, row.services, tuple(NODES), True)
+    client = answering(lambda node: replace(cluster.status(node, TABLE), routes=(route,)))
+    details = await Inspector(known, overview(known), client=client).details(ADDRESS, row.address)
+    assert len(client.asked) == fanout.AT_ONCE
+    assert "a sample of the 100 announcing nodes" in repr(details)
+    assert "was not asked" not in repr(details)
+
+
+async def test_a_tab_gets_the_progress_until_there_is_a_document(monkeypatch):
+    monkeypatch.setattr("vipring.ui.board.HOLD_S", 0)
+    board = Board(About(source="lab", namespace="metallb-system"))
+    board.progress(OVERVIEW, "a step")
+    assert (await board.news({})).progress == {OVERVIEW: "a step"}
+    board.post(OVERVIEW, {}, good_for_s=1)
+    assert (await board.news({})).progress == {}
