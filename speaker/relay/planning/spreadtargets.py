@@ -23,7 +23,8 @@ class SpreadTargets:
         if not member.state.present or (seen(member) is None) == (member.name in self._ineligible):
             return False
         self._ineligible ^= {member.name}
-        self._ineligible &= {each.name for each in self._view.node_views()} | {member.name}
+        nodes = self._view.node_names()
+        self._ineligible = {name for name in self._ineligible if name in nodes or name == member.name}
         return True
 
     def nodes(self) -> frozenset[str]:

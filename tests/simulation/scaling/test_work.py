@@ -38,7 +38,6 @@ EXEMPT = {
     # Only while a Service is spread, when the proven neighbours change.
     "SpreadPlanner._inputs": {"death", "return", "metadata", "new Node", "join"},
     "SpreadPlanner._number_neighbours": {"death", "return", "new Node", "join"},
-    "SpreadTargets.see": {"metadata"},
     # The responder is sent the names of all members again.
     "Claims.repeat_members": {"own metadata"},
     # The relay locates and numbers all Nodes again.
