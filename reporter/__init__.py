@@ -1,1 +1,1 @@
-"""The reporter: tells Kubernetes of a node that the ring has found dead, by marking its Pods as not ready."""
+"""The reporter marks a node's Pods as not ready as soon as the speakers have declared the node dead."""

@@ -1,6 +1,6 @@
-"""Which addresses of marked Pods are published, so that the speakers may reset the connections to them. Pure.
+"""Selects the addresses of dead nodes' Pods to publish, so that speakers can reset connections to them. Pure.
 
-The result depends only on the objects, and not on the order in which they came. So both replicas get the same.
+The result does not depend on the order in which objects arrived, so both reporter replicas compute the same data.
 """
 
 from __future__ import annotations
@@ -18,15 +18,21 @@ from reporter.view import ClusterView
 T = TypeVar("T")
 
 MAX_BYTES: Final = 700_000
-"""Of all keys and values. The 110 dual-stack Pods of each of 40 nodes take up to 510,000.
-With a higher value, the object may pass 1 MiB once its JSON is escaped."""
+"""The size limit for all keys and values of the ConfigMap of marked Pods.
+
+40 nodes with 110 dual-stack Pods each take up to 510,000 bytes. With a higher limit, the object may exceed 1 MiB once
+its JSON is escaped.
+"""
 _NODE_BYTES: Final = 700
-"""The most that a node takes without its addresses: its boot, and its name as a key and in managedFields."""
+"""The maximum overhead of one node in the ConfigMap: its boot ID, and its name as a key and in managedFields."""
 _HOST: Final = ""
 
 
 class Entry(NamedTuple):
-    """One published address. `group` is its Pod's namespace, and empty for the node's own address, which all share."""
+    """One address in the ConfigMap of marked Pods.
+
+    `group` is the Pod's namespace. It is empty for a node's address, which all hostNetwork Pods share.
+    """
 
     node: str
     boot: str
@@ -35,7 +41,7 @@ class Entry(NamedTuple):
 
 
 def of_node(view: ClusterView, node: str) -> list[Entry]:
-    """The entries of one node. Where a bound is reached, the namespaces take turns."""
+    """Return the addresses to publish for a node's marked Pods. Namespaces share the limit round-robin."""
     boot = view.nodes[node].boot_id if node in view.nodes else ""
     pods = [
         pod
@@ -80,7 +86,7 @@ def _ports(view: ClusterView, pod: Pod) -> set[int]:
 
 
 def data(entries: Mapping[str, Sequence[Entry]]) -> dict[str, str]:
-    """The ConfigMap's data for these entries, which are by node. It has MAX_BYTES at most."""
+    """Build the ConfigMap's data from each node's entries, truncated to MAX_BYTES."""
     everything = ((each.group, each) for node in sorted(entries) for each in entries[node])
     chosen: dict[tuple[str, str], list[MarkedAddress]] = {}
     size = 0

@@ -1,6 +1,8 @@
-"""The reporter's decisions: objects, speakers' opinions and answers to probes in; requests, writes and news out. Sans-IO.
+"""The reporter's decision logic. Sans-IO.
 
-Writes are pulled with `take_write` by a connection that is ready to send, so none waits in a queue past its verdict.
+Its inputs are Kubernetes objects, the speakers' member lists and probe results. Its outputs are requests, API writes
+and log events. A connection pulls a write with `take_write` when it is ready to send, so no write becomes outdated in
+a queue.
 """
 
 from __future__ import annotations
@@ -32,22 +34,33 @@ from reporter.writes import Write
 IDLE_S: Final = 1.0
 """The interval of the timer while no node is suspected."""
 QUIET_S: Final = 1.0
-"""How long marks must have stopped coming before one log line sums them up."""
+"""One summary line is logged once no further Pod of a dead node has been marked as not ready for this long."""
 URGENT: Final = ("pods", "endpointslices")
-"""Nothing is written without a watch of these kinds. A stale view could hide that a Service's other Pods are marked."""
+"""The kinds whose watches must be open before the reporter writes anything.
+
+A stale cache could hide that a Service's other Pods are already marked as not ready.
+"""
 CATCH_UP_S: Final = 0.02
-"""How long a watch that has just opened gets to deliver what it has missed.
-With a lower value, a write may rest on a stale view. A higher one delays the marks after each new watch."""
+"""How long writes wait after a watch has opened, so that it can deliver the events that it missed.
+
+With a lower value, a write may be based on a stale cache. A higher one delays the writes after each new watch.
+"""
 REPLAN_S: Final = 0.2
-"""How late the end of a write's pause may be noticed. Planning at every input would take a core after a rack's failure."""
+"""How soon a namespace without a sendable write is planned again, to notice expired retry delays.
+
+Planning at every input would take a whole CPU core after a rack's failure.
+"""
 SURVEY_S: Final = 0.5
-"""How old the detector's obstacles may be. Finding them at every input would delay the marks in a large cluster."""
+"""How long the results of the failure detector's self-checks are cached.
+
+Running them at every input would delay the marking of Pods in a large cluster.
+"""
 KEPT_REPORTS: Final = 100
 
 
 @dataclass(frozen=True, slots=True)
 class Reported:
-    """A node is found dead. `pods` of its `endpoints` ready Pods behind Services qualify for a mark."""
+    """A node was declared dead. It has `endpoints` ready Pods behind Services, of which `pods` may be marked."""
 
     report: NodeReport
     pods: int
@@ -56,7 +69,7 @@ class Reported:
 
 @dataclass(frozen=True, slots=True)
 class Marked:
-    """So many Pods have got a mark in this report, the last one `after_s` after it began."""
+    """A log summary: `pods` Pods were marked as not ready, the last `after_s` after `node` was declared dead."""
 
     node: str
     pods: int
@@ -65,7 +78,7 @@ class Marked:
 
 @dataclass(frozen=True, slots=True)
 class Ended:
-    """A report is over."""
+    """The reporter has stopped handling a node as dead, for the reason `ending`."""
 
     node: str
     ending: Ending
@@ -73,7 +86,7 @@ class Ended:
 
 @dataclass(frozen=True, slots=True)
 class Unmarked:
-    """A node has no marks any more, and this replica has removed those of `pods` Pods."""
+    """No Pod of `node` is marked as not ready any more. This replica has restored `pods` of them."""
 
     node: str
     pods: int
@@ -89,7 +102,7 @@ class Refused:
 
 @dataclass(frozen=True, slots=True)
 class ObstacleGone:
-    """The obstacle with this code no longer holds. A new one is an `ObstacleStatus`."""
+    """The self-check with this code passes again. A newly failed one is emitted as an `ObstacleStatus`."""
 
     code: str
 
@@ -98,9 +111,10 @@ News: TypeAlias = Reported | Marked | Ended | Unmarked | Refused | ObstacleStatu
 
 
 class ReporterCore:
-    """One replica, on `node`. Times are monotonic seconds, which `wall` turns into RFC 3339.
+    """The state and decisions of one reporter replica, which runs on `node`.
 
-    It asks nobody before `start`, and writes nothing before `set_policy` has cleared it.
+    Times are monotonic seconds, which `wall` converts to RFC 3339. It sends no request before `start`, and writes
+    nothing until `set_policy` has confirmed the admission policy.
     """
 
     def __init__(self, node: str, *, port: int, rng: random.Random, wall: Callable[[float], str]) -> None:
@@ -110,9 +124,9 @@ class ReporterCore:
         self.report_count = 0
         self.repeat_count = 0
         self.write_counts: Final[Counter[tuple[str, str]]] = Counter()
-        """By kind and result."""
+        """The number of finished API writes, by kind of object and result."""
         self.api_error = ""
-        """Why the view may be stale. The shell sets it."""
+        """The current API error, which may make the cached objects stale, or "". `Reporter` sets it."""
         self._wall = wall
         self._order = rng.getrandbits(32)
         self._throttle = Throttle()
@@ -122,13 +136,19 @@ class ReporterCore:
         self._history: deque[NodeReport] = deque(maxlen=KEPT_REPORTS)
         self._removed: Counter[str] = Counter()
         self._removing: Counter[str] = Counter()
-        """By node, the removals of marks that are under way. The watch may show one before its answer comes."""
+        """The number of in-flight writes that make a Pod ready again, by node.
+
+        The watch may deliver such a change before the write's response arrives.
+        """
         self._surveyed: tuple[float, list[ObstacleStatus]] = -math.inf, []
-        """When the detector's obstacles were last found, and which."""
+        """When the failure detector's self-checks last ran, and which of them failed."""
         self._faults = obstacles.WriteFaults()
         self._refused_once: set[tuple[str, str]] = set()
         self._planned: dict[str, float] = {}
-        """The namespaces that need no write, each with the time until which that holds unless its objects or the verdicts change."""
+        """When to plan again for each namespace that had no write to send.
+
+        An entry is dropped early when the namespace's objects or the detector's results change.
+        """
         self._policy_fault: str | None = None
         self._news: list[News] = []
         self._current_from = dict.fromkeys(URGENT, math.inf)
@@ -139,21 +159,24 @@ class ReporterCore:
     # Inputs
 
     def start(self, now: float) -> None:
-        """All kinds of objects have been listed."""
+        """Start failure detection. Call it once all kinds of objects have been listed."""
         self._started, self._due = True, now
 
     def set_policy(self, fault: str, now: float) -> None:
-        """The dry runs have ended. `fault` is empty if the admission policy refused them, and else says what happened."""
+        """Record the result of the dry runs that test the admission policy.
+
+        `fault` is empty if the policy rejected them, as it must, and otherwise describes the problem.
+        """
         self._policy_fault = fault
         self._wake(now)
 
     def set_publication_policy(self, fault: str, now: float) -> None:
-        """The same for the dry run on the ConfigMap of marked Pods."""
+        """Record the result of testing the admission policy for the ConfigMap of marked Pods. "" means success."""
         self._publisher.policy_fault = fault
         self._wake(now)
 
     def set_watching(self, kind: str, watching: bool, now: float) -> None:
-        """The watch of one of the URGENT kinds has opened or ended."""
+        """Record that the watch of Pods or EndpointSlices has opened or ended. Writes need both to be open."""
         self._current_from[kind] = now + CATCH_UP_S if watching else math.inf
         self._wake_if_busy(now)
 
@@ -164,20 +187,20 @@ class ReporterCore:
         self._wake_if_busy(now)
 
     def set_speaker(self, new: Pod | None, old: Pod | None, now: float) -> None:
-        """The same for a speaker's Pod."""
+        """Record that a speaker's Pod was added, changed or deleted."""
         self.view.set_speaker(new, old)
         self._wake_if_busy(now)
 
     def set_service(self, new: Service | None, old: Service | None, _now: float) -> None:
-        """The same for a Service with publishNotReadyAddresses."""
+        """Record that a Service with publishNotReadyAddresses was added, changed or deleted."""
         self.view.set_service(new, old)
 
     def set_configmap(self, new: ConfigMap | None, _old: ConfigMap | None, now: float) -> None:
-        """The same for the ConfigMap of marked Pods."""
+        """Record that the ConfigMap of marked Pods was added, changed or deleted."""
         self._publisher.set_stored(new, now)
 
     def set_slice(self, new: Slice | None, old: Slice | None, now: float) -> None:
-        """The same for an EndpointSlice."""
+        """Record that an EndpointSlice was added, changed or deleted."""
         self.view.set_slice(new, old)
         namespace = ""
         changed: set[str] = set()
@@ -189,7 +212,7 @@ class ReporterCore:
         self.detector.probes.pods_changed(filter(None, (self.view.pod_in(namespace, uid) for uid in changed)))
 
     def set_pod(self, new: Pod | None, old: Pod | None, now: float) -> None:
-        """The same for a running Pod."""
+        """Record that a running Pod was added, changed or deleted."""
         self.view.set_pod(new, old)
         self._publisher.pod_changed(new, old, now)
         if new is None:
@@ -204,7 +227,7 @@ class ReporterCore:
             if old is not None:
                 self._faults.succeeded("pod", new.metadata.namespace)
             self.detector.mark_seen(node, new.metadata.namespace, now)
-            # The verdicts are older than this mark, so `take_write` must renew them first.
+            # The detector's results predate this Pod's mark, so `take_write` must recompute them first.
             self._wake(now)
             if report is not None:
                 report.mark_seen(uid, now)
@@ -212,7 +235,7 @@ class ReporterCore:
             report.mark_removed(uid, now, by_reporter=new.unmarked)
 
     def receive_opinion(self, ask: Ask, opinion: Opinion, now: float) -> None:
-        """A speaker has answered."""
+        """Process a speaker's response, which lists the nodes that it considers alive and dead."""
         self.detector.receive_opinion(ask, opinion, now)
         self._wake(now)
 
@@ -226,10 +249,10 @@ class ReporterCore:
         self.detector.receive_answer(probe, now, answer)
         self._wake_if_busy(now)
 
-    # For the `Delivery` of a write
+    # Callbacks for `Delivery`, which retries a write
 
     def outlook(self, write: Write, now: float) -> Outlook:
-        """A write is repeated only if it would be decided again now."""
+        """Decide whether an unanswered write may be retried, which requires that it would still be planned now."""
         self.handle_timer(now)
         if write.kind == "configmap":
             return self._publisher.outlook(write, now) if self._may_write(now) else Outlook.HELD
@@ -247,17 +270,17 @@ class ReporterCore:
         return Outlook.WANTED if wanted else Outlook.HELD
 
     def write_repeated(self, write: Write, now: float) -> None:
-        """A repeat counts against the same budgets as a write."""
+        """Count a write's retry, and charge it to the same rate limits as a new write."""
         self.repeat_count += 1
         if write.kind != "configmap":
             self._throttle.spend(write.namespace, now)
 
     def write_throttled(self, write: Write, retry_after_s: float, now: float) -> None:
-        """A 429 pauses all writes. One for the ConfigMap pauses only that."""
+        """Pause all writes after a 429. If the write was for the ConfigMap, pause only the ConfigMap's writes."""
         (self._publisher if write.kind == "configmap" else self._throttle).pause(retry_after_s, now)
 
     def write_ended(self, write: Write, status: int, now: float, *, error: str = "") -> None:
-        """A write has got this HTTP status, or 0 for no answer."""
+        """Record a write's final HTTP status, which is 0 if no response arrived."""
         (self._publisher if write.kind == "configmap" else self._throttle).ended(write, status, now)
         if write.is_removal:
             self._removing -= Counter([write.node])
@@ -281,7 +304,10 @@ class ReporterCore:
         self.write_counts[write.kind, result] += 1
 
     def _refused(self, write: Write, error: str, now: float) -> None:
-        """Only a second refusal counts. A stale patch of a slice that has shrunk is refused too, but never repeated."""
+        """Record a rejected write, and report it if the same version of the object was rejected before.
+
+        One rejection can be harmless: a stale patch of a shrunken EndpointSlice is rejected too, but is never retried.
+        """
         repeated = (write.path, write.version) in self._refused_once
         if repeated and self._faults.add(Obstacle.WRITES_REFUSED, write.kind, write.namespace, error, now):
             self._news.append(Refused(write.path, error))
@@ -295,7 +321,7 @@ class ReporterCore:
         return min(self._due, publication) if publication > self._turned_at else self._due
 
     def handle_timer(self, now: float) -> None:
-        """Send what is due, and bring verdicts, reports and obstacles up to date. An early call does nothing."""
+        """Queue due requests, and update the dead nodes and self-checks. A call before the deadline does nothing."""
         self._turned_at = now
         if now < self._due:
             return
@@ -323,15 +349,15 @@ class ReporterCore:
             self._due = min(self._due, current_from)
 
     def take_outputs(self) -> list[Request | News]:
-        """What to send and to tell since the last call, in order."""
+        """Return and clear the pending requests and log events, in order."""
         outputs: list[Request | News] = [*self.detector.requests, *self._news]
         self.detector.requests, self._news = [], []
         return outputs
 
     def take_write(self, now: float) -> Write | None:
-        """The next write, which the caller sends at once, with a `Delivery`.
+        """Return the next write to a Pod or EndpointSlice, which the caller must send at once with a `Delivery`.
 
-        After None, ask again after the next input or timer.
+        If it returns None, call it again after the next input or timer.
         """
         self.handle_timer(now)
         if not self._may_write(now) or not self._throttle.is_open(now):
@@ -351,7 +377,10 @@ class ReporterCore:
         return None
 
     def take_publication(self, now: float) -> Write | None:
-        """As `take_write`, for the ConfigMap. It has a connection and a pace of its own, so that no mark waits for it."""
+        """Return the next write to the ConfigMap of marked Pods, or None.
+
+        These writes have their own connection and rate limit, so that they never delay a write to a Pod.
+        """
         return self._publisher.take_write(now) if self._may_write(now) else None
 
     def _may_write(self, now: float) -> bool:
@@ -360,11 +389,11 @@ class ReporterCore:
 
     @property
     def confined(self) -> bool:
-        """Whether the admission policy has refused the last dry runs."""
+        """Whether the admission policy is known to restrict the reporter: it rejected the last forbidden dry runs."""
         return self._policy_fault == ""
 
     def reports(self) -> tuple[ReportStatus, ...]:
-        """The last reports, for /status."""
+        """Return the most recent node failures that this replica has detected, for /status."""
         return tuple(
             ReportStatus(
                 node=each.node,
@@ -385,7 +414,7 @@ class ReporterCore:
         if self.detector.busy:
             self._wake(now)
 
-    # Reports
+    # Tracking of nodes that were declared dead
 
     def _begin(self, node: str, now: float) -> None:
         pods = self._covered(
@@ -407,7 +436,7 @@ class ReporterCore:
     def _follow(self, report: NodeReport, now: float) -> None:
         node, speakers = report.node, self.detector.speakers
         if len(speakers) == 2 and any(other != node and other in speakers for other in self.view.marked):
-            # Only a reporter on the other side can have marked this side's Pods.
+            # In a partitioned two-node cluster, only the other node's replica can have marked this node's Pods.
             report.overrule(now)
         ending = None
         if (boot := self._verdicts.returned.get(node)) is not None:
@@ -421,7 +450,7 @@ class ReporterCore:
             del self._reports[node]
             self._throttle.forget(node)
         elif report.overruled_at is not None and now - report.overruled_at >= QUIET_S:
-            # It stays open, so that the same verdict begins no new one.
+            # Keep the entry in `_reports`, so that the same failure declaration does not create a new one.
             ending = Ending.OVERRULED
         if ending is not None and report.ending is None:
             report.ending, report.ended_at = ending, now
@@ -444,13 +473,16 @@ class ReporterCore:
                 yield from planner.for_returned(self.view, self._shuffled(node, namespace), boot)
 
     def _covered(self, node: str, pods: list[Pod]) -> list[Pod]:
-        """Those for which a dead node's silence means something. That of its own network says nothing about the Pods'."""
+        """Filter a dead node's Pods to those for which unanswered probes are evidence of failure.
+
+        If no probe is known to reach the node's Pod network, only hostNetwork Pods remain.
+        """
         if self.detector.probes.knows_pod_network(node):
             return pods
         return [pod for pod in pods if pod.host_network]
 
     def _shuffled(self, node: str, namespace: str) -> list[Pod]:
-        """Each replica has its own order, so that they share the work instead of repeating it."""
+        """Return a node's Pods in one namespace, in a per-replica order, so that replicas do not duplicate writes."""
         pods = self.view.pods_on(node).get(namespace, {}).values()
         self.view.steps += len(pods)
         return sorted(pods, key=lambda pod: zlib.crc32(pod.metadata.uid.encode()) * (self._order | 1) % 2**32)

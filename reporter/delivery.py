@@ -1,7 +1,8 @@
-"""The attempts of one write: the first, and repeats beside it while no answer comes. Sans-IO.
+"""Schedules parallel retries (hedged requests) of one API write while no response arrives. Sans-IO.
 
-etcd drops writes during its election, and says so only after 7 s. A webhook may hold each attempt for seconds, so none is
-cancelled for a later one. All name the same version, so only one can take effect.
+etcd drops writes during a leader election, and reports that only after 7 s. A webhook may delay each attempt for
+seconds, so a retry cancels no earlier attempt. All attempts carry the same resourceVersion, so only one can take
+effect.
 """
 
 from __future__ import annotations
@@ -15,44 +16,52 @@ from reporter.throttle import NO_ANSWER
 from reporter.writes import Write
 
 FIRST_PAUSE_S: Final = 0.4
-"""Before the first repeat. A lower value loads a slow API server more. A higher one delays the marks after an election."""
+"""The delay before the first retry of an unanswered write.
+
+A lower value loads a slow API server more. A higher one delays the writes after an etcd leader election.
+"""
 GROWTH: Final = 1.2
-"""Of each further pause. With it, four repeats fall into etcd's election, which takes up to 2 s."""
+"""The growth factor of the retry delay. It fits four retries into an etcd leader election of up to 2 s."""
 MAX_REPEATS: Final = 8
 TIMEOUT_S: Final = 8.0
-"""After this long all attempts are given up. It must exceed the 4 s for which Gatekeeper's webhooks hold a write.
-With a higher value, slow writes keep the others waiting for longer."""
+"""The timeout for all attempts of one write. It must exceed the 4 s for which Gatekeeper's webhooks delay one.
+
+With a higher value, slow writes keep the others waiting for longer.
+"""
 
 
 class Outlook(Enum):
-    """What has become of a write since it was decided."""
+    """Whether an unanswered API write is still needed and may be retried."""
 
     WANTED = auto()
     HELD = auto()
-    """It must not be sent now, but the attempts under way may go on."""
+    """The write must not be retried now, but attempts in flight may continue."""
     WITHDRAWN = auto()
     REPLACED = auto()
-    """Its object has a newer version, so no attempt can succeed any more."""
+    """The write's target has a newer resourceVersion, so no attempt can succeed any more."""
 
 
 class Owner(Protocol):
-    """What a delivery asks and tells `ReporterCore`."""
+    """The methods of `ReporterCore` that a `Delivery` calls while it retries a write."""
 
     def outlook(self, write: Write, now: float) -> Outlook:
-        """Whether it may be repeated now."""
+        """Decide whether the write may be retried now."""
 
     def write_repeated(self, write: Write, now: float) -> None:
-        """A repeat is sent."""
+        """Record that a retry of the write is being sent."""
 
     def write_throttled(self, write: Write, retry_after_s: float, now: float) -> None:
-        """An attempt has got a 429."""
+        """Record that an attempt of the write was rejected with HTTP 429."""
 
     def write_ended(self, write: Write, status: int, now: float, *, error: str = "") -> None:
-        """The result of all attempts. It comes once."""
+        """Record the write's final HTTP status. It is called once, however many attempts were sent."""
 
 
 class Delivery:
-    """Made when the first attempt is sent. Once it is `over`, the caller cancels all attempts. Times are monotonic seconds."""
+    """The retry state of one API write, created when the first attempt is sent.
+
+    Once `over` is true, the caller cancels all attempts. Times are monotonic seconds.
+    """
 
     def __init__(self, write: Write, owner: Owner, now: float) -> None:
         self.write: Final = write
@@ -61,7 +70,7 @@ class Delivery:
         self._open = 1
         self._repeats = 0
         self._repeat_at = now + FIRST_PAUSE_S
-        """Infinite while a connection is opened for a repeat."""
+        """When the next retry is due. It is infinite while a retry's connection is being opened."""
         self._give_up_at = now + TIMEOUT_S
 
     def next_deadline(self) -> float:
@@ -69,7 +78,7 @@ class Delivery:
         return min(self._repeat_at, self._give_up_at)
 
     def handle_timer(self, now: float) -> bool:
-        """Returns whether to open a new connection, and to call `take_repeat` once a server has answered on it."""
+        """Return whether a retry is due. If so, the caller connects anew, and calls `take_repeat` once connected."""
         if now >= self._give_up_at:
             self.give_up(now)
         if now < self._repeat_at or not self._may_repeat(now):
@@ -78,7 +87,7 @@ class Delivery:
         return True
 
     def take_repeat(self, now: float) -> bool:
-        """Returns whether to send the write on that connection, at once."""
+        """Return whether to retry the write on the newly opened connection. If so, the caller must send it at once."""
         if not self._may_repeat(now):
             return False
         self._open += 1
@@ -88,12 +97,12 @@ class Delivery:
         return True
 
     def receive(self, status: int, now: float, *, error: str = "", retry_after_s: float = 0) -> None:
-        """An attempt has got this HTTP status, or NO_ANSWER if its connection broke."""
+        """Process the HTTP status of one attempt of the write, which is NO_ANSWER if its connection broke."""
         if self.over:
             return
         self._open -= 1
         if status == NO_ANSWER:
-            # The speakers reset connections to a dead API server, and another one probably lives.
+            # Retry at once: speakers reset connections to a dead API server, and another server is probably alive.
             if self._repeat_at != math.inf:
                 self._repeat_at = now
             return
@@ -104,7 +113,7 @@ class Delivery:
             self._end(status, now, error)
 
     def give_up(self, now: float) -> None:
-        """End it without an answer, unless it is over."""
+        """End the write with the status NO_ANSWER, unless it has already ended."""
         self._end(NO_ANSWER, now)
 
     def _may_repeat(self, now: float) -> bool:

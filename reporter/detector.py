@@ -1,11 +1,13 @@
-"""Whether a node is dead, or has returned, by the speakers' word and the reporter's own probes. Sans-IO.
+"""Decides from the speakers' member lists and its own probes whether a node is dead or has returned. Sans-IO.
 
 A node is dead while all of this holds:
 
-* A majority of the followed speakers calls it dead.
-* Neither the node nor its Pods answer, although both have done so before.
-* More than half of all nodes have answered since it fell silent. The ring's verdicts come one by one, so the smaller side
-  of a partition cannot tell from them alone that it is the smaller one.
+* A majority of the polled speakers declares it dead.
+* Neither the node nor its Pods answer probes, although both have done so before.
+* More than half of all nodes have answered since it became unreachable.
+
+The last rule is needed because speakers declare nodes dead one by one. From those declarations alone, the smaller side
+of a partition cannot know that it is the minority.
 """
 
 from __future__ import annotations
@@ -21,37 +23,53 @@ from reporter.speakers import Ask, Opinion, Speakers
 from reporter.view import ClusterView
 
 FAST_S: Final = 0.1
-"""The interval between rounds of probes and requests when a node has just fallen silent. A verdict takes three rounds."""
+"""The probe interval for a node that has just become unreachable. Declaring it dead takes three rounds."""
 SLOW_S: Final = 0.5
-"""The interval for a suspect that answers, or has been silent for longer than PROMPT_S.
-It must stay below FRESH_S, or no verdict would last. A lower value costs probes for as long as a node is down."""
+"""The probe interval for a suspected node that answers, or has been unreachable for longer than PROMPT_S.
+
+It must stay below FRESH_S, or a failure declaration would expire between rounds. A lower value costs more probes for
+as long as a node is down.
+"""
 PATIENT_S: Final = 2.0
-"""The longest interval for a suspect that keeps answering, and the longest silence that a slow one is allowed.
-With a higher value, the death of such a node is reported later."""
+"""The upper limit for the probe interval and probe timeout of a suspected node that keeps answering.
+
+With a higher value, the death of such a node is reported later.
+"""
 PROMPT_S: Final = 1.5
-"""If the evidence takes longer than this after the silence began, the reporter may have been cut off itself.
-With a lower value, more deaths wait for SETTLE_S."""
+"""If the evidence of a node's death takes longer than this to arrive, the reporter also waits for SETTLE_S.
+
+The time counts from the first unanswered probe. Late evidence suggests that the reporter itself was disconnected. With
+a lower value, more deaths are reported late.
+"""
 SETTLE_S: Final = 2.0
-"""The evidence must then hold for this long. After a cut, the kernel needs up to 1 s to resolve each neighbour again."""
+"""How long the evidence of a node's death must persist if it arrived later than PROMPT_S.
+
+After a network outage, the kernel needs up to 1 s to resolve each neighbour again.
+"""
 FRESH_S: Final = 1.5
-"""How long a speaker's answer counts. It must exceed SLOW_S, or no verdict would last."""
+"""How long a speaker's response stays valid. It must exceed SLOW_S, or failure declarations would lapse."""
 HEARD_S: Final = 5.0
-"""How long a node's answer counts towards the majority of all nodes. They are all probed about this often.
-A lower value costs more probes. With a higher one, a reporter that is cut off keeps its majority for longer."""
+"""How long a node's probe reply counts as evidence that the reporter reaches a majority of the nodes.
+
+During a failure, all nodes are probed about this often, so a lower value costs more probes. With a higher one, a
+disconnected reporter assumes for longer that it reaches a majority.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Reconnect:
-    """Replace the connections to the API server, which may have led to the silent node."""
+    """A request to reopen the API connections, because their server may have run on the unreachable node."""
 
 
 Request: TypeAlias = Probe | Ask | Reconnect
 
 
 class Verdicts(NamedTuple):
-    """`returned` has the boot of each node that answers again. `doubted` are the nodes that some speaker calls dead.
+    """The failure detector's current results: which nodes are dead, have returned, or are suspected.
 
-    `too_new` has each returned node and namespace with a mark that is newer than the evidence of the return.
+    `returned` maps each node that answers again to its boot ID. `doubted` are the nodes that some speaker declares
+    dead. `too_new` has each returned node and namespace in which a Pod was marked later than the evidence of the
+    return.
     """
 
     dead: frozenset[str]
@@ -63,24 +81,24 @@ class Verdicts(NamedTuple):
 @dataclass(slots=True)
 class _Suspect:
     return_after: float
-    """Only evidence from this time on shows a return: it was last dead then, or became a suspect."""
+    """When the node was last found dead, or first suspected. Only later evidence can prove that it has returned."""
     marked_at: dict[str, float] = field(default_factory=dict)
-    """The same for one namespace, which got its last mark then."""
+    """When a Pod of this node was last marked as not ready, by namespace. Undoing that needs later evidence."""
     round_at: float = -math.inf
     next_round: float = -math.inf
     silent_since: float | None = None
     """When the first probe was sent that is still unanswered."""
     patience_s: float = 0.0
-    """Twice the longest silence that an answer has ended. A shorter one proves nothing."""
+    """The probe timeout for this node: twice its longest delay in answering so far, up to PATIENT_S."""
     interval_s: float = SLOW_S
-    """Between rounds while it answers."""
+    """The interval between probe rounds while the suspected node keeps answering."""
     supported_since: float | None = None
-    """Since when all conditions of a death hold."""
+    """Since when all conditions for declaring the node dead have held, or None if they do not hold."""
     confirming_since: float | None = None
-    """When a later round was sent, in which the node has had its turn to answer over a network that works."""
+    """When the confirming probe round was sent: the node's last chance to answer, over a network known to work."""
 
     def may_confirm(self, now: float) -> bool:
-        """Whether a round that is sent now comes late enough for that."""
+        """Whether enough time has passed that a probe round sent now can confirm the node's death."""
         if self.silent_since is None or self.supported_since is None or self.confirming_since is not None:
             return False
         prompt = self.supported_since - self.silent_since < PROMPT_S + self.patience_s
@@ -89,7 +107,10 @@ class _Suspect:
 
 
 class Detector:
-    """Times are monotonic seconds. The caller drains `requests`."""
+    """Decides which nodes are dead or have returned, from probes and the speakers' member lists.
+
+    Times are monotonic seconds. The caller sends and clears `requests`.
+    """
 
     def __init__(self, view: ClusterView, *, own_node: str, port: int, rng: random.Random) -> None:
         self.speakers: Final = Speakers(own_node)
@@ -108,7 +129,7 @@ class Detector:
         return bool(self._suspects)
 
     def receive_opinion(self, ask: Ask, opinion: Opinion, now: float) -> None:
-        """A speaker has answered."""
+        """Process a speaker's member list, and probe sooner the nodes whose state has changed in it."""
         before = self.speakers.receive_opinion(ask, opinion, now)
         if before is None or ask.node not in self.speakers.followed:
             return
@@ -119,14 +140,14 @@ class Detector:
             suspect.next_round = min(suspect.next_round, suspect.round_at + FAST_S)
 
     def receive_answer(self, probe: Probe, now: float, answer: Answer) -> None:
-        """A probe was answered."""
+        """Record a probe's reply, and adapt the probe interval and timeout if its node is suspected."""
         self.probes.receive_answer(probe, now, answer)
         suspect = self._suspects.get(probe.node)
         if suspect is None or suspect.silent_since is None or probe.port == NO_PORT:
             return
         silence_s = now - suspect.silent_since
         if silence_s > max(FAST_S, suspect.patience_s):
-            # It may have returned, so ask the speakers at once.
+            # The node may have returned, so query the speakers at once.
             suspect.next_round, suspect.interval_s = now, SLOW_S
         else:
             suspect.next_round = suspect.round_at + suspect.interval_s
@@ -135,7 +156,7 @@ class Detector:
         suspect.silent_since = suspect.supported_since = None
 
     def mark_seen(self, node: str, namespace: str, now: float) -> None:
-        """A Pod has got a mark, perhaps from a replica that knows more than this one."""
+        """Record when a Pod was marked as not ready, since the other replica may have newer evidence of a failure."""
         if (suspect := self._suspects.get(node)) is not None:
             suspect.marked_at[namespace], suspect.interval_s = now, SLOW_S
 
@@ -144,7 +165,7 @@ class Detector:
         return min([self.speakers.next_poll(), *(each.next_round for each in self._suspects.values())])
 
     def step(self, reported: Collection[str], now: float) -> Verdicts:
-        """Send what is due, and judge the suspects. The `reported` nodes are watched for their return."""
+        """Queue due probes and requests, and evaluate the suspected nodes. `reported` nodes are checked for recovery."""
         if (addresses := self._view.speakers()) != self._addresses:
             self._addresses = addresses
             self.speakers.set_nodes(addresses)
@@ -181,7 +202,7 @@ class Detector:
         return Verdicts(dead, returned, doubted, too_new)
 
     def unreachable(self) -> tuple[list[str], list[str]]:
-        """As `Probes.unreachable`, without the nodes that Kubernetes calls not ready."""
+        """Return the Ready nodes that accept no probe, and the Ready nodes whose Pods accept none."""
         nodes, pods = (
             sorted(node for node in found if self._view.ready_since(node) is not None)
             for found in self.probes.unreachable(self._suspects)
@@ -189,7 +210,7 @@ class Detector:
         return nodes, pods
 
     def reportable(self) -> list[str]:
-        """The nodes whose death this replica should report. It dies with its own, and the others are not ready already."""
+        """Return the nodes whose death this replica should report: all Ready nodes with a speaker, except its own."""
         others = (node for node in self._addresses if node != self._own_node)
         return sorted(node for node in others if self._view.ready_since(node) is not None)
 
@@ -213,14 +234,17 @@ class Detector:
         self.requests += self.speakers.ask(asked, now)
 
     def _call_all(self, since: float, now: float) -> None:
-        """Probe all nodes, unless a majority has answered `since` and recently."""
+        """Probe the nodes without a recent reply, unless a majority has replied recently and after the time `since`."""
         since = max(since, now - HEARD_S + 2 * SLOW_S)
         if not self._hears_majority(since) and (self._called < since or now - self._called >= SLOW_S):
             self._called = now
             self.requests += self.probes.of_unheard(since, but=self._suspects)
 
     def _hears_majority(self, since: float) -> bool:
-        """Of two nodes one is enough, because its speaker is credible only while it reaches the gateway."""
+        """Whether a majority of all nodes has answered a probe after the time `since`.
+
+        In a two-node cluster one is enough, because a lone speaker's vote counts only while it reaches the gateway.
+        """
         heard, nodes = self.probes.count_heard(since), len(self._addresses)
         return 2 * heard > nodes or (heard, nodes) == (1, 2)
 
@@ -243,7 +267,7 @@ class Detector:
         return True
 
     def _boot(self, node: str, now: float, after: float = -math.inf) -> str | None:
-        """The boot from which a node answers, if it has returned by evidence from `after` on."""
+        """Return a node's boot ID if evidence from the time `after` on shows that it has returned, else None."""
         after = max(after, self._suspects[node].return_after)
         since = max(after, now - FRESH_S)
         agreed = (

@@ -1,4 +1,4 @@
-"""The reporter process: the shell around `ReporterCore`, with its watches, probes and writes."""
+"""The reporter process, which does the I/O for `ReporterCore`: watches, probes and API writes."""
 
 from __future__ import annotations
 
@@ -50,17 +50,19 @@ DEAD_PEER_S: Final = 10
 """After this long the kernel gives up a connection to a dead API server.
 With a higher value, a watch stays stale for longer."""
 POLICY_S: Final = 30.0
-"""The interval between dry runs. The reporter may go on writing for this long after the policy is deleted."""
+"""The interval between the dry runs that test the admission policy.
+
+The reporter may go on writing for this long after the policy is deleted.
+"""
 POLICY_RETRY_S: Final = 2.0
-"""Their interval until the policy refuses them. The API server needs about a second to enforce a new policy."""
+"""The interval between tests of the admission policy until one passes. A new policy takes about 1 s to apply."""
 STALLED_S: Final = 10.0
-"""After this long without a turn of the main loop, the reporter is unhealthy. A lower value fails it on a busy
-node."""
+"""The health check fails after this long without a main loop iteration. A lower value fails on a busy node."""
 SHOWN_OVERSIZED: Final = 100
 _KINDS: Final = ("nodes", "speakers", "services", "pods", "endpointslices")
 _DRY_RUN: Final = "dry run"
 _PUBLICATION: Final = ("configmap", "dry run on the configmap")
-"""Trouble with these does not keep the reporter from marking Pods."""
+"""The error sources that concern only the ConfigMap. They do not keep the reporter from marking Pods."""
 
 
 class Reporter:
@@ -79,10 +81,13 @@ class Reporter:
         self._turned = anyio.Event()
         self._last_turn = time.monotonic()
 
-    # For vipring/daemon/server.py
+    # HTTP endpoints, served by vipring/daemon/server.py
 
     def ready(self) -> str | None:
-        """None once everything is listed, the admission policy is known to work, and a speaker has answered."""
+        """Return why the reporter is not ready, or None if it is.
+
+        It is ready once all objects are listed, the admission policy is confirmed, and a speaker has responded.
+        """
         if self._unlisted:
             return f"waiting for the first list of {', '.join(self._unlisted)}"
         if not self.core.confined:
@@ -95,7 +100,7 @@ class Reporter:
         return None
 
     def healthy(self) -> str | None:
-        """None while the main loop runs."""
+        """Return an error message if the main loop has stalled, and otherwise None."""
         silent_s = time.monotonic() - self._last_turn
         return f"the main loop has not run for {silent_s:.1f} s" if silent_s > STALLED_S else None
 
@@ -119,10 +124,10 @@ class Reporter:
         )
         return msgspec.json.encode(document)
 
-    # Life
+    # Start and shutdown
 
     def stop(self) -> None:
-        """End `run`. Marks stay for the other replica, or for the kubelet."""
+        """Make `run` return. Pods marked as not ready stay so, until the other replica or the kubelet restores them."""
         self._stop.set()
 
     async def run(self) -> None:
@@ -131,7 +136,7 @@ class Reporter:
         core, namespace = self.core, self._options.namespace or access.namespace
         new_client = partial(ApiClient, access, user_agent="vipring-reporter", dead_peer_s=DEAD_PEER_S)
         urgent = Connections(new_client, partial(self._set_error, "connection"))
-        # Without idle connections, no request of this client finds one that died with a node.
+        # Keep no idle connections, so that no request reuses one to an API server that has died.
         async with new_client(kept_idle=0) as client, anyio.create_task_group() as tasks:
             events = EventRecorder(
                 client, component="vipring-reporter", host=self._options.node_name, rng=self._rng
@@ -208,7 +213,7 @@ class Reporter:
     async def _check_policy(
         self, kind: str, check: Callable[[], Awaitable[str]], apply: Callable[[str, float], None]
     ) -> None:
-        """While the API server gives no verdict, the last one stays."""
+        """Test an admission policy periodically, and pass each result to `apply`. An API error keeps the last result."""
         while True:
             settled = False
             try:
@@ -225,7 +230,11 @@ class Reporter:
     def _start_watches(
         self, tasks: TaskGroup, client: ApiClient, urgent: Connections, namespace: str
     ) -> None:
-        """Each write waits for the watch to show the one before, so what is written is watched on urgent connections."""
+        """Start the watches of all kinds that the reporter needs.
+
+        An object's next write waits until the watch has delivered the previous one. So the kinds that are written are
+        watched over `urgent`, which reconnects when a node fails.
+        """
         core = self.core
 
         def watch(
@@ -265,7 +274,7 @@ class Reporter:
             else:
                 tasks.start_soon(reflector.run, handle)
 
-        # Any namespace can imitate their labels, so only the reporter's own is asked.
+        # Pods in any namespace could copy the speakers' labels, so only the reporter's own namespace is watched.
         speakers = f"/api/v1/namespaces/{namespace}/pods"
         watch("nodes", "/api/v1/nodes", Node, _reader(wire.Node, Node.of), core.set_node)
         watch(
@@ -321,7 +330,7 @@ class Reporter:
         )
 
     def _set_error(self, kind: str, error: str) -> None:
-        """An empty `error` ends the last one."""
+        """Record the current API error for `kind`, or clear it if `error` is empty."""
         self._trouble(kind, Trouble(error, 0.0) if error else Recovered())
 
 

@@ -1,6 +1,6 @@
-"""The mark: a Pod's condition `Ready`, set to False with the reporter's reason. Pure.
+"""Defines a mark: the reporter sets `Ready` to False on a dead node's Pod, with its own reason. Pure.
 
-The admission policy (manifests/reporter.yaml) names the same reasons, label and prefix.
+The admission policy (manifests/reporter.yaml) must use the same reasons, label and prefix as this module.
 """
 
 from __future__ import annotations
@@ -8,22 +8,29 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 DEAD: Final = "NodeDeclaredDead"
-"""The reason of a mark, and of the Event on its Node."""
+"""The `reason` in the condition `Ready` of a Pod that the reporter has marked, and in the Event on its Node."""
 RETURNED: Final = "NodeAnswersAgain"
-"""The reason that a reporter leaves when it removes a mark, and that of the Event. The kubelet drops it within 10 s."""
+"""The `reason` in the condition `Ready` of a Pod that the reporter has restored, and in the Event on its Node.
+
+The kubelet clears it from the Pod within 10 s.
+"""
 LABEL: Final = "vipring.io/mark-unready"
-"""On a Pod: "true" lets the reporter mark it whatever its owner and volumes are, and "false" forbids that."""
+"""The label by which a Pod opts in to ("true") or out of ("false") being marked as not ready.
+
+"true" overrides the checks of the Pod's owner and volumes.
+"""
 POLICY_PREFIX: Final = "vipring-reporter:"
-"""Every refusal of the admission policy begins with this code, which tells it from a refusal by RBAC or a webhook."""
+"""The prefix of the admission policy's rejections, which distinguishes them from those of RBAC or a webhook."""
 MANAGED_BY: Final = "endpointslice.kubernetes.io/managed-by=endpointslice-controller.k8s.io"
 """Selects the EndpointSlices that follow the readiness of Pods."""
 
 
 class Mark(NamedTuple):
-    """What any replica needs to remove a mark. It stands in the condition's message, as `key=value` words.
+    """The data that any replica needs to restore a Pod that was marked as not ready.
 
-    `boot` is the node's last known boot. `pod_since` and `node_since` are the lastTransitionTime of the conditions `Ready`
-    of Pod and Node before the mark. `boot_id` is the Node's status.nodeInfo.bootID, which unlike `boot` needs a login.
+    It is stored as `key=value` words in the message of the condition `Ready`. `boot` is the last boot ID from the
+    node's speaker. `pod_since` and `node_since` are the lastTransitionTime of the Pod's and the Node's `Ready` before
+    the mark. `boot_id` is the Node's status.nodeInfo.bootID, which unlike `boot` comes from the authenticated API.
     """
 
     boot: str = ""
@@ -32,13 +39,13 @@ class Mark(NamedTuple):
     boot_id: str = ""
 
     def message(self) -> str:
-        """The condition's message."""
+        """Format the message for the Pod's condition `Ready`, with all fields as `key=value`."""
         fields = " ".join(f"{key}={value}" for key, value in zip(_KEYS, self, strict=True))
         return f"vipring found this Pod's node dead. {fields}"
 
     @classmethod
     def parse(cls, message: str) -> Mark:
-        """The inverse of `message`. A missing field is empty. No more is read than the admission policy allows."""
+        """Parse a condition's message, up to the length that the admission policy allows. Missing fields are empty."""
         words = message[:_MESSAGE_LENGTH].split()
         fields = {key: value for key, _, value in (word.partition("=") for word in words)}
         return cls(*(fields.get(key, "") for key in _KEYS))

@@ -22,11 +22,14 @@ from reporter.probes import Answer, Probe
 from reporter.speakers import ASK_TIMEOUT_S, POLL_TIMEOUT_S, Ask, Opinion
 
 PROBE_TIMEOUT_S: Final = 0.9
-"""Below the kernel's first repeat of a SYN, so that each probe is one packet."""
+"""The timeout of a TCP probe. It is below the kernel's first SYN retransmission, so each probe is one packet."""
 MAX_PROBES: Final = 600
-"""Open at once. More would exceed the usual limit of 1024 files."""
+"""The most probe sockets that are open at once. More would exceed the usual limit of 1024 file descriptors."""
 NODES_SHARE: Final = 5 / 6
-"""So much of them the probes of nodes may take from those of Pods. A verdict needs the answers of most nodes at once."""
+"""The share of MAX_PROBES up to which probes of nodes may evict probes of Pods.
+
+Declaring a node dead needs replies from most nodes at once.
+"""
 MAX_OPINION_BYTES: Final = 2**20
 _RESET_ON_CLOSE: Final = struct.pack("ii", 1, 0)
 _RECEIVE_ERRORS: Final = {socket.AF_INET: (socket.IPPROTO_IP, 11), socket.AF_INET6: (socket.IPPROTO_IPV6, 25)}
@@ -43,11 +46,11 @@ class Prober:
     def __init__(self, on_answer: Callable[[Probe, Answer], None]) -> None:
         self._on_answer = on_answer
         self._open: dict[str | None, dict[socket.socket, asyncio.TimerHandle]] = {}
-        """By `_queue`, the oldest first."""
+        """The open probe sockets and their timers, oldest first, by the Pods' namespace. Node probes are under None."""
         self._count = 0
 
     def send(self, probe: Probe) -> None:
-        """A probe that cannot be sent stays unanswered."""
+        """Start a probe's non-blocking TCP connection. After a local error, the probe simply stays unanswered."""
         loop = asyncio.get_running_loop()
         if self._count >= MAX_PROBES:
             loser = self._loser(loop.time())
@@ -74,7 +77,10 @@ class Prober:
                 self._close(queue, sock)
 
     def _loser(self, now: float) -> str | None:
-        """The queue that gives up its oldest probe. One that has waited for a whole round will hardly be answered."""
+        """Choose the queue whose oldest probe is evicted when too many sockets are open.
+
+        A probe older than one probe interval is evicted first, because a reply is unlikely by then.
+        """
         sent = {
             queue: next(iter(each.values())).when() - PROBE_TIMEOUT_S for queue, each in self._open.items()
         }
@@ -101,7 +107,7 @@ class Prober:
 
 
 def _answer(sock: socket.socket, result: int) -> Answer | None:
-    """What the errno of a connection means. A connection that was reset had been accepted."""
+    """Convert the errno of `connect` to a probe result, or None for no reply. ECONNRESET counts as accepted."""
     if result != errno.ECONNREFUSED:
         return Answer.ACCEPTED if result in (0, errno.ECONNRESET, errno.EPIPE) else None
     try:
@@ -112,7 +118,7 @@ def _answer(sock: socket.socket, result: int) -> Answer | None:
 
 
 def _queue(probe: Probe) -> str | None:
-    """The group of a Pod's probe, and None for a node's."""
+    """Return the key of a probe's queue: the Pod's namespace, "" for a hostNetwork Pod, or None for a node."""
     return probe.group if probe.pod else None
 
 
@@ -124,7 +130,7 @@ def speaker_client() -> httpx2.AsyncClient:
 
 
 async def fetch(client: httpx2.AsyncClient, ask: Ask, port: int) -> Opinion | str:
-    """A speaker's opinion, or why there is none."""
+    """GET a speaker's /members, and return the decoded response or an error message."""
     host = f"[{ask.address}]" if ":" in ask.address else ask.address
     params, body = {"after": ask.after} if ask.after else {}, bytearray()
     try:

@@ -1,4 +1,4 @@
-"""Turns the core's news into log lines, and into Events on the Node."""
+"""Turns the notifications of `ReporterCore` into log lines, and into Kubernetes Events on the Node."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ log = structlog.get_logger()
 
 
 def tell(news: News, events: EventRecorder) -> None:
-    """Log one piece of news. A report, and the removal of its marks, also get an Event."""
+    """Log a notification. Also post an Event when a node is declared dead, or when its Pods are restored."""
     match news:
         case Reported(report=report):
             spared = {str(reason): count for reason, count in report.spared.items()}
@@ -46,5 +46,5 @@ def tell(news: News, events: EventRecorder) -> None:
 
 
 def _node(name: str) -> ObjectReference:
-    # By this uid `kubectl describe node` finds Events.
+    # `kubectl describe node` looks for Events whose UID is the node's name.
     return ObjectReference("Node", name, uid=name)

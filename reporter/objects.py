@@ -1,6 +1,6 @@
-"""What the reporter holds of each object. Every field has a bound, whatever the API server has stored. Pure.
+"""The reduced Kubernetes objects that the reporter caches, in which every field has a size limit. Pure.
 
-The API server bounds names, uids, versions, times and the values of labels. Each `of` bounds the rest.
+The API server limits names, UIDs, versions, times and label values. Each class's method `of` limits the rest.
 """
 
 from __future__ import annotations
@@ -25,9 +25,12 @@ _NAME_LENGTH: Final = 253
 _BOOT_LENGTH: Final = 64
 _NODE_ADDRESSES: Final = 256
 MAX_GATES: Final = 64
-"""With more readiness gates, only the kubelet removes a mark. Their check could exceed the admission policy's limit of cost."""
+"""The reporter restores no Pod with more readiness gates than this, and leaves that to the kubelet.
+
+Checking more gates could exceed the admission policy's CEL cost limit.
+"""
 ANY_PORT: Final = 9
-"""For a Service without TCP ports. A refused connection is an answer too."""
+"""The fallback probe port for a Service without TCP ports. A refused connection also proves liveness."""
 
 
 class Meta(Object, frozen=True):
@@ -40,7 +43,7 @@ class Meta(Object, frozen=True):
 
     @classmethod
     def of(cls, meta: wire.Meta) -> Self:
-        """Without labels and owners."""
+        """Reduce decoded metadata by dropping its labels and owner references."""
         return cls(meta.name, meta.namespace, meta.uid, meta.resource_version)
 
     @property
@@ -50,18 +53,18 @@ class Meta(Object, frozen=True):
 
 
 class Node(Object, frozen=True):
-    """`ready_since` is None unless Kubernetes calls it ready. `address` is where its speaker listens, or empty."""
+    """A cached Node. `ready_since` is None unless it is Ready. `address` is its speaker's IP address, or empty."""
 
     metadata: Meta
     ready_since: str | None
     address: str
     addresses: tuple[str, ...] = ()
-    """All its IP addresses."""
+    """All IP addresses in the Node's status."""
     boot_id: str = ""
 
     @classmethod
     def of(cls, node: wire.Node) -> Self:
-        """What is held of a Node."""
+        """Reduce a decoded Node to the fields that the reporter caches."""
         return cls(
             metadata=Meta.of(node.metadata),
             ready_since=node.ready_since,
@@ -77,25 +80,25 @@ class Pod(Object, frozen=True):
     metadata: Meta = Meta()
     node: str = ""
     addresses: tuple[str, ...] = ()
-    """Those that its kubelet reports, at most two. No probe goes to any other."""
+    """The Pod's IP addresses from status.podIPs, at most two. The Pod is probed only at these."""
     host_network: bool = False
     host_ports: tuple[int, ...] = ()
-    """The node's TCP ports that its containers declare."""
+    """The TCP hostPorts that the Pod's containers declare."""
     exempt: Spared | None = None
-    """Why it is spared whatever its Services are."""
+    """Why the Pod's label, volumes or owner forbid marking it as not ready, or None if they allow it."""
     ready: bool = False
     since: str = ""
-    """When its condition `Ready` last changed."""
+    """The lastTransitionTime of the Pod's condition `Ready`."""
     containers_ready: bool = False
     gates_true: bool = True
-    """The conditions of all its readiness gates are true. False for a Pod with more than MAX_GATES."""
+    """Whether all of the Pod's readiness gates are true. False for a Pod with more than MAX_GATES."""
     mark: Mark | None = None
     unmarked: bool = False
-    """A reporter has removed its mark, and the kubelet has not reported since."""
+    """Whether a reporter has made the Pod ready again, and the kubelet has not updated its status since."""
 
     @classmethod
     def of(cls, pod: wire.Pod) -> Self:
-        """What is held of a Pod."""
+        """Reduce a decoded Pod to the fields that the reporter caches."""
         ready = pod.status.condition()
         ports = (port for each in (*pod.spec.containers, *pod.spec.init_containers) for port in each.ports)
         return cls(
@@ -115,12 +118,15 @@ class Pod(Object, frozen=True):
 
 
 def _addresses(texts: Iterable[str]) -> tuple[str, ...]:
-    """Each address once, and in one spelling, so that they can be compared as text."""
+    """Normalize and deduplicate IP addresses, so that they can be compared as strings."""
     return tuple(dict.fromkeys(filter(None, map(_address, texts))))
 
 
 def _address(text: str) -> str:
-    """Empty for a special address. No Pod has one, but the reporter itself or a cloud's metadata service may."""
+    """Normalize an IP address. Returns "" for an invalid or special one, such as loopback or link-local.
+
+    No Pod has a special address, and a probe to one could reach the reporter itself or a cloud's metadata service.
+    """
     try:
         address = ip_address(text)
     except ValueError:
@@ -130,7 +136,7 @@ def _address(text: str) -> str:
 
 
 def _ports(numbers: Iterable[int | None]) -> tuple[int, ...]:
-    """The first MAX_PORTS valid ones."""
+    """Return the first MAX_PORTS distinct, valid port numbers."""
     return tuple(dict.fromkeys(each for each in numbers if each and 0 < each < 2**16))[:MAX_PORTS]
 
 
@@ -142,7 +148,11 @@ def _gates_true(pod: wire.Pod) -> bool:
 
 
 def _exempt(pod: wire.Pod) -> Spared | None:
-    """Operators of databases and storage act on readiness, and a DaemonSet's rollout deletes unready Pods first."""
+    """Return why a Pod must not be marked as not ready, or None if it may be.
+
+    By default, only stateless Pods of ReplicaSets qualify. Operators of databases and storage act on readiness, and a
+    DaemonSet's rollout deletes unready Pods first.
+    """
     choice = pod.metadata.labels.choice
     if choice in ("true", "false"):
         return Spared.OPTED_OUT if choice == "false" else None
@@ -158,26 +168,26 @@ def _exempt(pod: wire.Pod) -> Spared | None:
 
 
 class Slice(Object, frozen=True):
-    """An EndpointSlice, with 38 bytes for each of its up to 1,000 endpoints.
+    """A compact EndpointSlice, which takes 38 bytes for each of its up to 1,000 endpoints.
 
-    Whoever writes a slice chooses its endpoints' addresses and nodes. So those are not held, but read from the Pods.
+    A slice's writer can forge the endpoints' addresses and nodes, so the reporter reads those from the Pods instead.
     """
 
     metadata: Meta
     service: str
-    """`namespace/name`."""
+    """The `namespace/name` of the slice's Service."""
     address_type: str
     port: int
-    """For probes."""
+    """The port on which the slice's Pods are probed."""
     uids: str
-    """Of each endpoint's Pod, separated by blanks. One that no Pod can have is empty."""
+    """The Pod UID of each endpoint, separated by spaces. A malformed UID is stored as an empty string."""
     states: bytes
     ports: tuple[int, ...] = ()
-    """Those for TCP."""
+    """The slice's TCP ports."""
 
     @classmethod
     def of(cls, piece: wire.Slice) -> Self:
-        """What is held of an EndpointSlice. Kubernetes checks neither its uids nor the range of its ports."""
+        """Reduce a decoded EndpointSlice, and drop invalid UIDs and ports, which Kubernetes does not validate."""
         meta, endpoints = piece.metadata, piece.endpoints or ()
         ports = sorted(piece.ports or (), key=lambda each: each.protocol not in (None, "TCP"))
         uids = (each.target_ref.uid for each in endpoints)
@@ -198,22 +208,22 @@ class Slice(Object, frozen=True):
 
     @property
     def size(self) -> int:
-        """The number of its endpoints."""
+        """The number of endpoints in the slice."""
         return len(self.states)
 
     def endpoints(self) -> Iterator[tuple[str, int]]:
-        """The uid and the state of each, in the slice's order."""
+        """Iterate over each endpoint's Pod UID and readiness state, in the slice's order."""
         return zip(self.uids.split(" "), self.states, strict=False)
 
 
 class Service(Object, frozen=True):
-    """A Service with publishNotReadyAddresses. Nothing is held of the others."""
+    """A Service with publishNotReadyAddresses. The reporter caches no other Services."""
 
     metadata: Meta
 
     @classmethod
     def of(cls, service: wire.Service) -> Self | None:
-        """What is held of a Service."""
+        """Reduce a decoded Service to its identity. Returns None unless it has publishNotReadyAddresses."""
         return cls(Meta.of(service.metadata)) if service.spec.publish_not_ready_addresses else None
 
 
@@ -225,5 +235,5 @@ class ConfigMap(Object, frozen=True):
 
     @classmethod
     def of(cls, config_map: wire.ConfigMap) -> Self:
-        """What is held of it."""
+        """Reduce a decoded ConfigMap to its identity and data."""
         return cls(Meta.of(config_map.metadata), config_map.data or {})

@@ -1,4 +1,7 @@
-"""Why a reporter would not act on a death. One list serves /status, the metrics and the log. Pure."""
+"""Self-checks that find out why the reporter could not act if a node died now. Pure.
+
+A failed self-check is an `Obstacle`. The same list is used for /status, the metrics and the log.
+"""
 
 from __future__ import annotations
 
@@ -11,23 +14,28 @@ from reporter.speakers import Speakers
 from reporter.status import Obstacle, ObstacleStatus
 
 GRACE_S: Final = 10.0
-"""How long an obstacle must last before it is shown. With less, each restart of a speaker would show one."""
+"""How long a self-check must fail before that is reported. With less, each speaker restart would be reported."""
 FAILING_S: Final = 5.0
-"""Writes must have failed for this long to be an obstacle. With less, etcd's election would show one."""
+"""How long API writes must keep failing before that is reported. With less, an etcd election would be reported."""
 FAILURE_SHOWN_S: Final = 600.0
-"""How long failed writes are an obstacle, unless a later one succeeds. It must exceed the 5 minutes that the alert waits."""
+"""How long failed writes stay in the reporter's status, unless a later write succeeds.
+
+It must exceed the 5 minutes for which the Prometheus alert waits.
+"""
 REFUSAL_SHOWN_S: Final = 3600.0
-"""The same for a refused write.
-With a lower value, an operator may never see it. A higher one shows it for longer after the repair."""
+"""How long a rejected write stays in the reporter's status, unless a later write succeeds.
+
+With a lower value, an operator may never see it. A higher one shows it for longer after the repair.
+"""
 _SERIES_S: Final = 60.0
-"""A single failure is forgotten after this long. It must exceed the longest pause between two writes, and their timeout."""
+"""An isolated write failure is forgotten after this long. It must exceed the longest retry delay plus timeout."""
 _NAMED: Final = 3
 _AT_ONCE: Final = (Obstacle.POLICY, Obstacle.WRITES_REFUSED, Obstacle.WRITES_FAIL)
 _ALL_NODES: Final = ""
 
 
 def of_detector(detector: Detector, now: float) -> Iterator[ObstacleStatus]:
-    """What keeps the detector from a verdict."""
+    """Yield the problems that would keep the detector from declaring a node dead."""
     speakers = detector.speakers
     nodes, pods = detector.unreachable()
     if not len(speakers):
@@ -48,7 +56,7 @@ def of_detector(detector: Detector, now: float) -> Iterator[ObstacleStatus]:
 
 
 def _of_votes(speakers: Speakers, nodes: list[str], unreachable: Collection[str]) -> Iterator[ObstacleStatus]:
-    """Those of the `nodes` that too few speakers would call dead. A dead node's own speaker has no vote."""
+    """Report the `nodes` whose death too few speakers could confirm. A dead node's own speaker has no vote."""
     voters, needed = speakers.voters(unreachable), speakers.needed
     found: dict[Obstacle, list[str]] = {}
     for node in nodes:
@@ -80,27 +88,31 @@ class _Series:
 
 
 class WriteFaults:
-    """The writes that were refused or have failed, by kind and namespace. Times are monotonic seconds.
+    """Tracks rejected and failed API writes, by kind and namespace. Times are monotonic seconds.
 
-    The reporter writes only after a death, so a fault is remembered beyond it. Another namespace's success does not end it.
+    The reporter writes only after a node dies, so errors are remembered after that incident. A successful write in
+    another namespace does not clear them.
     """
 
     def __init__(self) -> None:
         self._series: dict[tuple[str, str], dict[Obstacle, _Series]] = {}
 
     def add(self, code: Obstacle, kind: str, namespace: str, message: str, now: float) -> bool:
-        """`code` is WRITES_REFUSED or WRITES_FAIL. Returns whether a series begins."""
+        """Record a write error, and return whether it is the first in a row. `code` is WRITES_REFUSED or WRITES_FAIL."""
         found = self._series.setdefault((kind, namespace), {})
         before = found.get(code)
         found[code] = _Series(before.began if before else now, now, message)
         return before is None
 
     def succeeded(self, kind: str, namespace: str) -> None:
-        """Such a write has taken effect."""
+        """Clear the errors for this kind and namespace after a successful write."""
         self._series.pop((kind, namespace), None)
 
     def find(self, now: float) -> list[ObstacleStatus]:
-        """One obstacle for each code, with its latest message. Any fault of the ConfigMap is CANNOT_PUBLISH."""
+        """Return the persistent write errors, with the latest message for each code, and drop expired ones.
+
+        Any error on the ConfigMap gets the code CANNOT_PUBLISH.
+        """
         lasting = []
         for key, found in list(self._series.items()):
             for code, series in list(found.items()):
@@ -119,15 +131,18 @@ class WriteFaults:
 
 
 class Obstacles:
-    """`shown` has the obstacles by code. Times are monotonic seconds."""
+    """Debounces failed self-checks. `shown` has those to report, by code. Times are monotonic seconds."""
 
     def __init__(self) -> None:
         self.shown: Mapping[str, ObstacleStatus] = {}
         self._since: dict[str, dict[str, float]] = {}
-        """By code and node. Each node has its own time, so that a rolling update shows no obstacle."""
+        """When each self-check began to fail, by code and node.
+
+        Separate times for each node keep a rolling update from being reported as one long failure.
+        """
 
     def update(self, found: list[ObstacleStatus], now: float) -> tuple[list[ObstacleStatus], list[str]]:
-        """Replace the obstacles. Returns those that are newly shown, and the codes of those that are gone."""
+        """Set the currently failing self-checks. Returns the newly reported ones, and the codes of the resolved ones."""
         self._since = {each.code: self._began(each, now) for each in found}
         before, shown = self.shown, {}
         for each in found:

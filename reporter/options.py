@@ -1,4 +1,4 @@
-"""What a reporter is started with."""
+"""The reporter's command-line options."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ DEFAULT_SPEAKER_LABELS: Final = "app=metallb,component=speaker"
 class ReporterOptions:
     """The flags of `vipring reporter`.
 
-    `namespace` has this Pod and the speakers, and is the Pod's own if None. `speaker_labels` selects the speakers' Pods.
-    `status_from` are the networks that may read /status; None means all.
+    `namespace` is where the reporter and the speakers run; None means the Pod's own. `speaker_labels` selects the
+    speakers' Pods. `status_from` are the networks that may read /status; None means all.
     """
 
     node_name: str

@@ -1,4 +1,4 @@
-"""The writes that the Pods of one node and namespace need now, the most urgent first. Pure."""
+"""Plans the API writes for one namespace's Pods on a dead or recovered node, the most urgent first. Pure."""
 
 from __future__ import annotations
 
@@ -19,10 +19,11 @@ def for_dead(
     *,
     two_nodes: bool,
 ) -> Iterator[Write]:
-    """Mark those of a dead node's `pods` that qualify, and then take their endpoints out.
+    """Yield the writes that mark a dead node's eligible `pods` as not ready, and then their endpoints.
 
-    With `two_nodes`, the other node may hold the opposite verdict. So the endpoints go first: both replicas write the same
-    slice, only one succeeds, and the other then finds that it would take the last endpoints.
+    With `two_nodes`, each node may consider the other dead, so the endpoints are written first. Both replicas then
+    patch the same EndpointSlice and only one succeeds. The other stops, because it would remove the last ready
+    endpoints.
     """
     leaving = []
     for pod in pods:
@@ -40,9 +41,10 @@ def for_dead(
 
 
 def for_returned(view: ClusterView, pods: Iterable[Pod], boot: str) -> Iterator[Write]:
-    """Undo both. A Pod's endpoints go first, because only its mark tells another replica what is left to do.
+    """Yield the writes that make a recovered node's endpoints and Pods ready again.
 
-    The mark must follow within a second, or the EndpointSlice controller takes the endpoints out again.
+    The endpoints come first, because only the mark on the Pod shows another replica that work remains. The Pod must
+    follow within a second, or the EndpointSlice controller makes the endpoints unready again.
     """
     returning = [pod for pod in pods if removable(view, pod, boot)]
     for pod in returning:
@@ -53,7 +55,7 @@ def for_returned(view: ClusterView, pods: Iterable[Pod], boot: str) -> Iterator[
 
 
 def is_current(view: ClusterView, write: Write) -> bool:
-    """Whether the view still has the version that a write to a Pod or a slice names."""
+    """Whether the cached Pod or EndpointSlice still has the resourceVersion on which the write is based."""
     pod = view.pods.get(min(write.pods))
     if pod is None:
         return False
@@ -67,7 +69,7 @@ def is_current(view: ClusterView, write: Write) -> bool:
 
 
 def _slices(view: ClusterView, pods: Iterable[Pod], *, ready: bool) -> Iterator[tuple[Slice, str, set[str]]]:
-    """The slices in which some of one node's Pods are not in this state, each with the node and those Pods."""
+    """Yield (slice, node, Pod UIDs) for each slice in which the readiness of some of `pods` differs from `ready`."""
     found: dict[str, tuple[Slice, str, set[str]]] = {}
     for pod in pods:
         for piece, is_ready in view.memberships(pod):

@@ -18,13 +18,17 @@ _SLICES: Final = (
     ("/apis/discovery.k8s.io/v1/namespaces/default/endpointslices", f"{SERVICE_NAME}=kubernetes"),
     ("/apis/discovery.k8s.io/v1/endpointslices", ""),
 )
-"""Where to look for a slice, each with a label selector. That of the API servers comes first, because it is no tenant's."""
+"""The paths and label selectors for finding an EndpointSlice on which to test the admission policy.
+
+The slice of the Service `kubernetes` comes first, because no tenant controls it.
+"""
 
 
 async def policy_fault(client: ApiClient, namespace: str, pod: str) -> str:
-    """Empty if the policies refuse the dry runs on a Pod and on a slice, else what happened.
+    """Test that the admission policies reject forbidden dry-run patches of a Pod and an EndpointSlice.
 
-    A cluster without slices needs only the first. Raises ClusterError if the API server gives no verdict.
+    Returns "" if they do, and otherwise the problem. In a cluster without slices, only the Pod is tested. Raises
+    ClusterError if the test is inconclusive.
     """
     if fault := await _fault(client, pod_path(namespace, pod)):
         return fault
@@ -36,7 +40,10 @@ async def policy_fault(client: ApiClient, namespace: str, pod: str) -> str:
 
 
 async def publication_fault(client: ApiClient, namespace: str) -> str:
-    """The same for the ConfigMap. Marks do not wait for it, because the manifests of another release may lack it."""
+    """Test the admission policy for the ConfigMap of marked Pods. Returns "" if it works, else the problem.
+
+    Marking Pods does not depend on this test, because another release's manifests may lack the ConfigMap.
+    """
     return await _fault(client, config_map_path(namespace))
 
 

@@ -23,34 +23,46 @@ from reporter.view import ClusterView
 ROUTINE_S: Final = 60.0
 """The interval between routine probes of a node. A new firewall rule goes unnoticed for this long."""
 RETRY_S: Final = 1.0
-"""The pause before unanswered routine probes are repeated. It doubles while a node or all its Pods stay silent."""
+"""The delay before unanswered routine probes are repeated.
+
+It doubles while a node or all its Pods stay unreachable.
+"""
 MISSES: Final = 3
-"""After so many unanswered routine probes, a target that never answered counts as behind a firewall."""
+"""After this many unanswered routine probes, a target that has never answered is assumed to be firewalled."""
 FORGET_MISSES: Final = 15
-"""The same for one that has answered. With fewer, a death that the ring is slow to find would pass for a firewall."""
+"""After this many unanswered routine probes, a target that used to answer is assumed to be firewalled.
+
+With fewer, a death that the speakers are slow to detect would be mistaken for a firewall.
+"""
 KNOWN_PODS: Final = 3
-"""How many answering Pods are kept for a node and group. With one, a Pod's deletion would leave the node unprotected for a second."""
+"""How many responsive Pods are kept as probe targets for each node and namespace.
+
+With only one, the node's death could not be reported for a second after that Pod is deleted.
+"""
 KNOWN_NAMESPACES: Final = 3
-"""Of how many namespaces they are kept."""
+"""From how many namespaces a node's Pods are kept as probe targets."""
 SEARCHED_PODS: Final = 12
-"""How many further Pods are tried at once, of all groups in turn. A NetworkPolicy may hide most."""
+"""How many candidate Pods of a node are probed at once, round-robin by namespace, to find responsive ones.
+
+A NetworkPolicy may block most of them.
+"""
 NODES_AT_ONCE: Final = 20
 """The most nodes that get their routine probes in one call.
 With more, the routine probes of a large cluster come in larger bursts."""
 HOST: Final = ""
-"""The group of the node itself, and of the Pods in its network. Any other Pod's group is its namespace."""
+"""The `Probe.group` of a node and its hostNetwork Pods. Any other Pod's group is its namespace."""
 NO_PORT: Final = 0
 """No program can listen on this port. If a connection to it is accepted, a proxy takes all of the reporter's connections."""
 
 
 class Answer(Enum):
-    """What has become of a probe's connection."""
+    """The result of a TCP probe that got a reply."""
 
     ACCEPTED = auto()
     RESET = auto()
-    """It was refused by TCP."""
+    """The connection was refused with a TCP RST."""
     REJECTED = auto()
-    """It was refused by ICMP, which only a firewall does."""
+    """The connection was refused with an ICMP error, which only a firewall sends."""
 
 
 class Probe(NamedTuple):
@@ -71,21 +83,21 @@ class Probe(NamedTuple):
 class _Node:
     itself: Probe
     known: dict[Probe, int] = field(default_factory=dict)
-    """The targets that have answered, each with its unanswered routine probes since."""
+    """The probe targets that have answered, each with its number of unanswered routine probes since then."""
     refusing: set[Probe] = field(default_factory=set)
-    """The known targets whose last answer may have been a firewall's."""
+    """The targets that refused their last probe. Such a reply may have come from a firewall."""
     heard: float = -math.inf
     probed: float = -math.inf
     round_trip_s: float = 0.0
-    """Of its last routine probe."""
+    """The round-trip time of the node's last routine probe."""
     due: float = -math.inf
     attempts: int = 0
-    """Routine rounds since the node and a Pod were last known to answer."""
+    """The number of routine probe rounds since both the node and one of its Pods last accepted a probe."""
     tried: dict[Probe, int] = field(default_factory=dict)
-    """The targets that are searched, each with the number of its last search, or 0."""
+    """The candidate probe targets, each with the number of the search round that last tried it, or 0."""
     searches: int = 0
     failures: int = 0
-    """Of the `attempts`, those that left no Pod untried."""
+    """The number of unsuccessful probe rounds after which every candidate Pod had been tried."""
 
     def accepts(self) -> bool:
         """Whether the node itself is known to accept a probe."""
@@ -117,13 +129,13 @@ class Probes:
             entry.due, entry.attempts, entry.failures = entry.probed + RETRY_S, 0, 0
 
     def pods_changed(self, pods: Iterable[Pod]) -> None:
-        """These Pods have become endpoints, or have ceased to be. Look for more soon where too few are known."""
+        """Schedule an early search for probe targets where too few are known, after `pods` joined or left Services."""
         for node, group in {(pod.node, _group(pod)) for pod in pods}:
             if (entry := self._nodes.get(node)) is not None and _has_room(self._accepting(entry), group):
                 entry.due = min(entry.due, entry.probed + RETRY_S)
 
     def receive_answer(self, probe: Probe, now: float, answer: Answer = Answer.ACCEPTED) -> None:
-        """A connection was accepted or refused."""
+        """Record that a probe was accepted or refused, and keep its target for later probes if there is room."""
         if probe.port == NO_PORT:
             self._intercepted_at = now if answer is Answer.ACCEPTED else -math.inf
             return
@@ -145,7 +157,10 @@ class Probes:
             entry.attempts = entry.failures = 0
 
     def control(self, own_node: str, now: float) -> list[Probe]:
-        """The probe of NO_PORT, if it is due. It goes to the reporter's own node, so that no network sees it."""
+        """Return the probe of port 0 that detects an intercepting proxy, if it is due.
+
+        It goes to the reporter's own node, so that it never appears on the network.
+        """
         node = self._view.nodes.get(own_node)
         if node is None or not node.address or now - self._controlled_at < ROUTINE_S:
             return []
@@ -153,7 +168,7 @@ class Probes:
         return [Probe(own_node, node.address, NO_PORT)]
 
     def intercepted(self, now: float) -> bool:
-        """Whether the last probe of NO_PORT was accepted."""
+        """Whether a proxy intercepts the reporter's connections: the last probe of port 0 was accepted."""
         return now - self._intercepted_at < 1.5 * ROUTINE_S
 
     def routine(self, but: Collection[str], now: float) -> list[Probe]:
@@ -176,7 +191,7 @@ class Probes:
         return self._targets(entry, search=self._accepting(entry).keys() <= {HOST})
 
     def of_unheard(self, since: float, but: Collection[str]) -> list[Probe]:
-        """One probe for each node that has not answered `since`, except for those in `but`."""
+        """Return a probe for each node without a reply after the time `since`, except for the nodes in `but`."""
         return [
             entry.itself for name, entry in self._nodes.items() if entry.heard < since and name not in but
         ]
@@ -190,20 +205,23 @@ class Probes:
         return self._nodes[node].round_trip_s
 
     def count_heard(self, since: float) -> int:
-        """How many nodes have answered since then."""
+        """Count the nodes that have answered a probe at or after the time `since`."""
         return sum(entry.heard >= since for entry in self._nodes.values())
 
     def has_answered(self, node: str) -> bool:
-        """Whether the node and one of its Pods are known to answer, so that their silence means something."""
+        """Whether the node and one of its Pods have answered before, so that missing replies indicate a failure."""
         entry = self._nodes[node]
         return entry.itself in entry.known and bool(self._known_pods(entry))
 
     def knows_pod_network(self, node: str) -> bool:
-        """Whether a Pod outside the node's own network is known to answer."""
+        """Whether one of the node's Pods without hostNetwork is known to answer probes."""
         return bool(self._known_pods(self._nodes[node]).keys() - {HOST})
 
     def unreachable(self, suspects: Collection[str]) -> tuple[list[str], list[str]]:
-        """The nodes that accept no probe, and those whose Pods accept none. `suspects` have had their rounds."""
+        """Return the nodes that accept no probe, and the nodes whose Pods accept none.
+
+        A node is listed only after MISSES routine rounds, except for `suspects`, which have been probed separately.
+        """
         nodes, pods = [], []
         for name, entry in self._nodes.items():
             if entry.attempts < MISSES and name not in suspects:
@@ -224,12 +242,12 @@ class Probes:
         return entry.attempts > 0 and now >= entry.probed + pause_s
 
     def _reaches_pods(self, entry: _Node) -> bool:
-        """Whether a Pod accepts. One in the node's own network counts only if there are no others."""
+        """Whether one of the node's Pods accepts probes. A hostNetwork Pod counts only if there are no others."""
         known = self._accepting(entry).keys()
         return bool(known - {HOST}) or (HOST in known and self._pods(entry.itself.node).keys() <= {HOST})
 
     def _targets(self, entry: _Node, *, search: bool) -> list[Probe]:
-        """The node, its known Pods, and with `search` some others of the groups that have room."""
+        """Return probes for the node and its responsive Pods, and with `search` also for some candidate Pods."""
         known = [*chain.from_iterable(self._known_pods(entry).values())]
         entry.known = {
             probe: misses for probe, misses in entry.known.items() if not probe.pod or probe in known
@@ -238,7 +256,7 @@ class Probes:
         return [entry.itself, *known, *(self._search(entry, self._accepting(entry)) if search else ())]
 
     def _search(self, entry: _Node, known: Mapping[str, list[Probe]]) -> list[Probe]:
-        """One target of each group in turn. Those that have waited longest go first."""
+        """Choose candidate Pods to probe, round-robin by namespace, the least recently tried first."""
         queues = [
             sorted(
                 (each for each in probes if each not in entry.known),
@@ -255,7 +273,10 @@ class Probes:
         return found
 
     def _known_pods(self, entry: _Node) -> dict[str, list[Probe]]:
-        """By group. Those that refuse count only while none of the Pods' network accepts."""
+        """Return the node's responsive Pod targets, by namespace.
+
+        Targets that refuse connections count only while no Pod on the Pod network accepts one.
+        """
         found = self._accepting(entry)
         if found.keys() <= {HOST}:
             refusing = self._by_group(each for each in entry.known if each in entry.refusing)
@@ -266,7 +287,10 @@ class Probes:
         return self._by_group(each for each in entry.known if each not in entry.refusing)
 
     def _by_group(self, probes: Iterable[Probe]) -> dict[str, list[Probe]]:
-        """Those of Pods that are endpoints. A Pod gets another address when its node reboots, and must then answer anew."""
+        """Group probes by `Probe.group`, keeping only those whose Pod is still an endpoint at the probed address.
+
+        A Pod gets another address when its node reboots, and must then answer again.
+        """
         found: dict[str, list[Probe]] = {}
         for probe in probes:
             pod = self._view.pods.get(probe.pod)
@@ -275,10 +299,10 @@ class Probes:
         return found
 
     def _pods(self, node: str) -> dict[str, list[Probe]]:
-        """By group, one target for each address of a Pod that a Service uses.
+        """Return one probe for each address of the node's Pods behind Services, by namespace.
 
-        Pods with volumes are left alone, because a database logs empty connections or blocks their source. Pods in the
-        node's own network are probed only if they can get a mark, or if there are no others.
+        Pods with volumes are skipped, because a database logs empty connections or blocks their source. Pods with
+        hostNetwork are probed only if they may be marked as not ready, or if there are no others.
         """
         found: dict[str, dict[str, Probe]] = {}
         pods = (pod for each in self._view.pods_on(node).values() for pod in each.values())
@@ -302,7 +326,7 @@ def _group(pod: Pod) -> str:
 
 
 def _has_room(known: Mapping[str, list[Probe]], group: str) -> bool:
-    """Whether another Pod of this group would be kept if it answered."""
+    """Whether the limits allow one more probe target in `group`, which is a namespace or HOST."""
     if group in known:
         return len(known[group]) < KNOWN_PODS
     return group == HOST or len(known.keys() - {HOST}) < KNOWN_NAMESPACES

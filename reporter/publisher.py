@@ -1,6 +1,7 @@
-"""When the ConfigMap of marked Pods (cluster/markedpods.py) is written. Sans-IO.
+"""Decides when to write the ConfigMap of marked Pods (cluster/markedpods.py). Sans-IO.
 
-Each replica makes it equal to its own view. A write names the version that it replaces, so only one of two succeeds.
+Each replica reconciles it with its own cache. Writes carry a resourceVersion, so only one of two concurrent ones
+succeeds.
 """
 
 from __future__ import annotations
@@ -21,41 +22,50 @@ from reporter.view import ClusterView
 from reporter.writes import Write
 
 GATHER_S: Final = 0.2
-"""How long changes are collected for one write. With a lower value, the write competes with a node's other marks."""
+"""How long changes are batched for one ConfigMap write. With less, it competes with the writes to Pods."""
 APART_S: Final = 0.5
-"""The shortest time between two versions, from either replica. Every speaker gets each of them."""
+"""The minimum interval between ConfigMap updates by either replica, because every speaker receives each update."""
 BYTES_PER_S: Final = 250_000
-"""A large ConfigMap changes more rarely, so that a speaker gets no more than this."""
+"""The limit for the ConfigMap's watch traffic to each speaker. A large ConfigMap is updated less often."""
 OVERRULE_S: Final = 1.0, 30.0
-"""The first and the longest pause before a replica undoes another writer's change without news of its own.
-With a lower value, a replica whose watch lags undoes the other's work."""
+"""The first and the longest delay before a replica reverts another writer's update of the ConfigMap.
+
+It applies only if the replica's own data is unchanged. With a lower value, a replica whose watch lags undoes the
+other's work.
+"""
 RETRY_S: Final = 0.25, 4.0
-"""The first and the longest pause after an error. With a higher value, an address stays for longer after its mark."""
+"""The first and the longest retry delay after a failed ConfigMap write.
+
+With a higher value, a recovered Pod's address stays published for longer.
+"""
 
 
 class Publisher:
-    """Times are monotonic seconds. The `*_changed` methods are called after the view has changed."""
+    """Keeps the ConfigMap of marked Pods in sync with the reporter's cached objects.
+
+    Call the `*_changed` methods after updating the `ClusterView`. Times are monotonic seconds.
+    """
 
     def __init__(self, view: ClusterView) -> None:
         self.policy_fault: str | None = None
-        """As for `ReporterCore.set_policy`; None before the first dry run."""
+        """Why the test of the ConfigMap's admission policy failed: "" after a success, None before any result."""
         self._view = view
         self._stored: ConfigMap | None = None
         self._stored_at = -math.inf
         self._entries: dict[str, list[Entry]] = {}
-        """Of each node with marks."""
+        """The addresses to publish, for each node that has marked Pods."""
         self._claimed: dict[str, set[str]] = {}
-        """The addresses of each node's marked Pods, also those that are left out."""
+        """All addresses of each node's marked Pods, including those that are not published."""
         self._outdated: set[str] = set()
         self._wanted: dict[str, str] = {}
         self._has_news = False
-        """`_wanted` has changed since it was last stored."""
+        """Whether this replica's desired ConfigMap data has changed since it was last stored."""
         self._under_way: tuple[dict[str, str], dict[str, list[Entry]]] | None = None
-        """`_wanted` and `_entries` when the write was decided."""
+        """A snapshot of `_wanted` and `_entries` for the write in flight, or None if there is no such write."""
         self._withdrawn: Write | None = None
-        """The last write, if it was withdrawn."""
+        """The last ConfigMap write, if it was abandoned because its data had become outdated."""
         self._replaced = ""
-        """A version that is known to be gone, although the watch has not shown the next."""
+        """A resourceVersion of the ConfigMap that is known to be outdated, until the watch delivers the next."""
         self._overrule_s = OVERRULE_S[0]
         self._retry_s = RETRY_S[0]
         self._not_before = -math.inf
@@ -69,12 +79,12 @@ class Publisher:
         self._due = min(self._due, now)
 
     def node_changed(self, new: Node | None, old: Node | None, now: float) -> None:
-        """Only its boot and its addresses count."""
+        """Schedule an update of the ConfigMap if a Node was added or deleted, or its boot ID or addresses changed."""
         if new is None or old is None or (new.boot_id, new.addresses) != (old.boot_id, old.addresses):
             self._outdate(self._view.marked, now)
 
     def pod_changed(self, new: Pod | None, old: Pod | None, now: float) -> None:
-        """Any Pod may have the address of a marked one."""
+        """Schedule an update of the entries that a Pod affects. Any Pod may have reused a marked Pod's address."""
         for pod in filter(None, (new, old)):
             if pod.mark is not None or pod.node in self._view.marked:
                 self._outdate([pod.node], now)
@@ -82,11 +92,11 @@ class Publisher:
             self._outdate(rivals, now)
 
     def slice_changed(self, namespace: str, now: float) -> None:
-        """The ports of this namespace's Pods may have changed."""
+        """Schedule an update after an EndpointSlice change, which may alter the ports of the namespace's marked Pods."""
         self._outdate((node for node in self._view.marked if namespace in self._view.pods_on(node)), now)
 
     def fault(self) -> str:
-        """Why nothing can be published; empty if nothing is known against it."""
+        """Return why the ConfigMap cannot be written, or "" if no problem is known."""
         if self._stored is None:
             return f"the ConfigMap {NAME} is missing, or the reporter may not watch it"
         return (
@@ -118,9 +128,11 @@ class Publisher:
         return writes.publish(stored, self._wanted)
 
     def outlook(self, write: Write, now: float) -> Outlook:
-        """Whether the write may be repeated. Further marks do not withdraw it, or a slow one would never end.
+        """Decide whether an unanswered ConfigMap write may be retried.
 
-        A namespace can outdate every write by changing its own marked Pods. So two in a row are never withdrawn.
+        It is withdrawn if it has an address that must no longer be published. Additional addresses do not withdraw it,
+        or a slow write would never finish. Two writes in a row are never withdrawn, because a tenant could outdate
+        every write by changing its own marked Pods.
         """
         if self._stored is None or self._stored.metadata.resource_version != write.version:
             return Outlook.REPLACED
@@ -134,11 +146,11 @@ class Publisher:
         return Outlook.HELD if self.policy_fault or now < self._not_before else Outlook.WANTED
 
     def pause(self, retry_after_s: float, now: float) -> None:
-        """The API server has answered 429."""
+        """Delay the next ConfigMap write after a 429 from the API server."""
         self._not_before = max(self._not_before, now + min(retry_after_s or 1.0, MAX_RETRY_AFTER_S))
 
     def ended(self, write: Write, status: int, now: float) -> None:
-        """The write has got this HTTP status, or NO_ANSWER."""
+        """Record a ConfigMap write's final HTTP status or NO_ANSWER, and back off after an error."""
         written, _ = self._under_way or ({}, {})
         self._under_way, self._due = None, now
         if self._withdrawn is not write:
@@ -173,7 +185,10 @@ class Publisher:
 
 
 def _targets(entries: Iterable[Entry]) -> set[tuple[str, str, int]]:
-    """Boot, address and port of what these entries let the speakers reset. The port is 0 where it serves only their probe."""
+    """Return the (boot ID, address, port) targets to which these entries let speakers reset connections.
+
+    The port is 0 for a Pod without hostNetwork, whose published port is used only for probes.
+    """
     return {
         (each.boot, each.address.address, port)
         for each in entries

@@ -1,4 +1,4 @@
-"""Which Pods of a dead node get a mark, and which marks may be removed. Pure."""
+"""Decides which Pods of a dead node are marked as not ready, and which may be restored later. Pure."""
 
 from __future__ import annotations
 
@@ -10,7 +10,11 @@ from reporter.view import ClusterView
 
 
 class Selection:
-    """For the Pods of one `node`, until the view changes. Endpoints on `doubted` nodes do not count."""
+    """Decides which Pods of a dead `node` can be marked as not ready without leaving a Service empty.
+
+    Endpoints on the suspected nodes in `doubted` do not count. Results are cached, so an instance is valid only until
+    `view` changes.
+    """
 
     def __init__(self, view: ClusterView, node: str, doubted: Collection[str]) -> None:
         self._view = view
@@ -34,10 +38,10 @@ class Selection:
 
 
 def removable(view: ClusterView, pod: Pod, boot: str) -> bool:
-    """Whether a Pod's mark may be removed, now that its node answers from this `boot`.
+    """Whether a marked Pod may be made ready again, now that its node answers with the boot ID `boot`.
 
-    After a reboot another Pod may have its address. If Kubernetes has called the Node not ready meanwhile, the Pod would be
-    unready without the mark too. In both cases the kubelet decides.
+    After a reboot, another Pod may have its address. If the Node has been NotReady meanwhile, the Pod would be unready
+    without the mark too. Both cases are left to the kubelet.
     """
     mark = pod.mark
     return (

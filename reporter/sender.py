@@ -1,4 +1,4 @@
-"""Sends the attempts of one write: the shell around `Delivery`."""
+"""Sends one API write and the retries that `Delivery` schedules for it."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from reporter.throttle import NO_ANSWER
 
 
 async def deliver(delivery: Delivery, first: ApiClient, connections: Connections) -> bool:
-    """Send it with the client `first`, and its repeats on new connections. Returns whether `first` has got an answer."""
+    """Send a write with the client `first`, and retries on new connections. Returns whether `first` got a response."""
     write, changed, answered = delivery.write, anyio.Event(), False
 
     async def attempt(client: ApiClient) -> None:

@@ -1,4 +1,4 @@
-"""Which speakers the reporter follows, and what a majority of them says. Sans-IO."""
+"""Chooses the speakers that the reporter polls, and counts their votes on which nodes are dead. Sans-IO."""
 
 from __future__ import annotations
 
@@ -11,25 +11,30 @@ from typing import Final, NamedTuple
 import msgspec
 
 FOLLOWED: Final = 5
-"""How many speakers are followed. With fewer, one stalled speaker would hold a report back."""
+"""How many speakers the reporter long-polls. With fewer, one stalled speaker would delay failure detection."""
 POLL_TIMEOUT_S: Final = 7.0
-"""For a request that waits for a change. It must exceed the speaker's wait of 5 s."""
+"""The timeout of a long poll to a speaker. It must exceed the 5 s for which the speaker holds the request."""
 ASK_TIMEOUT_S: Final = 2.0
-"""For a request that is answered at once.
-With a lower value, a busy speaker's answer is lost."""
+"""The timeout of a request to a speaker that is not a long poll. With less, a busy speaker's response is lost."""
 RETRY_S: Final = 1.0
-"""The pause after a request that waits for a change has failed.
-With a higher value, a restarted speaker's news of a death may come later."""
+"""The delay before a failed long poll to a speaker is retried.
+
+With a higher value, the reporter may learn of a death later from a restarted speaker.
+"""
 GAP_S: Final = 0.05
-"""The least time between two requests that wait for a change.
-A higher value delays the news of a death that follows another change."""
+"""The minimum interval between two long polls to the same speaker.
+
+A higher value delays the detection of a death that follows another membership change.
+"""
 OVERDUE_S: Final = 0.5
-"""After this long without an answer, a speaker is asked again on another connection.
-With a higher value, one dead connection holds a report back for longer."""
+"""After this long without a response, a request to a speaker is repeated on another connection.
+
+With a higher value, one dead connection delays failure detection for longer.
+"""
 
 
 class Opinion(msgspec.Struct, frozen=True):
-    """A speaker's `GET /members` (speaker/liveness.py)."""
+    """A speaker's response to `GET /members`: the nodes that it considers alive and dead (speaker/liveness.py)."""
 
     node: str
     boot: str
@@ -41,7 +46,7 @@ class Opinion(msgspec.Struct, frozen=True):
 
 
 class Ask(NamedTuple):
-    """Request /members of a node's speaker. Unless `after` is None, it answers once it has another revision."""
+    """A request for a speaker's /members. With `after`, it is a long poll that waits for a different revision."""
 
     node: str
     address: str
@@ -50,7 +55,7 @@ class Ask(NamedTuple):
 
 
 class Voter(NamedTuple):
-    """A followed speaker that answers. After the death of a node in `needs`, its side has no majority."""
+    """A polled speaker that responds. If any node in `needs` died, this speaker would not see a majority alive."""
 
     node: str
     opinion: Opinion
@@ -62,22 +67,22 @@ class _Speaker:
     address: str
     rank: int
     opinion: Opinion | None = None
-    """None after a failed request."""
+    """The speaker's latest member list, or None if there is no current one, as after a failed request."""
     as_of: float = -math.inf
     """When the last request was sent that got an answer."""
     boot: str = ""
     resets: bool = False
     credible: bool = False
-    """It does not miss half of the nodes or more. Of two nodes, the one that reaches its gateway is credible."""
+    """Whether the speaker's vote counts: it sees a majority alive, or reaches its gateway in a two-node cluster."""
     failed_at: float = -math.inf
     error: str = ""
     poll_at: float = -math.inf
-    """When the next request that waits for a change is due; infinite while one is open."""
+    """When the next long poll is due. It is infinite while one is open."""
     ask_at: float = -math.inf
 
 
 class Speakers:
-    """The speakers of all nodes. Times are monotonic seconds."""
+    """Tracks every node's speaker and its latest member list. Times are monotonic seconds."""
 
     def __init__(self, own_node: str) -> None:
         self.followed: list[str] = []
@@ -93,7 +98,7 @@ class Speakers:
         return node in self._speakers
 
     def set_nodes(self, addresses: Mapping[str, str]) -> None:
-        """These nodes have a speaker."""
+        """Replace the set of known speakers. `addresses` maps each node's name to its speaker's address."""
         before, self._speakers = self._speakers, {}
         for name, address in addresses.items():
             rank = zlib.crc32(f"{self._own_node}/{name}".encode())
@@ -104,11 +109,11 @@ class Speakers:
 
     @property
     def needed(self) -> int:
-        """A majority of the speakers that judge one node. It does not shrink when some of them fail to answer."""
+        """The number of speakers' votes needed to declare a node dead or alive. Unreachable speakers do not lower it."""
         return min(FOLLOWED, max(1, len(self) - 1)) // 2 + 1
 
     def follow(self, now: float) -> list[Ask]:
-        """Replace the followed speakers that have failed or seem dead, and keep one request open at each."""
+        """Choose the speakers to long-poll, avoiding failed and suspected ones, and return the polls that are due."""
         accused = self.accused()
 
         def preference(name: str) -> tuple[bool, float, bool, int]:
@@ -121,7 +126,7 @@ class Speakers:
         for name in self.followed:
             speaker = self._speakers[name]
             if name not in before:
-                # What it said when it was last asked may be a minute old.
+                # Discard a newly polled speaker's last response, which may be a minute old.
                 speaker.opinion, speaker.credible = None, False
             if now >= speaker.poll_at:
                 speaker.poll_at = math.inf
@@ -131,11 +136,11 @@ class Speakers:
         return asks
 
     def next_poll(self) -> float:
-        """When `follow` has a request to send."""
+        """Return when the next long poll to a speaker is due."""
         return min((self._speakers[name].poll_at for name in self.followed), default=math.inf)
 
     def ask(self, nodes: Iterable[str], now: float) -> list[Ask]:
-        """Requests for what these nodes' speakers know now, except where one is under way."""
+        """Return requests for the current member lists of these nodes' speakers, except where one is in flight."""
         asks = []
         for name in nodes:
             if now >= (speaker := self._speakers[name]).ask_at:
@@ -144,7 +149,7 @@ class Speakers:
         return asks
 
     def receive_opinion(self, ask: Ask, opinion: Opinion, now: float) -> Opinion | None:
-        """A speaker has answered. Returns what it said before, or `opinion` if that is not used."""
+        """Store a speaker's member list, and return its previous one. Returns `opinion` itself if that is ignored."""
         if opinion.node != ask.node:
             self.failed(ask, f"the speaker of {opinion.node[:253]!r} answers there", now)
             return opinion
@@ -155,10 +160,11 @@ class Speakers:
         else:
             speaker.poll_at = ask.sent_at + GAP_S
         if ask.sent_at < speaker.as_of:
-            # It may be older than the last answer. If it is newer, the next request that waits returns at once.
+            # Ignore a response that arrives out of order. If its data was newer, the next long poll returns at once.
             return opinion
         if opinion.alive == self._last_alive:
-            # Speakers mostly agree. With a set for each, memory would grow with the square of the number of nodes.
+            # Share equal sets of live nodes. With a copy for each speaker, memory would grow quadratically with the
+            # nodes.
             opinion = msgspec.structs.replace(opinion, alive=self._last_alive)
         self._last_alive = opinion.alive
         before, speaker.opinion, speaker.boot = speaker.opinion, opinion, opinion.boot
@@ -169,7 +175,7 @@ class Speakers:
         return before
 
     def failed(self, ask: Ask, error: str, now: float) -> None:
-        """A request has got no valid answer."""
+        """Record a failed request to a speaker, and discard its member list unless that is newer."""
         if (speaker := self._speakers.get(ask.node)) is None:
             return
         if ask.after is not None:
@@ -178,7 +184,7 @@ class Speakers:
             speaker.opinion, speaker.credible, speaker.failed_at, speaker.error = None, False, now, error
 
     def accused(self) -> set[str]:
-        """The nodes that any credible speaker calls dead."""
+        """Return the nodes that are declared dead by at least one polled speaker whose vote counts."""
         return {
             dead
             for name, opinion in self._opinions(-math.inf).items()
@@ -187,39 +193,46 @@ class Speakers:
         }
 
     def call_dead(self, node: str, since: float) -> bool:
-        """Whether a majority has called the node dead, in answer to requests from `since` on."""
+        """Whether a majority of the polled speakers declares the node dead, in requests sent from `since` on."""
         votes = sum(node in each.dead for name, each in self._opinions(since).items() if name != node)
         return votes >= self.needed
 
     def call_alive(self, node: str, since: float) -> bool:
-        """The opposite of `call_dead`. Neither holds while the speakers disagree."""
+        """Whether a majority of the polled speakers declares the node alive, in requests sent from `since` on.
+
+        While the speakers disagree, both this and `call_dead` can be false.
+        """
         votes = sum(node in each.alive for name, each in self._opinions(since).items() if name != node)
         return votes >= self.needed
 
     def boot(self, node: str, since: float = -math.inf) -> str | None:
-        """The boot that a node's speaker has last named; None if it has answered no request from `since` on."""
+        """Return the last boot ID from a node's speaker, or None if it has answered no request sent from `since` on."""
         speaker = self._speakers[node]
         return speaker.boot if speaker.as_of >= since else None
 
     def silent(self) -> dict[str, str]:
-        """The followed speakers that have no opinion, each with its last error."""
+        """Return the last error of each polled speaker that has no current response, by node."""
         followed = {name: self._speakers[name] for name in self.followed}
         return {
             name: each.error or "no answer yet" for name, each in followed.items() if each.opinion is None
         }
 
     def count_credible(self) -> int:
-        """How many followed speakers are credible."""
+        """Count the polled speakers whose vote is valid, because they are not in a minority partition."""
         return len(self._opinions(-math.inf))
 
     def voters(self, unreachable: Collection[str]) -> list[Voter]:
-        """What each followed speaker that answers could do for a further report. `unreachable` nodes count as lost."""
+        """Return each responding polled speaker, with the nodes that it needs alive to keep seeing a majority.
+
+        The `unreachable` nodes count as already dead.
+        """
         found = []
         for name in self.followed:
             if (opinion := self._speakers[name].opinion) is not None:
                 left = (opinion.alive & self._speakers.keys()).difference(unreachable)
                 spare = len(left) - (len(self) // 2 + 1)
-                # Of two nodes, the survivor needs only its gateway, which it does not probe beforehand.
+                # In a two-node cluster, the survivor needs only its gateway. It probes that only after a failure, so
+                # assume success.
                 needs = self._speakers.keys() if spare < 0 else left if spare == 0 else ()
                 found.append(Voter(name, opinion, frozenset(needs if len(self) != 2 else ())))
         return found

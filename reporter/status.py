@@ -11,34 +11,41 @@ class Obstacle(StrEnum):
     """Why a reporter would not mark the Pods of a node that dies now, or would not publish their addresses."""
 
     API = "api"
-    """It cannot list or watch something."""
+    """The reporter cannot list or watch some kind of object."""
     POLICY = "policy"
-    """The admission policy did not refuse the forbidden dry run."""
+    """The admission policy did not reject the forbidden dry-run patch with which the reporter tests it."""
     WRITES_REFUSED = "writesRefused"
-    """The API server refused its last write."""
+    """The API server rejected the reporter's last write."""
     WRITES_FAIL = "writesFail"
-    """Its last writes kept timing out, or got a 429 or a server error."""
+    """The reporter's last writes kept timing out, or got a 429 or a server error."""
     NO_SPEAKERS = "noSpeakers"
-    """Too few speakers answer it. They may be older than 0.4.0, or behind a firewall or --status-from.
-    With `nodes`, too few are left without the speaker of one of these."""
+    """Too few speakers answer the reporter.
+
+    They may be older than 0.4.0, or blocked by a firewall or --status-from. If the status lists `nodes`, too few would
+    be left after the death of one of those nodes.
+    """
     NO_QUORUM = "noQuorum"
-    """Half of the nodes or more seem dead. With two nodes, one does, and the other does not reach its gateway.
-    With `nodes`, the death of one of these would lead to that."""
+    """At least half of the nodes seem dead. In a two-node cluster, the survivor also cannot reach its gateway.
+
+    If the status lists `nodes`, the quorum would be lost after the death of one of those nodes.
+    """
     NOT_IN_RING = "notInRing"
-    """The speakers of these `nodes` are no members of the ring, so no speaker would call them dead."""
+    """The listed nodes' speakers have not joined the memberlist ring, so no speaker would detect their death."""
     PROBES_INTERCEPTED = "probesIntercepted"
-    """A proxy accepts all its connections, so every node seems alive."""
+    """A proxy accepts all of the reporter's connections, so every node seems alive."""
     NODE_UNREACHABLE = "nodeUnreachable"
-    """These `nodes` do not accept its probes. Their silence would prove nothing, and their refusals may be a firewall's."""
+    """The listed nodes do not accept the reporter's probes, so their death cannot be distinguished from a firewall."""
     PODS_UNREACHABLE = "podsUnreachable"
-    """The same for all Pods of these `nodes`."""
+    """No Pod on the listed nodes accepts the reporter's probes."""
     CANNOT_PUBLISH = "cannotPublish"
-    """It marks Pods, but cannot publish their addresses. So the speakers reset no connection to them.
-    It is shown only if some speaker is set to reset connections."""
+    """The reporter marks Pods but cannot publish their addresses, so the speakers reset no connections to them.
+
+    This is reported only if some speaker is configured to reset connections.
+    """
 
 
 class ObstacleStatus(msgspec.Struct, frozen=True):
-    """One `Obstacle`, with a sentence for people. It concerns all nodes unless it names `nodes`."""
+    """A failed self-check, with its `Obstacle` code and a readable message. Empty `nodes` means all nodes."""
 
     code: str
     message: str
@@ -46,23 +53,24 @@ class ObstacleStatus(msgspec.Struct, frozen=True):
 
 
 class Ending(StrEnum):
-    """How a report ended."""
+    """Why the reporter stopped handling a node as dead."""
 
     RETURNED = "returned"
-    """The node answered again from the same boot, so the marks are removed."""
+    """The node answered again without having rebooted, so its Pods are made ready again."""
     REBOOTED = "rebooted"
-    """It answered from another boot, so its kubelet decides."""
+    """The node answered with a new boot ID, so the readiness of its Pods is left to the kubelet."""
     CONFIRMED = "confirmed"
     """Kubernetes calls the Node not ready too, or the Node was deleted."""
     OVERRULED = "overruled"
-    """The other replica removed a mark, or marked a Pod on a node that this one takes for alive."""
+    """The other replica disagreed: it restored a Pod, or marked one on a node that this replica considers alive."""
 
 
 class ReportStatus(msgspec.Struct, frozen=True):
-    """One node that this reporter found dead `at`.
+    """A node failure that this reporter detected at the time `at`.
 
-    `marked` Pods got a mark from either replica, the first at `marked_at`, which is empty if none did. `spared` counts the
-    node's other ready endpoints by `Spared` reason. `ending` is an `Ending`, and empty while the report holds.
+    `marked` counts the Pods that either replica marked as not ready. `marked_at` is the time of the first, or empty.
+    `spared` counts the node's other ready endpoints by `Spared` reason. `ending` is an `Ending`, or empty while the
+    failure lasts.
     """
 
     node: str
@@ -75,18 +83,18 @@ class ReportStatus(msgspec.Struct, frozen=True):
 
 
 class Spared(StrEnum):
-    """Why a ready endpoint on a dead node gets no mark."""
+    """Why the reporter leaves a Pod on a dead node ready."""
 
     OPTED_OUT = "optedOut"
     NO_REPLICA_SET = "noReplicaSet"
     VOLUME = "volume"
-    """It has a volume claim or a writable host path."""
+    """The Pod has a PersistentVolumeClaim or a writable hostPath volume."""
     LAST_ENDPOINT = "lastEndpoint"
-    """One of its Services has no ready endpoint on a living node."""
+    """One of the Pod's Services has no ready endpoint on a live node."""
 
 
 class Oversized(msgspec.Struct, frozen=True):
-    """A `Pod` (namespace/name) or a `Namespace` that is past a limit, so that it gets no marks. `message` names the limit."""
+    """A Pod (namespace/name) or Namespace that the reporter skips, because it exceeds the limit in `message`."""
 
     kind: str
     name: str
@@ -94,9 +102,10 @@ class Oversized(msgspec.Struct, frozen=True):
 
 
 class ReporterStatus(msgspec.Struct, frozen=True):
-    """The document. `node` is where this replica runs, and `asked` are the nodes whose speakers it follows.
+    """The response to a reporter's `GET /status`.
 
-    `marked` has the Pods (namespace/name) that have a mark now, by node. `reports` are the last 100, oldest first.
+    `node` is where this replica runs, and `asked` are the nodes whose speakers it polls. `marked` has the Pods
+    (namespace/name) now marked as not ready, by node. `reports` are the last 100 node failures, oldest first.
     `oversized` has at most 100 entries.
     """
 

@@ -1,6 +1,6 @@
-"""When a write may be sent: one at a time for each object, at a bounded rate, with growing pauses for repeats. Sans-IO.
+"""Throttles the reporter's API writes: one at a time for each object, with rate limits and backoff. Sans-IO.
 
-Each namespace has budgets of its own, and cannot use up those of the replica.
+Each namespace has its own limits, so that it cannot exhaust those of the whole replica.
 """
 
 from __future__ import annotations
@@ -15,30 +15,38 @@ from cluster.api.backoff import MAX_RETRY_AFTER_S
 from reporter.writes import Write
 
 BURST: Final = 500
-"""Writes that one namespace may get at once. A node with 110 Pods, each behind two Services, takes 330."""
+"""The burst size for one namespace's API writes. A node with 110 Pods, each behind two Services, needs 330."""
 WRITES_PER_S: Final = 50.0
-"""The rate after the burst.
-A lower value marks a dead rack's Pods later. A higher one lets a namespace put more load on the API server."""
+"""The sustained rate of API writes for one namespace, once its BURST is used up.
+
+A lower value marks a dead rack's Pods later. A higher one lets a namespace put more load on the API server.
+"""
 SHARES: Final = 2
-"""All namespaces together get this many times the burst and the rate.
-With one, a single namespace could use up the writes of all."""
+"""The write limits of all namespaces together, as a multiple of one namespace's burst and rate.
+
+With 1, a single namespace could starve the others.
+"""
 WRITERS: Final = 6
-"""Writes under way at once, each on its own connection. Their repeats take further ones.
-It must exceed NAMESPACE_WRITERS, or one namespace's slow writes could block all others."""
+"""The number of concurrent API writes, each on its own connection. Retries open additional connections.
+
+It must exceed NAMESPACE_WRITERS, or one namespace's slow writes could block all others.
+"""
 NAMESPACE_WRITERS: Final = 4
-"""The most of them for one namespace, whose writes may all be slow."""
+"""The most concurrent API writes for one namespace, whose writes may all be slow."""
 STEPS: Final = 300_000
-"""The burst for planning one namespace's writes, in `ClusterView.steps`."""
+"""The CPU burst budget for planning one namespace's writes, in `ClusterView.steps` of about a microsecond."""
 STEPS_PER_S: Final = 100_000
-"""The rate after that burst.
-With a higher value, one namespace can take more of the reporter's CPU time."""
+"""The rate at which a namespace's CPU budget for planning writes (STEPS) refills.
+
+With a higher value, one namespace can take more of the reporter's CPU time.
+"""
 REPEAT_S: Final = 0.25, 30.0
 """The first and the longest pause before the same write is repeated, after an error or after someone has undone it.
 Lower values load a failing API server more. Higher ones leave a dead Pod in its Services for longer."""
 NO_ANSWER: Final = 0
-"""In place of an HTTP status."""
+"""The pseudo HTTP status of a request that got no response."""
 STALE: Final = (HTTPStatus.CONFLICT, HTTPStatus.NOT_FOUND)
-"""The object has changed, and the watch will bring its new version."""
+"""The HTTP statuses of a write whose object has changed or was deleted. The watch will deliver that change."""
 
 
 class _Repeat(NamedTuple):
@@ -47,18 +55,18 @@ class _Repeat(NamedTuple):
 
 
 class Throttle:
-    """Times are monotonic seconds."""
+    """The rate limits and retry delays for writes to Pods and EndpointSlices. Times are monotonic seconds."""
 
     def __init__(self) -> None:
         self._used: dict[str, str] = {}
-        """By path, the version that a write is under way for, or has replaced."""
+        """For each object's path, the resourceVersion that a write has already used, which prevents duplicate writes."""
         self._repeats: dict[str, dict[tuple[str, frozenset[str], bool], _Repeat]] = {}
-        """By node."""
+        """The backoff state of each earlier write, by node and then by (path, Pod UIDs, readiness)."""
         self._under_way: Counter[str] = Counter()
         self._written_until: dict[str, float] = {}
-        """By namespace, when its burst of writes is whole again."""
+        """When each namespace's budget of writes will have refilled completely."""
         self._planned_until: dict[str, float] = {}
-        """The same for its planning."""
+        """When each namespace's CPU budget for planning writes will have refilled completely."""
         self._spent_until = -math.inf
         self._paused_until = -math.inf
 
@@ -71,7 +79,7 @@ class Throttle:
         return not self.is_paused(now) and self._spent_until - now < BURST / WRITES_PER_S
 
     def in_turn(self, namespaces: Iterable[str], now: float) -> list[str]:
-        """Those that may get a write, the one that has had the least first."""
+        """Return the namespaces whose limits allow another write, the least served first."""
         loads = (
             (self._under_way[name], self._written_until.get(name, now), name)
             for name in namespaces
@@ -80,40 +88,40 @@ class Throttle:
         return [name for writers, _, name in sorted(loads) if writers < NAMESPACE_WRITERS]
 
     def has_budget(self, namespace: str, now: float) -> bool:
-        """Whether a namespace has used up neither its planning nor its writes."""
+        """Whether a namespace is within both its CPU budget for planning and its rate limit for writes."""
         return (
             self._planned_until.get(namespace, now) - now < STEPS / STEPS_PER_S
             and self._written_until.get(namespace, now) - now < BURST / WRITES_PER_S
         )
 
     def planned(self, namespace: str, steps: int, now: float) -> None:
-        """Planning for a namespace has taken so many steps."""
+        """Charge `steps` units of planning work to a namespace's CPU budget."""
         self._planned_until[namespace] = (
             max(self._planned_until.get(namespace, now), now) + steps / STEPS_PER_S
         )
 
     def allows(self, write: Write, now: float) -> bool:
-        """Whether this write may be sent, given `is_open` and `in_turn`."""
+        """Whether a write is neither a duplicate nor in backoff. The caller checks `is_open` and `in_turn` first."""
         repeat = self._repeats.get(write.node, {}).get((write.path, write.pods, write.ready))
         return self._used.get(write.path) != write.version and (repeat is None or now >= repeat.not_before)
 
     def sent(self, write: Write, now: float) -> None:
-        """A write is under way."""
+        """Record that a write is in flight, and charge it to the rate limits."""
         self._used[write.path] = write.version
         self._under_way[write.namespace] += 1
         self.spend(write.namespace, now)
 
     def spend(self, name: str, now: float) -> None:
-        """One request for this namespace is sent."""
+        """Charge one request to the rate limit of the namespace `name`, and to the overall limit."""
         self._written_until[name] = max(self._written_until.get(name, now), now) + 1 / WRITES_PER_S
         self._spent_until = max(self._spent_until, now) + 1 / (SHARES * WRITES_PER_S)
 
     def pause(self, retry_after_s: float, now: float) -> None:
-        """The API server has answered 429."""
+        """Pause all writes after a 429 from the API server."""
         self._paused_until = max(self._paused_until, now + min(retry_after_s or 1.0, MAX_RETRY_AFTER_S))
 
     def ended(self, write: Write, status: int, now: float) -> None:
-        """A write has got this HTTP status, or NO_ANSWER."""
+        """Record a write's final HTTP status or NO_ANSWER, and set the backoff before an identical write."""
         self._under_way -= Counter([write.namespace])
         if status in STALE:
             return
@@ -127,11 +135,11 @@ class Throttle:
         repeats[key] = _Repeat(pause_s, now + pause_s)
 
     def forget(self, node: str) -> None:
-        """A node's report begins or ends, so its next writes are no repeats."""
+        """Reset the backoff of all writes for a node, when its failure begins or ends."""
         self._repeats.pop(node, None)
 
     def clear(self, now: float) -> None:
-        """Nothing is to be written any more."""
+        """Drop the state of past writes once no node is suspected. Write budgets that are still refilling are kept."""
         self._used.clear()
         self._repeats.clear()
         self._planned_until.clear()

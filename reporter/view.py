@@ -1,6 +1,6 @@
-"""What Kubernetes says, indexed for the reporter's questions. Pure.
+"""The reporter's indexed cache of Kubernetes objects. Pure.
 
-An endpoint counts only for a Pod of its slice's namespace. So no answer about one namespace's endpoints depends on another.
+An endpoint counts only if its Pod is in the slice's namespace, so one namespace cannot affect the results for another.
 """
 
 from __future__ import annotations
@@ -17,14 +17,17 @@ K = TypeVar("K")
 V = TypeVar("V")
 
 MAX_ENDPOINTS: Final = 150_000
-"""In one namespace. Kubernetes supports that many Pods in a whole cluster."""
+"""The most endpoints that are indexed for one namespace. Kubernetes supports that many Pods in a whole cluster."""
 MAX_SLICES: Final = 250
-"""That list one Pod. Each costs a write, so this is half of a namespace's burst."""
+"""The reporter skips a Pod that appears in more EndpointSlices than this.
+
+Each slice costs a write, so the limit is half of a namespace's write burst.
+"""
 _ENDPOINTS_PER_STEP: Final = 10
 
 
 class Membership(NamedTuple):
-    """A slice that lists a Pod, and whether it calls the Pod ready."""
+    """An EndpointSlice that lists a Pod, and whether the Pod's endpoint is ready in it."""
 
     slice: Slice
     ready: bool
@@ -32,13 +35,13 @@ class Membership(NamedTuple):
 
 @dataclass(slots=True)
 class _Endpoints:
-    """The slices of one namespace. The innermost keys are their names."""
+    """The EndpointSlices of one namespace, indexed by Service and by Pod. The innermost keys are slice names."""
 
     size: int = 0
     by_service: dict[tuple[str, str], dict[str, Slice]] = field(default_factory=dict)
     by_pod: dict[str, dict[str, Membership]] = field(default_factory=dict)
     crowded: set[str] = field(default_factory=set)
-    """The uids that more than MAX_SLICES list."""
+    """The UIDs of the Pods that appear in more than MAX_SLICES EndpointSlices."""
     waiting: dict[str, Slice] = field(default_factory=dict)
     """The slices beyond MAX_ENDPOINTS, which are in no index."""
 
@@ -69,30 +72,33 @@ class _Endpoints:
                 self.crowded.discard(uid)
 
     def admit(self) -> None:
-        """Index the waiting slices that fit now."""
+        """Index the slices that were held back by MAX_ENDPOINTS and now fit within it."""
         while self.waiting and self.size + next(reversed(self.waiting.values())).size <= MAX_ENDPOINTS:
             self.add(self.waiting.popitem()[1])
 
 
 class ClusterView:
-    """Each `set_*` takes an object's new version and the old one. Either may be None."""
+    """An indexed cache of Nodes, Pods, Services and EndpointSlices.
+
+    Each `set_*` method takes an object's new and old version. `old` is None for an addition, and `new` for a deletion.
+    """
 
     def __init__(self) -> None:
         self.nodes: dict[str, Node] = {}
         self.pods: dict[str, Pod] = {}
-        """By uid."""
+        """All running Pods, by UID."""
         self.marked: dict[str, dict[str, Pod]] = {}
-        """The Pods that have a mark, by node and uid."""
+        """The Pods that a reporter has marked as not ready, by node and UID."""
         self.steps = 0
-        """Grows with the work that questions about endpoints cause. A step takes about a microsecond."""
+        """A counter of the work done in endpoint lookups, for CPU budgets. A step takes about a microsecond."""
         self._on_node: dict[str, dict[str, dict[str, Pod]]] = {}
         self._speakers: dict[str, str] = {}
         self._publishing: set[str] = set()
         self._endpoints: dict[str, _Endpoints] = {}
         self._pod_addresses: Counter[str] = Counter()
-        """Of the Pods without hostNetwork."""
+        """How many Pods without hostNetwork have each IP address."""
         self._node_addresses: dict[str, dict[str, str]] = {}
-        """By address and uid, the node of each Node and each Pod with hostNetwork."""
+        """The node name of each Node and each hostNetwork Pod, by IP address and then by the object's UID."""
 
     def set_node(self, new: Node | None, old: Node | None) -> None:
         """A Node has changed."""
@@ -172,12 +178,12 @@ class ClusterView:
         return self._on_node.get(node, {})
 
     def pod_in(self, namespace: str, uid: str) -> Pod | None:
-        """The Pod that an endpoint of this namespace stands for."""
+        """Return the Pod with this UID, or None if it is unknown or belongs to another namespace."""
         pod = self.pods.get(uid)
         return pod if pod is not None and pod.metadata.namespace == namespace else None
 
     def holders(self, address: str) -> tuple[int, set[str]]:
-        """How many Pods have this address in a network of their own, and which nodes have it."""
+        """Return how many Pods without hostNetwork have this IP address, and which nodes have it."""
         return self._pod_addresses[address], set(self._node_addresses.get(address, {}).values())
 
     def slices_of(self, pod: Pod) -> list[Slice]:
@@ -187,9 +193,10 @@ class ClusterView:
         return [each.slice for each in found.values()]
 
     def memberships(self, pod: Pod) -> list[Membership]:
-        """Where a Pod is an endpoint whose state follows its readiness. Empty if it or its namespace is `oversized`.
+        """Return the EndpointSlices in which a Pod's endpoint follows the Pod's readiness.
 
-        That leaves out endpoints that are terminating, and Services with publishNotReadyAddresses.
+        That excludes terminating endpoints, and Services with publishNotReadyAddresses. The result is empty if the Pod
+        or its namespace exceeds a size limit.
         """
         endpoints, uid = self._endpoints.get(pod.metadata.namespace), pod.metadata.uid
         if endpoints is None or endpoints.waiting or uid in endpoints.crowded:
@@ -208,11 +215,11 @@ class ClusterView:
                     yield pod
 
     def count_scan(self, piece: Slice) -> None:
-        """Add one pass over a slice's endpoints to `steps`."""
+        """Add the cost of scanning a slice's endpoints to the work counter `steps`."""
         self.steps += 1 + piece.size // _ENDPOINTS_PER_STEP
 
     def oversized(self) -> Iterator[Oversized]:
-        """The namespaces and Pods that are past a limit, and so get no marks."""
+        """Yield the namespaces and Pods that the reporter skips, because they exceed a size limit."""
         for namespace, endpoints in sorted(self._endpoints.items()):
             if endpoints.waiting:
                 message = f"its EndpointSlices have more than {MAX_ENDPOINTS:,} endpoints"

@@ -1,4 +1,7 @@
-"""The fields that the reporter decodes of Kubernetes objects. They have no bounds, so `objects.py` reduces them at once."""
+"""The fields of Kubernetes objects that the reporter decodes.
+
+Their size is unlimited, so `objects.py` reduces them before they are cached.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ from reporter.marks import DEAD, LABEL, Mark
 
 
 class Labels(Object, frozen=True):
-    """The two labels that a decision reads."""
+    """The two labels that the reporter reads: a Pod's opt-in or opt-out, and an EndpointSlice's Service name."""
 
     choice: str = msgspec.field(default="", name=LABEL)
     service: str = msgspec.field(default="", name=SERVICE_NAME)
@@ -82,13 +85,13 @@ class Node(Object, frozen=True):
 
     @property
     def ready_since(self) -> str | None:
-        """Since when Kubernetes calls it ready; None if it does not."""
+        """When the Node became Ready, or None if it is not Ready."""
         ready = self.status.condition()
         return (ready.last_transition_time or "") if ready.status == "True" else None
 
     @property
     def address(self) -> str:
-        """Where its speaker listens; empty if it has no address."""
+        """The IP address on which the Node's speaker listens, or "" if the Node has none."""
         return host_ip_of(self.status.addresses)
 
 
@@ -97,7 +100,7 @@ class Source(Object, frozen=True):
 
 
 class Volume(Object, frozen=True):
-    """One entry of Pod.spec.volumes. `ephemeral` makes a claim too."""
+    """One entry of Pod.spec.volumes. An `ephemeral` volume also creates a PersistentVolumeClaim."""
 
     name: str = ""
     persistent_volume_claim: Source | None = None
@@ -152,12 +155,12 @@ class Pod(Object, frozen=True):
 
     @property
     def ready(self) -> bool:
-        """Whether its condition `Ready` is true."""
+        """Whether the Pod's condition `Ready` is true."""
         return self.status.condition().status == "True"
 
     @property
     def mark(self) -> Mark | None:
-        """A reporter's mark, if it has one."""
+        """The data that a reporter stored when it marked this Pod as not ready, or None if the Pod is not marked."""
         ready = self.status.condition()
         return Mark.parse(ready.message) if (ready.status, ready.reason) == ("False", DEAD) else None
 
@@ -176,7 +179,7 @@ class Endpoint(Object, frozen=True):
 
     @property
     def ready(self) -> bool:
-        """Whether it gets new connections. An unknown state counts as ready."""
+        """Whether the endpoint gets new connections. An unknown state counts as ready."""
         return self.conditions.ready is not False
 
 

@@ -1,4 +1,4 @@
-"""The reporter's requests to the API server. Each names the version that it was decided on, so a stale one fails. Pure."""
+"""Builds the reporter's PATCH requests. Each carries a resourceVersion, so that a stale one fails. Pure."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ JSON_PATCH: Final = "application/json-patch+json"
 
 @dataclass(frozen=True, slots=True)
 class Write:
-    """One PATCH, which makes `pods` (uids) on `node` ready or not. That of the ConfigMap has none of the three."""
+    """One PATCH request, which sets the readiness of `pods` (UIDs) on `node` to `ready`.
+
+    A write to the ConfigMap leaves `pods`, `node` and `ready` at their defaults.
+    """
 
     kind: Literal["pod", "slice", "configmap"]
     path: str
@@ -31,11 +34,11 @@ class Write:
 
     @property
     def is_removal(self) -> bool:
-        """Whether it removes a Pod's mark."""
+        """Whether this write makes a Pod ready again that the reporter had marked as not ready."""
         return self.kind == "pod" and self.ready
 
     def includes(self, other: Write) -> bool:
-        """Whether it changes all that the other does, in the same version of the same object."""
+        """Whether this write makes all the changes of `other`, to the same version of the same object."""
         same = (self.path, self.version, self.ready) == (other.path, other.version, other.ready)
         return same and self.pods >= other.pods
 
@@ -56,9 +59,10 @@ def config_map_path(namespace: str) -> str:
 
 
 def forbidden(value: str) -> dict[str, object]:
-    """A merge patch that the admission policy must refuse. Without the policy, the account could move Pods between Services.
+    """Build a label patch that the admission policy must reject, for testing the policy with a dry run.
 
-    Nobody may know `value` beforehand, because a patch that changes nothing is allowed.
+    Without the policy, the reporter's account could move Pods between Services. `value` must be unpredictable, because
+    a patch that changes nothing is allowed.
     """
     return {"metadata": {"labels": {"vipring.io/dry-run": value}}}
 
@@ -76,13 +80,16 @@ def publish(stored: ConfigMap, data: Mapping[str, str]) -> Write:
 
 
 def mark(pod: Pod, *, boot: str, node_since: str, wall: str, boot_id: str = "") -> Write:
-    """Mark a ready Pod. `wall` is the time in RFC 3339."""
+    """Build the patch that sets a Pod's condition `Ready` to False. `wall` is the current time in RFC 3339."""
     message = Mark(boot, pod.since, node_since, boot_id).message()
     return _pod(pod, {"status": "False", "reason": DEAD, "message": message, "lastTransitionTime": wall})
 
 
 def unmark(pod: Pod) -> Write:
-    """Remove a Pod's mark. The earlier time keeps minReadySeconds from starting again."""
+    """Build the patch that makes a marked Pod ready again.
+
+    It restores the original lastTransitionTime, so that minReadySeconds does not start again.
+    """
     since = (pod.mark or Mark()).pod_since or None
     return _pod(pod, {"status": "True", "reason": RETURNED, "message": None, "lastTransitionTime": since})
 
@@ -99,7 +106,7 @@ def _pod(pod: Pod, ready: dict[str, str | None]) -> Write:
 
 
 def set_endpoints(piece: Slice, node: str, pods: Collection[str], *, ready: bool) -> Write:
-    """Write for these Pods (uids) what the EndpointSlice controller would."""
+    """Build the patch that sets `ready` and `serving` for `pods` (UIDs), as the EndpointSlice controller would."""
     meta = piece.metadata
     steps: list[dict[str, object]] = [
         {"op": "replace", "path": "/metadata/resourceVersion", "value": meta.resource_version}
