@@ -1,6 +1,6 @@
-"""Which v1 Events to post, and when: repeats become counts, floods are cut. Pure; time is monotonic seconds.
+"""Decides which v1 Events to post, and when: repeats are aggregated, and floods are rate-limited. Pure.
 
-Wall-clock text comes in as an argument, since the API wants RFC 3339 time stamps.
+Times are monotonic seconds. The caller also passes wall-clock time, because the API needs RFC 3339 timestamps.
 """
 
 from __future__ import annotations
@@ -18,14 +18,16 @@ from cluster.objects import Object, ObjectMeta
 T = TypeVar("T")
 
 MAX_PENDING: Final = 4096
-"""Occurrences of one reason that wait at a time; they take some 3 MB."""
+"""The most Events with the same `reason` that may be queued. They take about 3 MB."""
 RATE: Final = 20.0
-"""Posts a second at most, of one process: 3000 at once are there after two and a half minutes.
-A higher value puts more load on the API server when many addresses move at once."""
+"""The most Events that one process posts per second. A backlog of 3000 takes two and a half minutes.
+
+A higher value puts more load on the API server when many addresses move at once.
+"""
 BURST: Final = 50.0
 MAX_NAMED: Final = 10
 MAX_KNOWN: Final = 1024
-# The API server forgets an Event after an hour by default; a repeat after that is a first time again.
+# The API server deletes an Event after an hour by default, so a later repeat must create a new Event.
 KNOWN_FOR_S: Final = 3600.0
 MAX_MESSAGE: Final = 1024
 
@@ -74,7 +76,7 @@ class Event(Object, frozen=True, omit_defaults=False):
 
 
 class Repeat(Object, frozen=True):
-    """What a repetition changes of an Event."""
+    """The fields of an existing Event that are patched when it occurs again."""
 
     count: int
     last_timestamp: str
@@ -113,7 +115,7 @@ class TokenBucket:
         self._at = now
 
     def take(self, now: float) -> bool:
-        """Use one permit if there is one."""
+        """Consume one token. Returns False if none is available."""
         if now > self._at:
             self._tokens = min(self._burst, self._tokens + (now - self._at) * self._rate)
             self._at = now
@@ -123,7 +125,7 @@ class TokenBucket:
         return True
 
     def is_full(self, now: float) -> bool:
-        """Whether it permits as much as a new one."""
+        """Whether the bucket has refilled to its full burst size."""
         return self._tokens + (now - self._at) * self._rate >= self._burst
 
     def ready_in(self) -> float:
@@ -144,7 +146,7 @@ class _Pending:
 
 @dataclass(frozen=True, slots=True)
 class Lost:
-    """Occurrences that were not posted: how many, and some of the objects that they were about."""
+    """The number of dropped Event occurrences, and the names of some of the objects that they concerned."""
 
     count: int
     objects: tuple[str, ...]
@@ -163,7 +165,7 @@ class _Known:
 
 
 class _Share:
-    """All that is kept of the occurrences of one reason."""
+    """The queued Events, posted Events and per-object rate limits for one Event `reason`."""
 
     __slots__ = ("known", "objects", "pending")
 
@@ -174,12 +176,15 @@ class _Share:
 
 
 class EventQueue:
-    """Occurrences in, posts out, within bounds whatever happens.
+    """A bounded, rate-limited queue that turns occurrences of Events into POST and PATCH requests.
 
-    Equal occurrences wait as one. Each object may cause 25 posts at once for a reason, and one in 5 minutes after that
-    (client-go's spam filter, tools/record/events_cache.go); all together 50 at once and 20 a second, of the reasons in
-    turn. No reason takes another's place, however much happens: whoever calls has few of
-    them. `dropped` counts occurrences that were cut or did not fit, that is more than `most` of one reason.
+    Identical occurrences share one entry. For each object and `reason`, the limit is a burst of 25 posts and then one
+    in 5 minutes (client-go's spam filter, tools/record/events_cache.go). The overall limit is a burst of 50 and then
+    20 a second.
+
+    Each reason has its own queue of up to `most` entries, served round-robin, so a flood of one reason cannot displace
+    another. Memory stays bounded because callers use few reasons. `dropped` counts the occurrences that were
+    discarded.
     """
 
     def __init__(
@@ -192,7 +197,7 @@ class EventQueue:
         self._source = source
         self._rng = rng
         self._shares: OrderedDict[str, _Share] = OrderedDict()
-        """By reason; the one that had its turn last comes last."""
+        """The queue of each Event reason, in round-robin order: the most recently served one is last."""
         self._all = TokenBucket(rate=RATE, burst=BURST, now=now)
 
     def __len__(self) -> int:
@@ -201,7 +206,7 @@ class EventQueue:
     def add(
         self, ref: ObjectReference, event_type: str, reason: str, message: str, *, wall: str, now: float
     ) -> bool:
-        """Something happened to the object of `ref`; `wall` is the RFC 3339 time. False where it is dropped."""
+        """Queue an Event about the object `ref`, at the RFC 3339 time `wall`. Returns False if it is dropped."""
         message = message[:MAX_MESSAGE]
         key = (ref.kind, ref.namespace, ref.name, ref.uid, event_type, reason, message)
         share = self._shares.setdefault(reason, _Share())
@@ -216,7 +221,10 @@ class EventQueue:
         return True
 
     def take(self, now: float) -> Create | Patch | None:
-        """The next post, queued until `done` or `refused`, again after `failed`; None when there is none or it is too early."""
+        """Return the next request to send, or None if the queue is empty or rate-limited.
+
+        The Event stays queued until `done` or `refused` is called. After `failed`, it is returned again later.
+        """
         if not len(self) or not self._all.take(now):
             return None
         reason, share = next((reason, share) for reason, share in self._shares.items() if share.pending)
@@ -229,7 +237,7 @@ class EventQueue:
         return Create(key, self._event(waiting))
 
     def take_lost(self) -> Lost | None:
-        """What was dropped since the last call."""
+        """Return a summary of the Events dropped since the last call, or None if there were none."""
         if self._told == self.dropped:
             return None
         lost = Lost(self.dropped - self._told, tuple(self._lost))
@@ -238,11 +246,11 @@ class EventQueue:
         return lost
 
     def ready_in(self) -> float:
-        """Seconds after a `take` that gave None, with something queued, to try again."""
+        """Return the seconds to wait after `take` has returned None because of the rate limit."""
         return self._all.ready_in()
 
     def done(self, post: Create | Patch, now: float) -> None:
-        """The post is on the server."""
+        """Dequeue an Event that the API server has stored, and remember its name so that repeats can patch it."""
         share = self._share(post.key)
         known = share.known
         if isinstance(post, Create):
@@ -256,13 +264,13 @@ class EventQueue:
             known.popitem(last=False)
 
     def failed(self, post: Create | Patch) -> None:
-        """The server did not take the post now: its turn comes after all others of its reason."""
+        """Move an Event to the back of its queue after a transient failure to post it."""
         self._share(post.key).pending.move_to_end(post.key)
 
     def refused(self, post: Create | Patch, *, gone: bool = False) -> None:
-        """The server will never take the post: drop it. A patch is tried again as a creation.
+        """Drop an Event that the server has rejected permanently. A rejected patch is retried as a creation.
 
-        `gone`: its namespace is, so nobody misses it, and it does not count as lost.
+        `gone` means that the Event's namespace was deleted. The Event is then not counted as lost.
         """
         share = self._share(post.key)
         if isinstance(post, Patch):
@@ -271,7 +279,7 @@ class EventQueue:
             self._drop(waiting.ref, waiting.count)
 
     def give_up(self) -> None:
-        """Drop all that waits: nobody will post it any more."""
+        """Drop all queued Events at shutdown, and count them as lost."""
         for share in self._shares.values():
             for waiting in share.pending.values():
                 self._drop(waiting.ref, waiting.count)
@@ -305,7 +313,7 @@ class EventQueue:
 
 
 def _settle(share: _Share, key: Key, posted: int) -> None:
-    """Keep what was added to a pending occurrence while its post was under way."""
+    """Dequeue the `posted` occurrences of an Event, and keep any that were added during the request."""
     waiting = share.pending.pop(key)
     if waiting.count > posted:
         waiting.count -= posted

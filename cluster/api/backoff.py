@@ -10,16 +10,18 @@ import random
 from typing import Final
 
 MAX_RETRY_AFTER_S: Final = 60.0
-"""The longest Retry-After of a server that is heeded.
-With a higher value, one answer can keep a process from the API for longer."""
+"""The upper limit for a server's Retry-After header.
+
+With a higher value, one response can keep a process from using the API for longer.
+"""
 SPREAD: Final = 10
-"""`spread` is over this many times the first ceiling: 5 s by default."""
+"""`Backoff.spread` returns a delay of up to this multiple of `first_s`, which is 5 s by default."""
 
 
 class Backoff:
-    """Delays in seconds: the n-th after a reset is uniform in [0, min(cap_s, first_s * 2**n)].
+    """Retry delays in seconds: the n-th after a reset is uniform in [0, min(cap_s, first_s * 2**n)].
 
-    `few_clients` is for a process with a few replicas, whose lists need not be spread.
+    `few_clients` limits `spread` to `first_s`. It is for processes with too few replicas to overload the server.
     """
 
     def __init__(
@@ -34,18 +36,18 @@ class Backoff:
         self._spread_s = first_s if few_clients else SPREAD * first_s
 
     def next_delay(self, retry_after_s: float = 0.0) -> float:
-        """The delay before the next attempt, in seconds; each call doubles the ceiling of the one after.
+        """Return the delay before the next attempt in seconds, and double the upper limit for the next call.
 
-        It comes on top of the server's Retry-After, which tells all clients the same.
+        The random delay is added to the server's Retry-After, because all clients get the same Retry-After.
         """
         delay = self._rng.uniform(0.0, self._ceiling_s)
         self._ceiling_s = min(self._cap_s, self._ceiling_s * 2)
         return min(retry_after_s, MAX_RETRY_AFTER_S) + delay
 
     def spread(self) -> float:
-        """A delay in seconds before what is no new attempt, but costs the server much when all clients do it at once."""
+        """Return a random delay in seconds, so that clients do not all send an expensive request at once."""
         return self._rng.uniform(0.0, self._spread_s)
 
     def reset(self) -> None:
-        """Forget past failures: something good arrived."""
+        """Return to the shortest delay after a success."""
         self._ceiling_s = self._first_s

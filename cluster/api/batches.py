@@ -11,7 +11,7 @@ class Batches:
         self._changed = anyio.Event()
 
     def changed(self) -> None:
-        """There is work for the next batch."""
+        """Signal a change, so that `next` returns at the end of the current interval."""
         self._changed.set()
 
     async def next(self) -> None:

@@ -45,15 +45,19 @@ T = TypeVar("T")
 MERGE_PATCH = "application/merge-patch+json"
 
 _CONNECT_TIMEOUT_S = 5.0
-"""A higher value delays the next attempt when an API server is dead. A lower one fails on a lossy network."""
+"""The timeout for connecting to the API server.
+
+A higher value delays the next attempt when an API server is dead. A lower one fails on a lossy network.
+"""
 _REQUEST_TIMEOUT_S = 30.0
-"""With a lower value, a busy API server may never finish a request in time."""
-# For a Pod's log or a speaker's status. A page of a list has MAX_OBJECT_BYTES at most.
+"""The default timeout of an API request. With a lower value, a busy API server may never respond in time."""
+# The size limit for responses such as a Pod's log or a speaker's status. List pages are limited by MAX_OBJECT_BYTES.
 _MAX_BODY_BYTES = 64 * 2**20
 _MAX_ERROR_BYTES = 64 * 2**10
 # OpenSSL's X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED.
 _OUT_OF_VALIDITY = (9, 10)
-# For lists only. kube-apiserver compresses responses above 128 KiB, which 250 objects of over 525 bytes reach.
+# Only list requests accept gzip. kube-apiserver compresses responses above 128 KiB, as for 250 objects of over 525
+# bytes.
 _ACCEPT_GZIP = {"Accept-Encoding": "gzip"}
 
 
@@ -72,12 +76,15 @@ def _keepalive_options(dead_peer_s: int) -> list[tuple[int, int, int]]:
 
 
 def without_password(url: str) -> str:
-    """A URL for messages."""
+    """Remove the user name and password from a URL, so that it can appear in messages."""
     return re.sub(r"//[^/@]*@", "//", url)
 
 
 def process_access(kubeconfig: str | None, environ: Mapping[str, str]) -> Access:
-    """The access by this file, else $KUBECONFIG, a Pod's service account, or ~/.kube/config. Raises CredentialsError."""
+    """Load the API server's address and credentials. Raises CredentialsError.
+
+    The order of precedence is the file `kubeconfig`, $KUBECONFIG, the Pod's service account, and ~/.kube/config.
+    """
     if kubeconfig is None and not environ.get("KUBECONFIG") and environ.get("KUBERNETES_SERVICE_HOST"):
         return in_cluster_access(environ)
     return kubeconfig_access(kubeconfig_paths(kubeconfig, environ), None, environ)
@@ -86,12 +93,13 @@ def process_access(kubeconfig: str | None, environ: Mapping[str, str]) -> Access
 class ApiClient:
     """A connection pool to one API server; use it as an async context manager.
 
-    Every request raises, and nothing else: ApiError when the server refused, UnreachableError, which names the
-    server, when no answer came, BadResponseError when the answer made no sense, CredentialsError when no token could be read.
-    After a 429 requests of this client wait for their turn (`pace.py`).
-    `namespace` is the process's own namespace, `server` the base URL, `shown` the same for messages, without a
-    password. A connection whose other end vanished
-    silently, as when its machine lost power, is given up after about `dead_peer_s` seconds.
+    Requests raise only ApiError (an error status), UnreachableError (no response; it names the server),
+    BadResponseError (a malformed response) and CredentialsError (no readable token). After a 429, the client
+    rate-limits all its requests (`pace.py`).
+
+    `namespace` is the process's own namespace. `server` is the base URL, and `shown` is that URL without a password,
+    for messages. A connection whose peer has vanished, as after a power cut, is closed after about `dead_peer_s`
+    seconds.
     """
 
     def __init__(
@@ -138,7 +146,7 @@ class ApiClient:
 
     @classmethod
     def from_env(cls) -> Self:
-        """$KUBECONFIG when set, the service account inside a pod, ~/.kube/config otherwise."""
+        """Create a client from $KUBECONFIG if set, else from the Pod's service account, else from ~/.kube/config."""
         return cls(process_access(None, os.environ))
 
     def separate(self) -> Self:
@@ -158,7 +166,7 @@ class ApiClient:
         await self._http.__aexit__(kind, error, traceback)
 
     def recovered(self) -> None:
-        """A watch works again after a failure: end every `next_recovery`."""
+        """Wake all tasks that wait in `next_recovery`, because the API server responds again after a failure."""
         if self._recovery is not None:
             self._recovery.set()
             self._recovery = None
@@ -184,7 +192,10 @@ class ApiClient:
         continue_token: str = "",
         read: Read[T] | None = None,
     ) -> Page[T]:
-        """One page of a list. It has fewer objects than `limit` if those would be too large. `read` replaces the decoding as `item`."""
+        """Fetch one page of a list, and reduce `limit` if the response would be too large.
+
+        Objects are decoded by `read` if it is given, and otherwise as the type `item`.
+        """
         named = {"continue": continue_token, "labelSelector": label_selector, "fieldSelector": field_selector}
         params = {name: value for name, value in named.items() if value}
         data = None
@@ -244,7 +255,7 @@ class ApiClient:
         raise AssertionError("the second try returns or raises")
 
     async def create(self, path: str, body: object, model: type[T], /, **params: str) -> T:
-        """POST an object to its collection; the object as stored."""
+        """POST an object to its collection, and return the object as stored."""
         return decoded(await self.raw("POST", path, msgspec.json.encode(body), **params), model, path)
 
     async def replace(self, path: str, body: object, model: type[T], /, **params: str) -> T:
@@ -299,10 +310,9 @@ class ApiClient:
 
     @contextlib.asynccontextmanager
     async def watch(self, path: str, params: Mapping[str, str]) -> AsyncIterator[AsyncIterator[bytes]]:
-        """An open watch: chunks of its body as they arrive, cut anywhere.
+        """Open a watch, and yield an iterator over its body's chunks, which need not end at line breaks.
 
-        The answer's head must come within the request time-out; how long to wait for the body is the caller's
-        business.
+        The response headers must arrive within the request timeout. The caller applies any timeout to the body.
         """
         await anyio.sleep(self._pace.turn(time.monotonic()))
         stack = contextlib.AsyncExitStack()
@@ -330,7 +340,7 @@ class ApiClient:
         *,
         streaming: bool = False,
     ) -> AsyncIterator[httpx2.Response]:
-        """One request with a good answer; on 401 once more if the credentials have another token by then."""
+        """Send a request and yield its successful response. After a 401, retry once if a new token is available."""
         for last_try in (False, True):
             sent_at = time.monotonic()
             async with self._send(method, path, params, body, headers, streaming) as response:
@@ -409,14 +419,14 @@ async def _decompressed(chunks: AsyncIterator[bytes], what: str) -> AsyncGenerat
 
 
 async def _bounded_body(response: httpx2.Response, limit: int, what: str) -> bytes:
-    """`limit` applies to the decompressed bytes."""
+    """Read a response's body. Raises TooLargeError if it exceeds `limit` bytes after decompression."""
     body, chunks = bytearray(), _chunks(response, what)
     if response.headers.get("Content-Encoding", "").lower() == "gzip":
         chunks = _decompressed(chunks, what)
     async for chunk in chunks:
         body += chunk
         if len(body) > limit:
-            # The traceback may outlive the next request.
+            # Free the buffer now, because the exception's traceback may keep it alive during the next request.
             body.clear()
             raise TooLargeError(f"{what}: the answer is larger than {limit} bytes")
     return bytes(body)
@@ -437,7 +447,7 @@ async def _api_error(response: httpx2.Response) -> ApiError:
 
 
 def _unreachable(what: str, error: Exception) -> UnreachableError:
-    """Why no answer came, in words."""
+    """Wrap a transport error in an UnreachableError with a readable cause."""
     return UnreachableError(f"{what}: {_reason(error)}")
 
 
@@ -445,7 +455,7 @@ def _reason(error: Exception) -> str:
     if (refused := refusal(error)) is not None:
         clock = ", or the client's clock is wrong" if refused.verify_code in _OUT_OF_VALIDITY else ""
         return f"the server's certificate is refused: {refused.verify_message}{clock}"
-    # httpx2 often says nothing itself; the operating system's reason is at the end of the chain.
+    # httpx2's errors often have no message. The operating system's error is at the end of the exception chain.
     system = (cause for cause in causes(error) if isinstance(cause, OSError) and cause.errno)
     texts = [_system_reason(cause) for cause in system]
     texts += [text for cause in causes(error) if (text := one_line(str(cause)))]

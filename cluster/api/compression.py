@@ -21,7 +21,7 @@ class GzipDecoder:
         self._stream = zlib.decompressobj(_GZIP_FORMAT)
 
     def feed(self, chunk: bytes) -> Iterator[bytes]:
-        """The content of the next chunk, which may be cut anywhere."""
+        """Decompress the next chunk of the stream, and yield the output in pieces of at most PIECE_BYTES."""
         while chunk:
             try:
                 piece = self._stream.decompress(chunk, PIECE_BYTES)
@@ -33,6 +33,6 @@ class GzipDecoder:
             chunk = self._stream.unconsumed_tail
 
     def finish(self) -> None:
-        """The response has ended."""
+        """Check at the end of the response that the gzip stream was complete."""
         if not self._stream.eof:
             raise BadResponseError(f"{self._what}: the answer's gzip stream is truncated")

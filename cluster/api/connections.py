@@ -1,6 +1,7 @@
-"""Connections to an API server that lives, although one of several may have just died with its node.
+"""Connects to a live API server when one of several may have just died with its node.
 
-A connection to the dead one hangs, and so does every few new ones for some seconds. So several are opened in a race.
+Existing connections to the dead server hang, and for some seconds so does a share of the new ones. So several
+staggered connections are opened, and the first that gets a response is used.
 """
 
 from __future__ import annotations
@@ -14,13 +15,17 @@ from cluster.api.client import ApiClient
 from cluster.errors import ApiError, ClusterError
 
 STAGGER_S: Final = 0.1, 5.0
-"""The first and the longest pause before a further connection joins the race."""
+"""The first and the longest delay before another parallel connection attempt starts."""
 _GROWTH: Final = 1.3
 _Work: TypeAlias = Callable[[ApiClient], Awaitable[object]]
 
 
 class Connections:
-    """`new_client` makes a client without connections. `on_error` hears of each failed attempt, and of "" after a success."""
+    """Runs tasks on new connections to an API server that has just responded.
+
+    `new_client` creates a client without connections. `on_error` is called with the error of each failed attempt, and
+    with "" after a success.
+    """
 
     def __init__(self, new_client: Callable[[], ApiClient], on_error: Callable[[str], None]) -> None:
         self._new_client = new_client
@@ -57,7 +62,7 @@ class Connections:
             try:
                 await client.raw("GET", "/version")
             except ApiError:
-                pass  # A refusal is an answer too.
+                pass  # An HTTP error also proves that the server is alive.
             except ClusterError as error:
                 if not won.is_set():
                     on_error(str(error))

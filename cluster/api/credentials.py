@@ -20,14 +20,14 @@ SERVICE_ACCOUNT_DIR = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
 class TokenSource(Protocol):
-    """Something that knows the bearer token of the moment."""
+    """A provider of the current bearer token."""
 
     def current(self) -> str:
         """The token to send. Raises CredentialsError when there is none."""
         ...
 
     def refresh(self) -> bool:
-        """The server refused the current token: look for another one; True when there is one. May block."""
+        """Try to get a new token after the server has rejected the current one. Returns True on success. May block."""
         ...
 
 
@@ -38,19 +38,19 @@ class StaticToken:
         self._token = _checked_token(token, origin)
 
     def current(self) -> str:
-        """The token."""
+        """Return the fixed bearer token."""
         return self._token
 
     def refresh(self) -> bool:
-        """There is no other one."""
+        """Return False, because a static token cannot be renewed."""
         return False
 
 
 class TokenFile:
     """A token in a file that the kubelet renews (bound service account tokens live about an hour).
 
-    The file is looked at before every request and read when its identity, size or time of change differs.
-    While it cannot be read, the last token stays in use, or before there was one `otherwise`.
+    Before every request, the file is read again if its inode, size or mtime has changed. While it is unreadable, the
+    last token stays in use. `otherwise` is the fallback until the first successful read.
     """
 
     def __init__(self, path: Path, otherwise: str | None = None) -> None:
@@ -73,7 +73,7 @@ class TokenFile:
         return self._token
 
     def refresh(self) -> bool:
-        """Read the file again whatever its stamp says."""
+        """Read the token file again, even if it seems unchanged. Returns whether the token differs."""
         before = self._token
         try:
             self._read()
@@ -87,11 +87,12 @@ class TokenFile:
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """A way to an API server.
+    """The address, credentials and proxy settings for one API server.
 
-    `tls` is None for plain http; a `ClientTls` follows its files. Of a plain context `ca_file` holds the CAs, if they may change
-    while this runs. `server_name` is the name to verify the certificate against when it is not the host of `server`. `proxy_from`
-    says where `proxy` was set, for messages. `headers` go with every request, as those of an impersonation.
+    `tls` is None for plain HTTP. A `ClientTls` reloads its own files. For an `ssl.SSLContext`, `ca_file` names the CA
+    file if that may change at run time. `server_name` overrides the host of `server` in certificate verification.
+    `proxy_from` names the setting that `proxy` came from, for messages. `headers` are sent with every request, as for
+    impersonation.
     """
 
     server: str
@@ -105,16 +106,16 @@ class Access:
     headers: tuple[tuple[str, str], ...] = ()
 
     def renew_cas(self) -> None:
-        """The server's certificate was refused: trust what the file of CAs holds by now as well, from the next connection on."""
+        """Add the CAs now in `ca_file` to those that new connections trust, after a failed verification."""
         if isinstance(self.tls, ssl.SSLContext) and self.ca_file is not None:
-            with suppress(OSError):  # of which ssl.SSLError is one; what was trusted before stays
+            with suppress(OSError):  # Includes ssl.SSLError. The earlier CAs stay trusted.
                 self.tls.load_verify_locations(self.ca_file)
 
 
 def in_cluster_access(environ: Mapping[str, str], directory: Path = SERVICE_ACCOUNT_DIR) -> Access:
-    """The access of a pod: its service account files and the addresses the kubelet put in the environment.
+    """Build the API server's address and credentials from a Pod's environment and service account files.
 
-    Raises CredentialsError outside a pod, naming what is missing.
+    Outside a Pod, it raises a CredentialsError that names what is missing.
     """
     host, port = environ.get("KUBERNETES_SERVICE_HOST", ""), environ.get("KUBERNETES_SERVICE_PORT", "")
     if not host or not port:
@@ -146,9 +147,9 @@ def client_tls(
     key_file: Path | None = None,
     key_data: bytes | None = None,
 ) -> ssl.SSLContext:
-    """A TLS context that trusts the given CA and nothing else (the system's CAs where none is given); `ClientTls` at one moment.
+    """Create a TLS context that trusts only the given CA, or the system's CAs if none is given.
 
-    Raises CredentialsError naming the file that cannot be used.
+    Unlike `ClientTls`, it never reloads the files. Raises a CredentialsError that names an unusable file.
     """
     tls = ClientTls(
         ca_file=ca_file,

@@ -1,4 +1,4 @@
-"""The present errors of the API server, and the few log lines that one outage gets. Pure."""
+"""Tracks the current errors of API requests, and limits how often they are logged during an outage. Pure."""
 
 from __future__ import annotations
 
@@ -9,17 +9,21 @@ from typing import Final, Literal, NamedTuple
 from cluster.api.watch import ObjectSkipped, Recovered, Trouble
 
 AGAIN_S: Final = 60.0
-"""Between two lines at least about what goes wrong with one kind of object, in one outage."""
+"""The minimum interval between two logged errors for the same kind of object during one outage."""
 
 
 class ErrorLogFilter:
-    """By kind of object: the first error of an outage is new, and so are later ones that differ in more than numbers."""
+    """Suppresses repeated log lines about API errors, separately for each kind of object.
+
+    An outage's first error is logged. A later one is logged only after AGAIN_S, and if it differs in more than
+    numbers.
+    """
 
     def __init__(self) -> None:
         self._told: dict[str, tuple[str, float]] = {}
 
     def is_new(self, kind: str, error: str, now: float) -> bool:
-        """Whether to tell of this error; `now` is monotonic seconds."""
+        """Return whether to log this error. `now` is monotonic seconds."""
         sort = re.sub(r"\d+", "", error)
         last, told = self._told.get(kind, ("", -math.inf))
         if sort == last or now - told < AGAIN_S:
@@ -28,12 +32,12 @@ class ErrorLogFilter:
         return True
 
     def over(self, kind: str) -> None:
-        """The outage has ended."""
+        """Record that the outage has ended for this kind of object, so that its next error is logged."""
         self._told.pop(kind, None)
 
 
 class Line(NamedTuple):
-    """A log line for the shell to write."""
+    """A structured log entry for the caller to write."""
 
     level: Literal["info", "warning"]
     event: str
@@ -41,14 +45,14 @@ class Line(NamedTuple):
 
 
 class ApiTroubles:
-    """A process's trouble with the API server. `errors` has the last one for each kind of object that fails now."""
+    """Tracks a process's API errors. `errors` has the latest one for each kind of object that is failing now."""
 
     def __init__(self) -> None:
         self.errors: Final[dict[str, str]] = {}
         self._filter = ErrorLogFilter()
 
     def note(self, kind: str, news: Trouble | Recovered | ObjectSkipped, now: float) -> Line | None:
-        """Take news of a watch or request, and return what to log. `now` is monotonic seconds."""
+        """Record a failure, recovery or skipped object, and return what to log. `now` is monotonic seconds."""
         if isinstance(news, Recovered):
             self._filter.over(kind)
             return (

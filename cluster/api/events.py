@@ -1,4 +1,4 @@
-"""Posting v1 Events without ever holding up the caller: a shell around `aggregation.EventQueue`."""
+"""Posts v1 Events without blocking the caller. It does the I/O for `aggregation.EventQueue`."""
 
 from __future__ import annotations
 
@@ -29,15 +29,15 @@ __all__ = ["EventRecorder", "ObjectReference", "reference"]
 log = structlog.get_logger()
 
 TELL_S: Final = 60.0
-"""Between two lines at least about Events that were lost."""
+"""The minimum interval between two log lines about dropped Events."""
 
 
 class EventRecorder:
-    """Records what happened to objects; `run` posts it, as long as it runs.
+    """Queues Kubernetes Events, which the task `run` posts in the background.
 
-    `event` never blocks and never raises: while the API server is away, occurrences wait up to a bound and are
-    counted in `dropped` beyond it, and a line in the log names some of them. `host` is the node of this process, empty where
-    that says nothing; `most` is how many of one reason may wait.
+    `event` never blocks or raises. While the API server is unreachable, up to `most` Events of each reason are queued.
+    Further ones are counted in `dropped`, and a log line names some of their objects. `host` is this process's node,
+    or empty if the node is irrelevant.
     """
 
     def __init__(
@@ -60,16 +60,16 @@ class EventRecorder:
 
     @property
     def dropped(self) -> int:
-        """Occurrences that were not posted: too many, or refused by the server."""
+        """The number of Event occurrences that exceeded a limit, or that the server rejected."""
         return self._queue.dropped
 
     @property
     def pending(self) -> int:
-        """Events that wait for their turn."""
+        """The number of Events that are queued for posting."""
         return len(self._queue)
 
     def event(self, ref: ObjectReference, event_type: str, reason: str, message: str) -> bool:
-        """Record an occurrence; `event_type` is Normal or Warning. False where it is dropped at once."""
+        """Queue an Event whose `event_type` is Normal or Warning. Returns False if it is dropped at once."""
         wall = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
         kept = self._queue.add(ref, event_type, reason, message, wall=wall, now=time.monotonic())
         if self._queue:
@@ -98,7 +98,7 @@ class EventRecorder:
                 await self._empty.wait()
 
     def give_up(self) -> None:
-        """The process ends: name what was not posted. `run` must have ended."""
+        """Drop the unposted Events at shutdown, and log them as lost. `run` must have ended."""
         self._queue.give_up()
         self._tell_at = 0.0
         self._tell_lost()
@@ -119,7 +119,8 @@ class EventRecorder:
                 await self._client.patch(path, post.repeat, msgspec.Raw)
         except ClusterError as error:
             if isinstance(post, Create) and isinstance(error, ApiError) and error.conflict:
-                # An earlier attempt arrived after all, and its answer was lost: nobody else makes up this name.
+                # The Event's name is random, so a conflict means that an earlier attempt succeeded and its response was
+                # lost.
                 self._posted(post)
                 return
             self.last_error = str(error)

@@ -1,4 +1,4 @@
-"""Small files that somebody renews while this runs: tokens, CAs, certificates."""
+"""Reads credential files that may be rotated at run time: tokens, CAs and certificates."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ Stamp = tuple[int, int, int]
 
 
 def stamp(path: Path) -> Stamp:
-    """What differs once a file was replaced or written: identity, size, time of change. Raises OSError."""
+    """Return a file's inode, size and mtime, which show whether it has changed. Raises OSError."""
     stat = path.stat()
     return stat.st_ino, stat.st_size, stat.st_mtime_ns
 

@@ -1,4 +1,4 @@
-"""Who signed a certificate: found by the signature, where OpenSSL goes by names and numbers. Pure."""
+"""Checks a certificate's issuer by signature, whereas OpenSSL matches names and serial numbers. Pure."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ _FOR_SERVERS = {ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.ANY_EXTENDE
 
 
 def signed(certificate: bytes, issuer: bytes, now: datetime) -> bool:
-    """Whether a CA, valid now, signed a certificate itself (both in DER).
+    """Whether the CA `issuer` is valid at `now` and has directly signed `certificate`. Both are in DER.
 
-    A CA with limits on names, or others that this does not know, has signed nothing here.
+    The result is False for a CA with name constraints or with an unknown critical extension.
     """
     try:
         leaf, ca = x509.load_der_x509_certificate(certificate), x509.load_der_x509_certificate(issuer)

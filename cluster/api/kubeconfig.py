@@ -90,18 +90,18 @@ def kubeconfig_paths(path: str | None, environ: Mapping[str, str]) -> tuple[Path
 
 
 def context_names(paths: Sequence[Path]) -> list[str]:
-    """The contexts of those files that exist. Raises CredentialsError."""
+    """List the context names in these kubeconfig files, and skip missing files. Raises CredentialsError."""
     return [each.name for path in paths if path.exists() for each in _load_kubeconfig(path).contexts]
 
 
 def kubeconfig_access(
     paths: Sequence[Path], context: str | None = None, environ: Mapping[str, str] = MappingProxyType({})
 ) -> Access:
-    """The access that a kubeconfig describes; of several files the first that defines a name wins.
+    """Load the API server's address and credentials from kubeconfig files. The first to define a name wins.
 
-    Certificates, tokens and token files are handled here; logins by plugin (`exec`, `auth-provider`)
-    are handed to the `kubernetes` package. A proxy that the cluster does not name comes from the environment.
-    Over plain http no credentials are sent. Raises CredentialsError naming the file or the entry.
+    Certificates, tokens and token files are handled here, and plugins (`exec`, `auth-provider`) by the package
+    `kubernetes`. Without a `proxy-url`, the proxy comes from the environment. No credentials are sent over plain HTTP.
+    Raises a CredentialsError that names the file or the entry.
     """
     where = ":".join(str(path) for path in paths)
     files = [(path.parent, _load_kubeconfig(path)) for path in paths if len(paths) == 1 or path.exists()]
@@ -168,7 +168,7 @@ def _token(user: _User, base: Path, whose: str) -> TokenSource | None:
 
 
 def _impersonation(user: _User, whose: str) -> tuple[tuple[str, str], ...]:
-    """The headers by which a user acts as another one (`as` and what belongs to it)."""
+    """Build the Impersonate-* headers from a kubeconfig user's `as`, `as-uid`, `as-groups` and `as-user-extra`."""
     extra = [(key, value) for key, values in user.as_user_extra.items() for value in values]
     if not user.as_ and (user.as_uid or user.as_groups or extra):
         raise CredentialsError(f"{whose}: as-uid, as-groups and as-user-extra need the user in `as`")
@@ -182,7 +182,7 @@ def _impersonation(user: _User, whose: str) -> tuple[tuple[str, str], ...]:
 
 
 def _tls(base: Path, cluster: _Cluster, user_base: Path, user: _User, where: str) -> ClientTls:
-    """What TLS needs; file names are relative to the kubeconfig that holds them."""
+    """Build the TLS settings of a cluster and user. File names are relative to the kubeconfig that has them."""
     ca_data = _decoded(cluster.certificate_authority_data, f"{where}: certificate-authority-data")
     if cluster.insecure_skip_tls_verify and (ca_data or cluster.certificate_authority):
         raise CredentialsError(
@@ -232,7 +232,7 @@ def _load_kubeconfig(path: Path) -> _Kubeconfig:
     try:
         loaded = first_document(data)
     except yaml.YAMLError as error:
-        # PyYAML quotes the line, which may be a token that lacks its quotes.
+        # PyYAML's own message includes the faulty line, which could leak a token.
         line, problem = yaml_problem(error, data.decode(errors="replace"))
         raise CredentialsError(f"{path}: {f'line {line}: ' if line else ''}{problem}") from None
     except RecursionError:
@@ -244,7 +244,7 @@ def _load_kubeconfig(path: Path) -> _Kubeconfig:
 
 
 def _as_go_reads(value: object) -> object:
-    """YAML as client-go takes it: an empty field counts as left out."""
+    """Remove null values from parsed YAML, because client-go treats an empty field as absent."""
     match value:
         case dict():
             return {key: _as_go_reads(inner) for key, inner in value.items() if inner is not None}

@@ -1,23 +1,23 @@
-"""Outages of the API server and restores of etcd, as one list-and-watch sees them. Pure; time is monotonic seconds.
+"""Detects API server outages and etcd restores for one list-and-watch. Pure; time is monotonic seconds.
 
-After a restore of etcd the versions begin anew below ours, and a watch from ours is accepted although it belongs to another
-history. A restore needs all API servers stopped. So an outage is followed by a list, and a shorter interruption by a comparison
+After a restore of etcd the resourceVersions restart below ours. The server still accepts a watch from ours, which then misses
+changes. A restore needs all API servers stopped. So an outage is followed by a list, and a shorter interruption by a comparison
 of versions (docs/decisions/075-restore.md).
 
-Two small machines decide that. Both get every `Event`, and an event that is not in a state's row leaves that state as it is.
+Two state machines decide that. Both get every `Event`, and an event that is not in a state's row leaves that state as it is.
 
 `Version` says how far our resourceVersion can be trusted, and so what to ask for next:
 
-    LOST      There is none, or it may be of another history. A list is needed, from its first page.
+    LOST      There is none, or it may predate a restore. A list is needed, from its first page.
     PAGING    Some pages of that list have come.
-    MIXED     An outage came between two pages, so they may be of two histories. The list goes on, and another follows.
+    MIXED     An outage came between two pages, so a restore may separate them. The list goes on, and another follows.
     TRUSTED   A watch may begin at it.
-    WATCHED   A watch follows it.
+    WATCHED   An open watch keeps it current.
     DOUBTED   There was an interruption. It must be compared with the server's version first.
 
 `Contact` says whether the server answers:
 
-    ANSWERING     It does.
+    ANSWERING     The server responds.
     INTERRUPTED   It has not answered since some moment. A status from 500 up is no answer, because proxies send those.
     REFUSING      The interruption goes on, but the server has refused even the comparison. It gets no list until it answers.
 
@@ -32,10 +32,15 @@ from enum import Enum, auto
 from typing import Final
 
 OUTAGE_S: Final = 2.0
-"""A server that gave no answer for this long may have been restored. A longer time misses a quick restore, and with a shorter one,
-watches list during a rolling restart."""
+"""After this long without a response from the API server, etcd may have been restored, so a relist follows.
+
+A longer time misses a quick restore. A shorter one causes relists during a rolling restart.
+"""
 HELD_S: Final = 5.0
-"""The same for a request that is answered, since a proxy may have held it. With a shorter time, a busy server gets lists."""
+"""A response that ends an interruption of this length also causes a relist, as etcd may have been restored.
+
+A proxy may have held the request during the restore. With a shorter time, a busy server gets needless lists.
+"""
 
 
 class Version(Enum):
@@ -69,13 +74,13 @@ class Event(Enum):
     LIST_COMPLETE = auto()
     WATCH_OPENED = auto()
     WATCH_FINISHED = auto()
-    """It has run its full time, or this process has given it up."""
+    """The watch has reached its timeout, or this process has abandoned it."""
     WATCH_BROKEN = auto()
-    """Any watch that was still open has ended early."""
+    """The watch, if one was still open, has ended before its timeout."""
     VERSION_DOUBTED = auto()
     VERSION_CONFIRMED = auto()
     VERSION_REJECTED = auto()
-    """It has expired, is above the server's, or has failed twice."""
+    """Our resourceVersion has expired, is ahead of the server's, or has made two requests fail."""
 
 
 VERSION_TRANSITIONS: Final[Mapping[Version, Mapping[Event, Version]]] = {
@@ -128,31 +133,34 @@ CONTACT_TRANSITIONS: Final[Mapping[Contact, Mapping[Event, Contact]]] = {
 
 
 class Outages:
-    """Both machines of one ListWatch. Only `handle` changes their states."""
+    """Decides whether a ListWatch must list again, compare resourceVersions, or may resume its watch.
+
+    It runs the state machines `Version` and `Contact`. Only `handle` changes their states.
+    """
 
     def __init__(self) -> None:
         self._version = Version.LOST
         self._contact = Contact.ANSWERING
         self._since = 0.0
-        """The start of the interruption. It has no meaning while the server answers."""
+        """When the API server stopped responding. The value is meaningless while it responds."""
 
     @property
     def must_list(self) -> bool:
-        """Whether the next request is for a page."""
+        """Whether a list must be started or continued before a watch can open."""
         return self._version in {Version.LOST, Version.PAGING, Version.MIXED}
 
     @property
     def must_compare(self) -> bool:
-        """Whether the next request is for the server's version."""
+        """Whether our resourceVersion must be compared with the server's before the watch resumes."""
         return self._version is Version.DOUBTED
 
     @property
     def in_doubt(self) -> bool:
-        """Whether the known objects may be of another history than the server's."""
+        """Whether the cached objects may be invalid, because a restore of etcd is not ruled out."""
         return self.must_list or self.must_compare or self._contact is not Contact.ANSWERING
 
     def handle(self, event: Event, now: float) -> None:
-        """The event has happened at `now`."""
+        """Apply an event to the state machines `Version` and `Contact`."""
         if self._contact is Contact.ANSWERING:
             self._since = now
         elif event is Event.ANSWER and now - self._since >= HELD_S:
@@ -161,6 +169,6 @@ class Outages:
         self._contact = CONTACT_TRANSITIONS[self._contact].get(event, self._contact)
 
     def before_retry(self, now: float) -> None:
-        """A pause is over, and the next request is about to be chosen."""
+        """Declare an outage if the server has not responded for OUTAGE_S. Call it before choosing the next request."""
         if self._contact is Contact.INTERRUPTED and now - self._since >= OUTAGE_S:
             self.handle(Event.OUTAGE, now)

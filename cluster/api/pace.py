@@ -1,7 +1,7 @@
-"""How fast one client may ask an API server that says it is asked too much (429). Pure: time is handed in.
+"""Rate-limits a client after the API server has responded with 429. Pure: the caller passes the time.
 
-Each caller that waits and tries again by itself would leave the server with as many requests as before. So all of them
-take turns, further apart after each refusal and closer after each answer. A server that never refuses sees no turns.
+Independent retries by each caller would not reduce the load. So all requests share one minimum interval, which grows
+after each 429 and shrinks after each success. Without a 429, no request is delayed.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ _CLOSER: Final = 0.8
 
 
 class Pace:
-    """The turns of one client."""
+    """An adaptive minimum interval between the API requests of one client."""
 
     def __init__(self) -> None:
         self._apart_s = 0.0
@@ -25,20 +25,20 @@ class Pace:
         self._slowed_at = -math.inf
 
     def turn(self, now: float) -> float:
-        """Take the next turn: how many seconds it is away."""
+        """Reserve the next send time for a request, and return the seconds until then."""
         at = max(now, self._next)
         self._next = at + self._apart_s
         return at - now
 
     def refused(self, sent_at: float, now: float, retry_after_s: float) -> None:
-        """A request of `sent_at` was one too many. Those that were under way together count once."""
+        """Double the request interval after a 429. Requests that were in flight together double it only once."""
         if sent_at >= self._slowed_at:
             self._apart_s = min(LONGEST_S, max(FIRST_S, 2 * self._apart_s))
             self._slowed_at = now
         self._next = max(self._next, now + min(retry_after_s, MAX_RETRY_AFTER_S))
 
     def answered(self) -> None:
-        """The server took a request."""
+        """Shorten the request interval after a successful response."""
         self._apart_s *= _CLOSER
         if self._apart_s < FIRST_S / 2:
             self._apart_s = 0.0

@@ -1,8 +1,8 @@
-"""Logins of a kubeconfig that a program makes (`exec`, `auth-provider`), by the Python package `kubernetes`."""
+"""Runs a kubeconfig's credential plugins (`exec`, `auth-provider`) through the Python package `kubernetes`."""
 
 from __future__ import annotations
 
-import logging  # noqa: TID251  (the package tells only there why a login failed)
+import logging  # noqa: TID251  (the package `kubernetes` reports a failed login only through logging)
 from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol
 
@@ -23,7 +23,7 @@ class _PluginConfiguration(Protocol):
 
 
 def _token_of(configuration: _PluginConfiguration) -> str:
-    # The package renamed the key; the alias covers both names.
+    # The package `kubernetes` renamed the key "authorization" to "BearerToken". The alias covers both.
     value = configuration.get_api_key_with_prefix("BearerToken", alias="authorization") or ""
     return value.removeprefix("Bearer ")
 
@@ -47,7 +47,7 @@ class PluginToken:
 
 
 class _Heard(logging.Handler):
-    """What the `kubernetes` package says of a login that fails: it logs the cause, and goes on without credentials."""
+    """Captures the log of the package `kubernetes`, which only logs a failed login and does not raise."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -59,7 +59,7 @@ class _Heard(logging.Handler):
 
 
 def _why_no_login(plugin: Mapping[str, object], said: Sequence[str]) -> str:
-    """The cause of a login that gave nothing, in one line."""
+    """Explain in one line why a credential plugin returned no credentials. `said` has the captured log messages."""
     program = str(plugin.get("command") or "")
     if program and any(text.startswith("[Errno 2]") and program in text for text in said):
         hint = str(plugin.get("installHint") or "")
@@ -78,9 +78,9 @@ def _line(text: str) -> str:
 def plugin_login(
     where: str, context: str, plugin: Mapping[str, object]
 ) -> tuple[TokenSource | None, str, str]:
-    """What a login plugin gives: a token, or the files of a certificate and its key.
+    """Run a credential plugin, and return its token source, certificate file and key file, where present.
 
-    `where` names the kubeconfig, and `plugin` is what it says of the program. Raises CredentialsError with the cause.
+    `where` is the kubeconfig's path, and `plugin` is its `exec` section. Raises CredentialsError with the cause.
     """
     try:
         from kubernetes import client, config

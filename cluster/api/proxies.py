@@ -27,7 +27,7 @@ def _first_set(environ: Mapping[str, str], *names: str) -> str | None:
 
 
 def _direct(host: str, port: str, without: str) -> bool:
-    """Whether NO_PROXY, or being this machine, spares a host the proxy."""
+    """Whether a host bypasses the proxy: it is loopback, or matches the NO_PROXY list in `without`."""
     address = _address(host)
     if host == "localhost" or (address is not None and address.is_loopback):
         return True
@@ -35,7 +35,7 @@ def _direct(host: str, port: str, without: str) -> bool:
 
 
 def _matches(entry: str, host: str, port: str, address: Address | None) -> bool:
-    """One entry of NO_PROXY: `*`, a network, an address or a domain, the last two with a port if one is meant."""
+    """Whether a host matches one NO_PROXY entry: `*`, a CIDR, or an address or domain with an optional port."""
     if entry in {"", "*"}:
         return entry == "*"
     if "/" in entry:

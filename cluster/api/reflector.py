@@ -1,4 +1,4 @@
-"""The list-and-watch loop of one kind: a shell that performs what `watch.ListWatch` asks for."""
+"""The list-and-watch loop for one kind of object. It sends the requests that `watch.ListWatch` decides on."""
 
 from __future__ import annotations
 
@@ -33,22 +33,24 @@ from cluster.errors import ApiError, ClusterError
 
 T = TypeVar("T", bound=Watchable)
 
-# A first list of thousands of objects must not hold the loop until the last handler has run.
 _CHANGES_PER_TURN = 200
-"""With a higher value, a long list keeps the other tasks waiting for longer, such as a speaker's heartbeats."""
+"""How many changes are passed to the handler before yielding to the event loop.
+
+With a higher value, a list of thousands of objects delays other tasks for longer, such as a speaker's heartbeats.
+"""
 _SELECTOR_REFUSED = frozenset({400, 414, 431})
 """The HTTP statuses for a field that the API server cannot select by, and for a URL that is too long for a proxy."""
 
 
 class Reflector(Generic[T]):
-    """Keeps `store` equal to what the API server has, for ever, and tells a handler each true difference.
+    """Keeps `store` in sync with the API server, and calls a handler for each object that has changed.
 
-    `page_limit` is the number of objects asked for at once. `on_trouble` hears of failures, recoveries and
-    objects passed over, as they happen; it is for logs. `on_watching` hears True when a watch opens, and False when it ends.
+    `page_limit` is the page size of lists. `on_trouble` is called for failures, recoveries and skipped objects, for
+    logging. `on_watching` is called with True when a watch opens, and with False when it ends.
 
-    `read` decides what is held of each object. With `selectors_optional`, it also discards all that the selectors would,
-    so they are left out where the server refuses them. `before_relist` is awaited before any list but the first is handed over.
-    `per_node` is that of `ListWatch`.
+    `read` decodes each object into what is stored. `selectors_optional` promises that `read` also filters like the
+    selectors, so they are omitted if the server rejects them. `before_relist` is awaited before the result of any list
+    but the first is applied. `per_node` staggers relists in large clusters (see `ListWatch`).
     """
 
     def __init__(
@@ -81,18 +83,18 @@ class Reflector(Generic[T]):
         self._core = ListWatch(item, rng=rng, backoff=backoff, limit=page_limit, read=read, per_node=per_node)
         self._handler: Callable[[Change[T]], None] = _ignore
         self._outputs: deque[Output[T]] = deque()
-        """Those not yet handled. `run` and `list_part` both take from the front, so the order stays."""
+        """The unhandled outputs of `ListWatch`. `run` and `list_part` share this queue, which preserves the order."""
         self._request: Request | None = None
         self._synced = False
 
     @property
     def synced(self) -> bool:
-        """Whether the handler has been told of a full list at least once."""
+        """Whether the handler has received at least one complete list."""
         return self._synced
 
     @property
     def in_doubt(self) -> bool:
-        """Whether the server may have been restored since the last list."""
+        """Whether etcd may have been restored from a backup since the last list."""
         return self._synced and self._core.in_doubt
 
     @property
@@ -102,14 +104,17 @@ class Reflector(Generic[T]):
 
     @property
     def store(self) -> Mapping[str, T]:
-        """The objects known by `namespace/name`, a live read-only view.
+        """A live, read-only view of the cached objects, by `namespace/name`.
 
-        It may be ahead of what the handler has been told.
+        It may contain changes that the handler has not received yet.
         """
         return self._core.store
 
     def select(self, label_selector: str) -> None:
-        """Set the selector of the next `run`. No list may be under way. The objects that it adds need `list_part`."""
+        """Set the label selector for the next `run`. No list may be in progress.
+
+        The caller must fetch the newly selected objects with `list_part`.
+        """
         self._selectors["labelSelector"] = label_selector
 
     async def list_part(
@@ -159,7 +164,10 @@ class Reflector(Generic[T]):
         self._core.handle_timer(time.monotonic())
 
     async def _drain(self) -> None:
-        """Hand over the news and keep the last request among the outputs (a CloseWatch may precede another)."""
+        """Pass the outputs of `ListWatch` to the callbacks, and save its last request in `_request`.
+
+        Only the last request matters, because an earlier one can only be a CloseWatch.
+        """
         self._outputs.extend(self._core.take_outputs())
         count = 0
         while self._outputs:
@@ -178,11 +186,12 @@ class Reflector(Generic[T]):
                 case _:
                     assert_never(output)
             if count % _CHANGES_PER_TURN == 0:
-                # The machine has already stored the rest, so a cancellation would lose it.
+                # The remaining changes are already in `store`, so after a cancellation the handler could miss them.
                 await anyio.lowlevel.cancel_shielded_checkpoint()
 
     async def _fetch(self, request: RequestPage) -> None:
-        # To find one object that a selector accepts, the server may read all. But in a namespace, RBAC may need the selector.
+        # A request for only the resourceVersion omits the selectors, because the server might scan all objects for a
+        # match. Namespaced requests keep them, because RBAC may require them.
         selectors = {} if request.version_only and "/namespaces/" not in self.path else self._selectors
         try:
             page = await self._client.list_page(
@@ -214,7 +223,7 @@ class Reflector(Generic[T]):
             self._on_watching(False)
 
     async def _pump(self, chunks: AsyncIterator[bytes]) -> None:
-        """Feed the open watch to the machine until it, the server or the deadline ends it."""
+        """Feed the watch's chunks to `ListWatch`, until either side closes the watch or it times out."""
         while True:
             await self._drain()
             if self._request is not None:
@@ -242,8 +251,8 @@ class Reflector(Generic[T]):
 
 
 def _hold_nothing(_raw: object) -> None:
-    """In place of `read`."""
+    """Discard an object without decoding it, when only the list's resourceVersion is needed."""
 
 
 def _ignore(change: object) -> None:
-    """In place of a handler that is not given."""
+    """Do nothing. This is the default for optional callbacks."""

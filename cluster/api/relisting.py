@@ -11,16 +11,20 @@ from collections.abc import Sized
 from typing import Final
 
 LISTS_PER_S: Final = 25
-"""Lists of one kind in the whole cluster. With a lower value, speakers work with outdated Nodes for longer."""
+"""The target rate of relists for one kind of object, summed over all speakers.
+
+With a lower value, speakers work with outdated Nodes for longer.
+"""
 SMALL_CLUSTER: Final = 125
-"""Up to this many nodes, the 5 s of `Backoff.spread` keep the lists below that rate."""
+"""Up to this many nodes, the usual 5 s of jitter (`Backoff.spread`) keep relists within LISTS_PER_S."""
 MAX_WINDOW_S: Final = 120.0
 
 
 class RelistSlot:
-    """One client's place in the window. `nodes` is a live collection with one entry for each node.
+    """Chooses one client's random delay before a relist, in a window that grows with the cluster.
 
-    The window must begin when the server answers again. A delay that passes during the outage spreads nothing.
+    `nodes` is a live collection with one entry for each node. The window must begin when the API server responds
+    again, because delays that expire during the outage would not stagger the clients.
     """
 
     def __init__(self, nodes: Sized, rng: random.Random) -> None:
@@ -30,14 +34,14 @@ class RelistSlot:
 
     @property
     def needed(self) -> bool:
-        """Whether the client must draw a slot before it lists."""
+        """Whether the cluster is large and the client has not yet drawn its random delay for the next list."""
         return len(self._nodes) > SMALL_CLUSTER and not self._drawn
 
     def draw(self) -> float:
-        """The server has just answered. Returns the seconds until this client may list."""
+        """Return the random delay in seconds before this client may list. Call it once the server has responded."""
         self._drawn = True
         return self._rng.uniform(0.0, min(len(self._nodes) / LISTS_PER_S, MAX_WINDOW_S))
 
     def release(self) -> None:
-        """The list is complete, or the server is down again. The next list needs a new slot."""
+        """Require a new random delay for the next list, after a list has completed or the server has failed again."""
         self._drawn = False

@@ -1,8 +1,8 @@
-"""TLS as client-go does it: which certificate of a server is trusted, and the certificate that this client shows.
+"""Verifies server certificates and presents client certificates in the way that client-go does.
 
-Every certificate in the CA file is an anchor, whatever it is: a root, an intermediate CA, the server's own certificate.
-OpenSSL verifies. It gives up where several CAs have one name, as while one replaces the other, and where a CA was renewed but
-kept its key: it looks for the issuer by name and number, and Go by signature. `ClientTls.vouch` makes up for that.
+Every certificate in the CA file is a trust anchor: a root, an intermediate CA, or the server's own certificate.
+OpenSSL finds the issuer by name and serial number, whereas Go checks signatures. So OpenSSL fails if several CAs share
+a name, as during a rotation, or if a CA was renewed with the same key. `ClientTls.vouch` handles these cases.
 """
 
 from __future__ import annotations
@@ -35,10 +35,11 @@ def client_context(*, verify: bool = True) -> ssl.SSLContext:
 
 
 class ClientTls:
-    """The TLS contexts of one client, made anew when a file that they came from holds something else.
+    """The TLS contexts of one client, which are rebuilt when a CA, certificate or key file changes.
 
-    Data wins over a file. Without any CA those of the system are trusted. Raises CredentialsError, which names the file, when
-    there is nothing usable at the start; later the last good content stays in use.
+    Each `*_data` argument takes precedence over its `*_file`. Without a CA, the system's CAs are trusted. The
+    constructor raises a CredentialsError that names an unusable file. After later errors, the last valid content stays
+    in use.
     """
 
     def __init__(
@@ -62,7 +63,7 @@ class ClientTls:
         self._context = self._made()
 
     def contexts(self) -> tuple[ssl.SSLContext, ...]:
-        """The contexts to connect with, in this order: the next one where the server's certificate is refused."""
+        """Return the TLS contexts to try in order, until one accepts the server's certificate."""
         if self._look():
             with suppress(CredentialsError):
                 self._context = self._made()
@@ -70,11 +71,11 @@ class ClientTls:
         return (self._context,) if self._vouched is None else (self._context, self._vouched)
 
     def vouch(self, shown: bytes, now: datetime) -> ssl.SSLContext | None:
-        """A context that trusts a server's certificate (DER) which all contexts refused, if one of the CAs signed it.
+        """Return a context that trusts the rejected server certificate `shown` (DER), if a configured CA signed it.
 
-        OpenSSL still verifies the rest: its dates, its purpose and the name of the server.
+        OpenSSL still verifies the certificate's dates, its purpose and the server's name.
         """
-        from cluster.api.issuers import signed  # a module that resident processes can do without until then
+        from cluster.api.issuers import signed  # Imported late, because daemons rarely need it.
 
         if not any(signed(shown, anchor, now) for anchor in self._anchors):
             return None
@@ -84,11 +85,11 @@ class ClientTls:
         return self._vouched
 
     def blind(self) -> ssl.SSLContext:
-        """A context that verifies nothing and shows nothing, to look at a server's certificate."""
+        """Return a context without verification or client certificate, only for fetching a server's certificate."""
         return client_context(verify=False)
 
     def _look(self) -> bool:
-        """Read the files that have changed; whether anything is different now."""
+        """Reload the CA, certificate and key files, and return whether any content has changed."""
         renewed = [content.renewed() for content in (self._ca, self._cert, self._key)]
         return any(renewed)
 
@@ -136,7 +137,7 @@ class ClientTls:
 
 
 class _Content:
-    """Bytes that were given, or those of a file as it is by now."""
+    """PEM data that is either given directly or reloaded from a file when that changes."""
 
     def __init__(self, path: Path | None, data: bytes | None) -> None:
         self.path = path
@@ -149,7 +150,7 @@ class _Content:
         return self.path is not None or bool(self.data)
 
     def renewed(self) -> bool:
-        """Whether the file holds something else than before. One that cannot be read keeps what it held."""
+        """Reload the file, and return whether its content has changed. If it is unreadable, the old data stays."""
         if self.path is None:
             return False
         try:

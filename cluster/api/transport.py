@@ -15,15 +15,15 @@ from cluster.api.tls import ClientTls, client_context
 from cluster.errors import CredentialsError
 
 KEPT_IDLE: Final = 4
-"""The idle connections that stay open, unless a client asks for more."""
+"""The default number of idle connections that a pool keeps open."""
 _KEPT_S: Final = 60
 
 
 class Transport(httpx2.AsyncBaseTransport):
-    """What httpx2 sends requests by: through the proxy if there is one, with the certificates that hold by now.
+    """An httpx2 transport that uses the configured proxy and the current TLS certificates.
 
-    A server's certificate is refused during the handshake, before anything is sent, so the same request may go to the next
-    context. Raises CredentialsError for a proxy that cannot be used.
+    Certificate verification fails before any data is sent, so the request can safely be retried with the next TLS
+    context. Raises CredentialsError for an unusable proxy.
     """
 
     def __init__(
@@ -44,7 +44,7 @@ class Transport(httpx2.AsyncBaseTransport):
 
     @override
     async def handle_async_request(self, request: httpx2.Request) -> httpx2.Response:
-        """Send a request; the answer's head."""
+        """Send a request, and return the response as soon as its headers have arrived."""
         contexts = self._contexts()
         await self._retire(contexts)
         refused: httpx2.ConnectError | None = None
@@ -77,14 +77,17 @@ class Transport(httpx2.AsyncBaseTransport):
         return self._tls.contexts() if isinstance(self._tls, ClientTls) else (self._tls,)
 
     async def _retire(self, contexts: tuple[ssl.SSLContext, ...]) -> None:
-        """Certificates have changed: what runs over the old connections may end, so they close at the change after this one."""
+        """Retire the connection pools of outdated TLS contexts.
+
+        They are closed only at the next change of certificates, so that running requests can finish.
+        """
         if old := [context for context in self._pools if context not in contexts]:
             for pool in self._retired:
                 await pool.aclose()
             self._retired = [self._pools.pop(context) for context in old]
 
     async def _vouched(self, request: httpx2.Request) -> ssl.SSLContext | None:
-        """A context that trusts the certificate which all others refused, if a CA of ours signed it."""
+        """Fetch the server's rejected certificate, and return a context that trusts it if a configured CA signed it."""
         tls = self._tls
         if not isinstance(tls, ClientTls):
             return None
@@ -101,7 +104,10 @@ class Transport(httpx2.AsyncBaseTransport):
         return None
 
     async def _look(self, event: str, info: dict[str, Any]) -> None:
-        """End a connection after the handshake with the API server, which comes after one with a proxy: nothing is sent."""
+        """Abort after the TLS handshake with the API server, and raise `_Shown` with its certificate.
+
+        This trace callback ignores an earlier handshake with a proxy. No request is sent to the API server.
+        """
         kind = "connection" if self._access.proxy is None else event.partition(".")[0]
         if event == f"{kind}.start_tls.complete" and not (self._access.proxy and kind == "connection"):
             stream = info["return_value"]
@@ -126,7 +132,7 @@ class Transport(httpx2.AsyncBaseTransport):
                 f"{where}: a SOCKS proxy needs the Python package socksio beside vipring"
             ) from None
         except (ValueError, httpx2.InvalidURL):
-            # Its own words may quote a part of a password.
+            # The original error may contain part of the proxy's password.
             raise CredentialsError(
                 f"{where}: must be an http, https or socks5 URL, as http://HOST:PORT"
             ) from None
@@ -139,22 +145,22 @@ class _Handshake:
         self._stream: Any = None
 
     async def trace(self, event: str, info: dict[str, Any]) -> None:
-        """Take an event of httpcore2's `trace` extension."""
+        """Close the TCP stream if its TLS handshake fails. This is a callback for httpcore2's `trace` extension."""
         if event.endswith("connect_tcp.complete"):
             self._stream = info["return_value"]
         elif event.endswith("start_tls.failed") and self._stream is not None:
             await self._stream.aclose()
 
 
-class _Shown(Exception):  # noqa: N818  (the way out of a handshake, no error)
-    """The certificate of a server, in DER."""
+class _Shown(Exception):  # noqa: N818  (control flow, not an error)
+    """Raised to abort a connection after the TLS handshake. It carries the server's certificate in DER."""
 
     def __init__(self, certificate: bytes) -> None:
         self.certificate = certificate
 
 
 def causes(error: BaseException | None) -> Iterator[BaseException]:
-    """The error and what brought it about, the first cause last."""
+    """Yield an exception and its chain of causes, with the root cause last."""
     while error is not None:
         yield error
         error = error.__cause__ or error.__context__

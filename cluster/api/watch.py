@@ -1,15 +1,14 @@
-"""List and watch as a sans-IO machine: what to ask the API server next, and what truly changed.
+"""A sans-IO state machine for list and watch, which chooses the next request and reports changed objects.
 
-The shell (`reflector.py`) performs the outputs RequestPage, OpenWatch and CloseWatch one at a time and feeds
-back what came; the other outputs are the news for the application. Time is monotonic seconds.
+`reflector.py` performs the outputs RequestPage, OpenWatch and CloseWatch one at a time, and feeds the responses back.
+The other outputs are notifications for the application. Times are monotonic seconds.
 
-The rules of the Kubernetes API that this encodes (kubernetes.io/docs/reference/using-api/api-concepts): a
-list gives a resourceVersion, a watch from it gives every later change, bookmarks move the version without a
-change, 410 (as an HTTP status or as an ERROR event) means that the version is too old and the list must be
-read again.
+It follows kubernetes.io/docs/reference/using-api/api-concepts. A list returns a resourceVersion, and a watch from that
+version delivers every later change. Bookmarks advance the version without a change. A 410, as an HTTP status or an
+ERROR event, means that the version is too old and a new list is needed.
 
-`_State` says which request or pause is under way. Which request comes next is decided in `outages.py`, which is told of
-every answer and interruption.
+`_State` is the current request or pause. `outages.py` receives every response and interruption, and decides which
+request comes next.
 """
 
 from __future__ import annotations
@@ -53,12 +52,15 @@ WATCH_TIMEOUT_S = (240, 320)
 READ_GRACE_S = 15.0
 # A watch that lived this long proves that the server works, events or not.
 PROVEN_AFTER_S = 5.0
-# The longest pause between two attempts. With a longer one, a restore is not noticed within 30 s of the server's return.
+# The longest delay between retries. With a longer one, a restore of etcd is not noticed within 30 s of the server's
+# return.
 LONGEST_PAUSE_S = 20.0
-# A watch that had bookmarks and has none for so long, the time of two and some more for a busy server, stalls above TCP, as
-# behind a proxy that lost its server. With a shorter time, a late bookmark costs a list.
+# A watch that has delivered bookmarks counts as stalled after this long without an event, as behind a proxy that lost
+# its backend. It is two bookmark intervals plus a margin for a busy server. With a shorter time, a late bookmark causes
+# a relist.
 STALLED_AFTER_S = 150.0
-# A continue token from before a restore of etcd may be answered with 500 for ever.
+# A list restarts after this many failures of one page. A continue token from before a restore of etcd may get 500 for
+# ever.
 PAGE_TRIES = 10
 
 
@@ -69,7 +71,7 @@ class RequestPage:
     limit: int
     continue_token: str
     version_only: bool = field(default=False, compare=False)
-    """Only the version of the list is read, so any object will do."""
+    """Whether only the list's resourceVersion is needed, and its objects are ignored."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +82,7 @@ class OpenWatch:
     timeout_s: int
 
     def params(self) -> dict[str, str]:
-        """The query parameters that say so."""
+        """Return the query parameters of the watch request."""
         return {
             "resourceVersion": self.resource_version,
             "allowWatchBookmarks": "true",
@@ -90,17 +92,17 @@ class OpenWatch:
 
 @dataclass(frozen=True, slots=True)
 class CloseWatch:
-    """Close the open watch; nothing more of it may be fed in."""
+    """A request to close the open watch. The caller must pass no more of its data to `receive_data`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Synced:
-    """The first full list has been handed over. Comes once."""
+    """Emitted once, after all objects of the first complete list have been delivered."""
 
 
 @dataclass(frozen=True, slots=True)
 class Upserted(Generic[T]):
-    """The object is there in this version; `old` is the version known before."""
+    """An object was added or changed. `old` is its previous version, or None if it is new."""
 
     obj: T
     old: T | None
@@ -115,7 +117,7 @@ class Deleted(Generic[T]):
 
 @dataclass(frozen=True, slots=True)
 class Trouble:
-    """Something went wrong and will be tried again after `retry_s` seconds (0: at once). One line of text."""
+    """A request failed with the one-line `error`, and is retried after `retry_s` seconds (0: at once)."""
 
     error: str
     retry_s: float
@@ -142,7 +144,10 @@ Output: TypeAlias = Request | Change[T] | Trouble | Recovered | ObjectSkipped
 
 @dataclass(eq=False, slots=True)
 class Part:
-    """A list of some objects that runs beside the watch. `changed` are the keys of which the watch has told since it began."""
+    """A list of a subset of the objects, which runs while the watch is open.
+
+    `changed` has the keys of the objects for which the watch has delivered events since the list began.
+    """
 
     changed: set[str] = field(default_factory=set)
 
@@ -157,11 +162,14 @@ class _State(Enum):
 
 
 class ListWatch(Generic[T]):
-    """The machine for one kind of object.
+    """The list-and-watch state machine for one kind of object.
 
-    Call `start` once, then drain `take_outputs` after every input. `store` maps `namespace/name` to the
-    objects known. Nothing that the server sends raises. `read` replaces the decoding as `item`; an object of which it
-    holds nothing counts as deleted. `per_node`: the kind has one object for each node, and every node lists it (`relisting.py`).
+    Call `start` once, then drain `take_outputs` after every input. `store` maps `namespace/name` to the cached
+    objects. No data from the server raises an exception. Objects are decoded by `read` if it is given, and otherwise
+    as `item`. If `read` returns None, the object counts as deleted.
+
+    Set `per_node` if the kind has one object for each node and every node lists it. Large clusters then stagger their
+    relists (`relisting.py`).
     """
 
     def __init__(
@@ -184,11 +192,13 @@ class ListWatch(Generic[T]):
         self._pages: dict[str, T] = {}
         self._next_limit = limit
         self._asked_for = 0
-        """The sum of the limits of this list's pages so far."""
+        """The total number of objects requested in the pages of the current list so far."""
         self._page_failures = 0
         self._page_backoff = Backoff(rng, cap_s=LONGEST_PAUSE_S)
-        """Between tries to get the next page of a list: each page that comes resets it, or on a busy server a long list would take longer
-        than its pages are kept."""
+        """The backoff between retries of one page of a list.
+
+        Each received page resets it. Otherwise a long list on a busy server would outlast its continue token.
+        """
         self._continue_token = ""
         self._version = ""
         self._outages = Outages()
@@ -197,7 +207,7 @@ class ListWatch(Generic[T]):
         self._buffer = bytearray()
         self._opened_at = 0.0
         self._awaits_server = False
-        """A request got no answer, so `server_returned` may cut one pause short."""
+        """Whether a request got no response or a 5xx, so that `server_returned` may shorten one retry delay."""
         self._not_before = 0.0
         """The end of the server's Retry-After."""
         self._heard = False
@@ -216,41 +226,50 @@ class ListWatch(Generic[T]):
 
     @property
     def last_error(self) -> str | None:
-        """What went wrong, until the server answers well again."""
+        """The last error's message, or None once a watch has opened again."""
         return self._last_error
 
     @property
     def in_doubt(self) -> bool:
-        """Whether `store` may be of another history than the server's, until a list or a comparison of versions has come."""
+        """Whether `store` may predate a restore of etcd, until a list or a resourceVersion check rules that out."""
         return self._outages.in_doubt
 
     def start(self) -> None:
-        """Begin with a list."""
+        """Request the initial list, unless already started."""
         if self._state is _State.IDLE:
             self._request()
 
     def suspend(self, now: float) -> None:
-        """The shell abandons its request or pause. The time until `resume` counts as an outage."""
+        """Record that the caller has cancelled its request or wait. The time until `resume` counts as an outage."""
         self._outages.handle(Event.WATCH_FINISHED, now)
         self._outages.handle(Event.NO_ANSWER, now)
 
     def resume(self, now: float) -> None:
-        """Go on from the same page or version. At first, as `start`."""
+        """Continue from the last page or resourceVersion after `suspend`. A first call acts like `start`."""
         self._try_again(now)
 
     def server_returned(self, now: float) -> None:
-        """Another watch has recovered: cut a pause short that followed an outage. Refused watches must not hurry each other."""
+        """Shorten the retry delay after an outage, because another watch has reached the API server again.
+
+        A delay after a 4xx status is not shortened, so that rejected watches do not speed up each other's retries.
+        """
         if self._state is _State.WAITING and self._deadline is not None and self._awaits_server:
             self._awaits_server = False
             self._deadline = min(self._deadline, max(now, self._not_before) + self._backoff.spread())
 
     def begin_part(self) -> Part:
-        """The shell is about to list some objects that the watch selects, but may not have shown. No full list may be under way."""
+        """Begin a partial list, for objects that match the watch's selector but may be missing from `store`.
+
+        No full list may be in progress. Pass the returned handle to `end_part`.
+        """
         self._parts.add(part := Part())
         return part
 
     def end_part(self, part: Part, covers: Callable[[T], bool], objects: Iterable[T]) -> None:
-        """That list's objects replace all that `covers` accepts. What the watch or a full list has said meanwhile stands."""
+        """Replace the cached objects that `covers` accepts with `objects`, the result of a partial list.
+
+        Changes that the watch or a full list has delivered since `begin_part` take precedence.
+        """
         if part in self._parts:
             self._parts.remove(part)
             fresh = {obj.metadata.key: obj for obj in objects if obj.metadata.key not in part.changed}
@@ -259,28 +278,28 @@ class ListWatch(Generic[T]):
             )
 
     def take_outputs(self) -> list[Output[T]]:
-        """What to do and what happened since the last call, in order."""
+        """Return and clear the pending requests and notifications, in order."""
         outputs, self._outputs = self._outputs, []
         return outputs
 
     def next_deadline(self) -> float | None:
-        """When `handle_timer` is due: the end of a pause or of the patience with a silent watch."""
+        """Return when `handle_timer` is due: at the end of a retry delay, or when an idle watch times out."""
         return self._deadline
 
     def handle_timer(self, now: float) -> None:
-        """The deadline has come; an early call does nothing."""
+        """Retry after a delay, or close a stalled watch. A call before the deadline does nothing."""
         if self._deadline is None or now < self._deadline:
             return
         if self._state is _State.WAITING:
             self._try_again(now)
         elif self._state is _State.WATCHING:
-            # The server sends bookmarks, and ends a watch by itself at its time-out: this one is a connection to nobody.
+            # A live server would have sent a bookmark or ended the watch at its timeout, so the connection is dead.
             self._close()
             self._outages.handle(Event.NO_ANSWER, now - OUTAGE_S)
             self._retry("watch: silent for too long", now)
 
     def receive_page(self, page: Page[T], now: float) -> None:
-        """A page of the list has come."""
+        """Process a page of a list, and request the next page or the watch."""
         if self._state not in {_State.LISTING, _State.COMPARING}:
             return
         self._outages.handle(Event.ANSWER, now)
@@ -328,7 +347,7 @@ class ListWatch(Generic[T]):
         self._recovered()
 
     def receive_data(self, data: bytes, now: float) -> None:
-        """Bytes of the watch, cut anywhere: each line is one event."""
+        """Process a chunk of the watch stream. Each line is one event, and may span several chunks."""
         if not self._watching():
             return
         *ends, rest = data.split(b"\n")
@@ -345,14 +364,15 @@ class ListWatch(Generic[T]):
             self._garbage(f"an event of more than {MAX_LINE_BYTES} bytes", now)
 
     def watch_ended(self, now: float) -> None:
-        """The server closed the watch in good order, as it does at the time-out."""
+        """Reopen a watch that the server has closed cleanly: at once after its timeout, and otherwise with backoff."""
         if self._state is not _State.WATCHING:
             return
         lasted_s = now - self._opened_at
         if lasted_s >= PROVEN_AFTER_S:
             self._proven()
         if lasted_s >= self._timeout_s - PROVEN_AFTER_S:
-            # A watch without even a bookmark may follow a version that is yet to come (kubernetes/kubernetes#107457).
+            # If not even a bookmark arrived, our resourceVersion may be ahead of the server's
+            # (kubernetes/kubernetes#107457).
             self._outages.handle(Event.WATCH_FINISHED if self._heard else Event.VERSION_DOUBTED, now)
             self._request()
         else:
@@ -362,7 +382,7 @@ class ListWatch(Generic[T]):
     def request_failed(
         self, error: ClusterError, now: float, *, expired: bool = False, retry_after_s: float = 0.0
     ) -> None:
-        """A page or a watch was refused, got no answer, or broke off. `expired`: it was a 410."""
+        """Schedule a retry after a list or watch request has failed. `expired` means that the status was 410."""
         if self._state not in {_State.LISTING, _State.COMPARING, _State.OPENING, _State.WATCHING}:
             return
         if not isinstance(error, ApiError) or error.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
@@ -375,10 +395,10 @@ class ListWatch(Generic[T]):
         else:
             self._outages.handle(Event.ANSWER, now)
             if error.status == HTTPStatus.TOO_MANY_REQUESTS:
-                # etcd may be restored during the pause that follows.
+                # etcd could be restored during the backoff after a 429, so check the resourceVersion afterwards.
                 self._outages.handle(Event.VERSION_DOUBTED, now)
         if self._state is _State.WATCHING and now - self._opened_at >= PROVEN_AFTER_S:
-            # What stands in between may cut a connection on which nothing happens. If it is more, no other will open.
+            # Proxies may close idle connections, so report no error yet. In a real outage, the next request fails too.
             self._proven()
             self._pause(self._backoff.next_delay(), now)
             return
@@ -395,7 +415,7 @@ class ListWatch(Generic[T]):
             self._retry(str(error), now, retry_after_s, error.status)
 
     def _be_patient(self, now: float) -> None:
-        """The watch has just proven to work: how long to wait for its next word."""
+        """Set the deadline for the watch's next event, after it has opened or delivered one."""
         end = self._opened_at + self._timeout_s + READ_GRACE_S
         self._deadline = min(end, now + STALLED_AFTER_S) if self._bookmarked else end
 
@@ -412,7 +432,7 @@ class ListWatch(Generic[T]):
             self._request()
 
     def _list_soon(self, now: float) -> None:
-        """All clients have the same reason to list, and must not do it at once."""
+        """Schedule a list after a random delay, so that all clients do not relist at the same time."""
         if self._slot.needed:
             self._awaits_server = False
             self._pause(self._slot.draw(), now)
@@ -420,7 +440,7 @@ class ListWatch(Generic[T]):
             self._pause(self._backoff.spread(), now)
 
     def _request(self) -> None:
-        """Ask for what is needed now."""
+        """Emit the next request: a page of the list, a resourceVersion check, or a watch."""
         self._buffer.clear()
         self._deadline = None
         if self._outages.must_list and not self._slot.needed:
@@ -436,7 +456,10 @@ class ListWatch(Generic[T]):
             self._outputs.append(OpenWatch(self._version, self._timeout_s))
 
     def _compare(self, version: str, now: float) -> None:
-        """A server whose version is below ours has been restored."""
+        """Resume the watch or schedule a list, given the server's resourceVersion.
+
+        A version below ours means that etcd has been restored.
+        """
         same_history = version == self._version or _is_before(self._version, version)
         self._outages.handle(Event.VERSION_CONFIRMED if same_history else Event.VERSION_REJECTED, now)
         if self._outages.must_list:
@@ -445,7 +468,7 @@ class ListWatch(Generic[T]):
             self._request()
 
     def _hand_over(self, now: float) -> None:
-        """The list is complete."""
+        """Apply a completed list to `store`, and emit the differences."""
         fresh = self._pages
         self._forget_pages(now)
         self._slot.release()
@@ -456,7 +479,7 @@ class ListWatch(Generic[T]):
             self._outputs.append(Synced())
 
     def _merge(self, fresh: Mapping[str, T], before: Iterable[str]) -> None:
-        """Turn a list into differences; the vanished go first, so that they free what they held."""
+        """Apply a list's objects to `store`. Deletions are emitted first, so that handlers free their resources."""
         for key in before:
             if key not in fresh:
                 self._delete(key)
@@ -464,8 +487,10 @@ class ListWatch(Generic[T]):
             self._upsert(key, obj)
 
     def _forget_pages(self, now: float) -> None:
-        """The next list begins with its first page. After a failure that may pass it goes on where it was: a large list would
-        never end on a server that fails now and then."""
+        """Discard the pages received so far, so that the next list starts from the beginning.
+
+        A single transient failure must not do this, or a large list would never complete on an unreliable server.
+        """
         self._pages = {}
         self._next_limit, self._asked_for = self._limit, 0
         self._page_failures = 0
@@ -486,7 +511,7 @@ class ListWatch(Generic[T]):
             self._outputs.append(Deleted(gone))
 
     def _is_outdated(self, metadata: Identity) -> bool:
-        """Whether `end_part` has brought a later state than this event's."""
+        """Whether a watch event is older than the cached object, which a partial list may have updated."""
         known = self._store.get(metadata.key)
         return known is not None and _is_before(metadata.resource_version, known.metadata.resource_version)
 
@@ -539,21 +564,21 @@ class ListWatch(Generic[T]):
             self._retry(error, now)
 
     def _garbage(self, what: str, now: float) -> None:
-        """A line that is no event."""
+        """Close the watch after a malformed event, and schedule a retry."""
         self._close()
         self._failed_at_version(now)
         self._retry(f"watch: {what}", now)
 
     def _failed_at_version(self, now: float) -> None:
-        """A watch from this version failed: resume there once more; after the second time, list."""
+        """Record a failed request at the current resourceVersion. A second one at the same version forces a list."""
         if self._stuck_at == self._version:
             self._outages.handle(Event.VERSION_REJECTED, now)
         self._stuck_at = self._version
 
     def _relist(self, error: str, now: float) -> None:
-        """The version is too old: list, with ever longer pauses when that alone does not help.
+        """Schedule a new list after a 410 Gone, with backoff if the 410 repeats.
 
-        The watches of all clients end so at once, and their lists must not come at once.
+        The watches of all clients expire at the same time, so their lists are delayed randomly.
         """
         self._outages.handle(Event.VERSION_REJECTED, now)
         if self._expired:

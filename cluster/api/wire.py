@@ -1,6 +1,6 @@
-"""JSON of the Kubernetes API to Structs: list pages, watch events, v1.Status.
+"""Decodes the Kubernetes API's JSON into Structs: list pages, watch events and v1.Status. Pure.
 
-Pure, and bounded in what it repeats of its input.
+Error messages quote only a limited amount of the input.
 """
 
 from __future__ import annotations
@@ -25,23 +25,23 @@ class KubeObject(Protocol):
 
 
 class Identity(Protocol):
-    """What a watch reads of an object's metadata."""
+    """The metadata fields that a watch needs from each object."""
 
     @property
     def key(self) -> str:
-        """`namespace/name`."""
+        """The object's `namespace/name`."""
 
     @property
     def uid(self) -> str:
-        """Differs for a new object of the same name."""
+        """The object's UID, which changes when it is recreated under the same name."""
 
     @property
     def resource_version(self) -> str:
-        """Differs after each write."""
+        """The object's resourceVersion, which changes with each write."""
 
 
 class Watchable(Protocol):
-    """Anything that a watch can keep, also with less than a whole `ObjectMeta`."""
+    """An object that a watch can cache. Its metadata needs only a key, a UID and a resourceVersion."""
 
     @property
     def metadata(self) -> Identity:
@@ -50,19 +50,27 @@ class Watchable(Protocol):
 
 T = TypeVar("T")
 Read: TypeAlias = Callable[[msgspec.Raw], T | None]
-"""Decodes an object, or returns None for one that is not to be held. It may raise what msgspec raises."""
+"""Decodes an object, or returns None if it should not be cached. It may raise msgspec's errors."""
 
 MAX_OBJECT_BYTES = 16 * 2**20
-"""The largest object as JSON. The API server sends etcd at most 2 MiB, and its JSON has up to six bytes for one, as for "<".
-With a lower value, one object could stop a list or a watch."""
-# A million objects at 250 a page: a list that goes on longer never ends.
+"""The size limit for one object as JSON. With a lower value, one object could block a list or a watch.
+
+The API server stores at most 2 MiB in etcd, and JSON escapes can expand one byte, such as "<", to six.
+"""
+# A list with more pages is treated as endless. At 250 objects a page, this allows a million objects.
 MAX_PAGES = 4000
 _BYTES_A_TURN = 128 * 2**10
-"""Of a page, decoded between two turns of the event loop. With much more, a speaker would miss its heartbeats."""
+"""How many bytes of a list page are decoded before yielding to the event loop.
+
+With much more, a speaker would miss its heartbeats.
+"""
 _MAX_TEXT = 500
 _UNDECODABLE = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
 _MANAGED_FIELDS = re.compile(rb'"managedFields":\s*\[(?:[^\]"]++|"(?:[^"\\]++|\\.)*+")*+\]')
-"""The only part of a built-in object that its writer can nest deeper than Python decodes. It has no array inside."""
+"""Matches `managedFields`, the only part of a built-in object that can exceed Python's recursion limit.
+
+The pattern relies on the field containing no nested array.
+"""
 
 
 class Skipped(msgspec.Struct, frozen=True):
@@ -127,7 +135,7 @@ def decoded(data: bytes | msgspec.Raw, model: type[T], what: str) -> T:
 
 
 def decoded_by(decoder: msgspec.json.Decoder[T], data: bytes | msgspec.Raw, what: str) -> T:
-    """The same with a decoder made before, which saves half the time on small values."""
+    """Decode JSON with an existing decoder, which halves the time for small values. Raises BadResponseError."""
     try:
         return _at_any_depth(decoder.decode, data)
     except _UNDECODABLE as error:
@@ -142,7 +150,10 @@ def _at_any_depth(decode: Callable[[msgspec.Raw], T], data: bytes | msgspec.Raw)
 
 
 def _without_managed_fields(data: bytes) -> Iterator[bytes]:
-    """The JSON in pieces, one for each object. If it is sent back, the empty list leaves the stored one as it is."""
+    """Yield the JSON with every `managedFields` list emptied, in one piece for each object.
+
+    If such an object is written back, the API server keeps its stored managedFields.
+    """
     start = 0
     for found in _MANAGED_FIELDS.finditer(data):
         yield data[start : found.start()] + b'"managedFields":[]'
@@ -151,7 +162,7 @@ def _without_managed_fields(data: bytes) -> Iterator[bytes]:
 
 
 def read_or_skip(read: Read[T], raw: msgspec.Raw) -> T | Skipped | None:
-    """What `read` makes of an object, or why it failed."""
+    """Decode an object with `read`, or return a `Skipped` with the error if that fails."""
     try:
         return _at_any_depth(read, raw)
     except _UNDECODABLE as error:
@@ -169,7 +180,7 @@ def decode_page(data: bytes, item: type[T], what: str) -> Page[T]:
 
 
 def decode_in_turns(data: bytes, read: Read[T], what: str) -> Iterator[Page[T] | None]:
-    """As `decode_page`. Yields None wherever other work should get a turn, and the page last."""
+    """Decode a list page in steps. Yields None whenever the caller should let other tasks run, and the page last."""
     try:
         page = _LIST.decode(data)
     except _UNDECODABLE:
@@ -189,18 +200,18 @@ def decode_in_turns(data: bytes, read: Read[T], what: str) -> Iterator[Page[T] |
             skipped.append(found)
         elif found is not None:
             items.append(found)
-    # As many as fill half of a page, since the next ones may be larger.
+    # Size the next page to fill half of the byte limit, because its objects may be larger.
     fitting = max(1, len(page.items) * MAX_OBJECT_BYTES // (2 * len(data))) if page.items else 0
     yield Page(items, page.metadata.resource_version, page.metadata.continue_, tuple(skipped), fitting)
 
 
 def next_limit(page: Page[T], limit: int) -> int:
-    """How many objects to ask for after this page, where `limit` are wanted."""
+    """Return the size of the next page: `limit`, or less if this page's objects were large."""
     return min(limit, page.next_limit or limit)
 
 
 def decode_status(data: bytes) -> tuple[str, str]:
-    """Reason and message of a v1.Status; of anything else, no reason and the beginning of the text."""
+    """Return the reason and message of a v1.Status. For any other body, return "" and the start of its text."""
     try:
         status = msgspec.json.decode(data, type=Status)
     except _UNDECODABLE:
@@ -214,7 +225,7 @@ WATCH_EVENT = msgspec.json.Decoder(WatchEvent)
 
 
 def metadata_of(raw: msgspec.Raw) -> ObjectMeta | None:
-    """Name, namespace, uid and version of an object of which nothing else need make sense."""
+    """Decode only an object's name, namespace, UID and resourceVersion. Returns None if even that fails."""
     try:
         found = _at_any_depth(_NAMED.decode, raw).metadata
     except _UNDECODABLE:
@@ -223,7 +234,7 @@ def metadata_of(raw: msgspec.Raw) -> ObjectMeta | None:
 
 
 def name_of(raw: msgspec.Raw) -> str:
-    """What to call an object that did not decode."""
+    """Return the name of an undecodable object, for error messages."""
     metadata = metadata_of(raw)
     return one_line(metadata.key) if metadata and metadata.name else "object without a name"
 
