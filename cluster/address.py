@@ -24,7 +24,7 @@ def parsed(text: str) -> Address | None:
 
 
 def lenient_address(text: str) -> Address | None:
-    """`parsed` with leading zeros allowed, as the API server and kube-proxy read a Service's addresses."""
+    """Parse an IP address with leading zeros allowed, as the API server and kube-proxy do for Services."""
     return parsed(_LEADING_ZEROS.sub("", text))
 
 

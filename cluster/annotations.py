@@ -28,7 +28,7 @@ class Key(NamedTuple):
     parser: Parser | None
     """Validates an optional annotation, whose bad value is ignored with a warning."""
     by_controller: bool
-    """Whether the controller writes it, so that users cannot misspell it."""
+    """Whether the controller writes this annotation, in which case no check for misspellings is needed."""
 
 
 KEYS: Final[dict[str, Key]] = {}
@@ -105,7 +105,7 @@ EXCLUDE_LABEL: Final = declare(
 
 
 def ignored(error: ConfigError | str) -> str:
-    """The line for a bad value of an optional annotation, which never makes its object invalid."""
+    """Format the warning for an invalid value of an optional annotation. The object itself stays valid."""
     return f"{error}; the annotation is ignored"
 
 
@@ -120,7 +120,7 @@ def bad_values(kind: str, annotations: Mapping[str, str]) -> Iterator[str]:
 
 
 def is_on(annotations: Mapping[str, str], key: str, last_good: bool = False) -> bool:
-    """Whether `flag` is true. A bad value counts as `last_good`."""
+    """Whether a boolean annotation is "true". Returns `last_good` if its value is invalid."""
     try:
         return bool(flag(annotations, key))
     except ConfigError:
@@ -128,12 +128,15 @@ def is_on(annotations: Mapping[str, str], key: str, last_good: bool = False) -> 
 
 
 def reserved_addresses(service: Service) -> tuple[Address, ...]:
-    """The addresses in RESERVED."""
+    """Return the addresses in the Service's annotation `vipring.io/reserved-ips`."""
     return listed_addresses(service.metadata.annotations.get(RESERVED))
 
 
 def listed_addresses(text: str | None) -> tuple[Address, ...]:
-    """The addresses in one of the controller's annotations, one of a family at most; none if it holds anything else."""
+    """Parse the comma-separated addresses in an annotation that the controller writes.
+
+    The result is empty if the text is invalid, or has more than one address of an IP family.
+    """
     try:
         found = tuple(map(ip_address, text.split(","))) if text and "%" not in text else ()
     except ValueError:

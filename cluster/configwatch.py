@@ -1,4 +1,4 @@
-"""Watches all that configures vipring, and tells of each new Reading: the shell of `cluster.config.sources`."""
+"""Watches all objects that configure vipring, feeds them to `cluster.config.sources`, and reports changes."""
 
 from __future__ import annotations
 
@@ -26,22 +26,24 @@ T = TypeVar("T", bound=KubeObject)
 log = structlog.get_logger()
 
 GATHER_S: Final = 0.1
-"""So long a change of resources waits for those that the same `kubectl apply` brings."""
+"""The debounce time after a resource changes, so that all changes of one `kubectl apply` are read together."""
 STORED_S: Final = 3.0
-"""So long a start waits for the stored pools at most. If they come later, they count from then on."""
+"""How long startup waits for the saved copy of the last valid pools. A later copy is applied when it arrives."""
 CATCH_UP_S: Final = 8.0
-"""So long `caught_up` waits at most. A shorter time does not cover the pause of a watch before it lists again."""
+"""The timeout of `ConfigWatch.caught_up`. It must exceed the random delay before a watch lists again."""
 
 
 class ConfigWatch:
-    """`on_reading` is first called when all that decides was listed, and then for each difference.
+    """Watches the configuration, and calls `on_reading` after the initial lists and after each change.
 
-    A cluster without the CRDs, or with roles that do not know them, has no resources; it is asked again within 30 s. The other kinds
-    are watched once pools can be listed, Secrets once a peer names one, and Nodes once their labels decide about a conflict.
-    Only BGP needs these two, so nothing waits for a missing right to them. `on_trouble` is given the plural of the kind.
-    The stored last valid pools are watched only by a process that starts while the live ones are invalid.
-    `on_sources` is called after every change of `sources` or `complete`, also if the reading stays the same.
-    `on_every_node` is for speakers, which spread their lists of Nodes in a large cluster.
+    If the CRDs are missing or RBAC denies them, the cluster counts as having no resources, and is checked again within
+    30 s. The other kinds are watched once pools can be listed, Secrets once a BGP peer names one, and Nodes once their
+    labels decide a conflict. Only BGP needs Secrets and Nodes, so a missing permission for them blocks nothing. The
+    saved copy of the last valid pools is watched only by a process that starts while the live pools are invalid.
+
+    `on_trouble` receives the kind's plural name. `on_sources` is called after every change of `sources` or `complete`,
+    even if the configuration stays the same. Speakers set `on_every_node`, which staggers their lists of Nodes in a
+    large cluster.
     """
 
     def __init__(
@@ -74,7 +76,7 @@ class ConfigWatch:
         self._news = anyio.Event()
 
     def service(self, change: Change[Service]) -> None:
-        """To be told of all that the process's watch of Services finds."""
+        """Process a change of a Service. The caller must forward every change from its own watch of Services."""
         if isinstance(change, Synced):
             self._synced("services")
         elif self.sources.set_service(
@@ -83,7 +85,10 @@ class ConfigWatch:
             self._news.set()
 
     async def caught_up(self) -> None:
-        """The API server has answered: wait until interrupted watches run again, and `on_reading` knows what they found."""
+        """Wait until interrupted watches have resumed and their changes have reached `on_reading`.
+
+        Call it when the API server responds again. It waits for CATCH_UP_S at most.
+        """
         self._client.recovered()
         with anyio.move_on_after(CATCH_UP_S):
             while self._interrupted - self._absent or self._news.is_set():  # noqa: ASYNC110  (only after an outage)
@@ -142,13 +147,16 @@ class ConfigWatch:
         return self.sources.source() == "configmap" or (self.complete and self._has_stored())
 
     def _has_stored(self) -> bool:
-        """Whether the stored pools are known if they are needed, with the Services that tell whether they are outdated."""
+        """Whether the saved copy of the last valid pools is either not needed, or no longer awaited.
+
+        If it has pools, the Services must be listed too, because they show whether the copy is outdated.
+        """
         if not self.sources.needs_stored:
             return True
         return self._known(lastvalid.NAME) and (not self.sources.stored.pools or self._known("services"))
 
     async def _watch_stored(self) -> None:
-        """The process works without them, so a failure is no trouble with the API server."""
+        """Watch the ConfigMap with the last valid pools. It is optional, so failures do not reach `on_trouble`."""
 
         def go_on(error: str) -> None:
             if not self._known(lastvalid.NAME):

@@ -1,4 +1,4 @@
-"""What msgspec says of a field that does not fit its Struct, in words. Pure."""
+"""Rewrites msgspec's validation errors as messages for users. Pure."""
 
 from __future__ import annotations
 
@@ -23,7 +23,10 @@ _KINDS: Final = {
 
 
 def in_words(error: str, below: str = "") -> str:
-    """The error with the field first. `below` is the path of what was decoded, where that is not a whole object."""
+    """Rewrite a msgspec validation error as `field.path: problem`.
+
+    `below` is the path's prefix if only a part of an object was decoded.
+    """
     placed = _PLACED.fullmatch(error)
     assert placed is not None
     what, path = placed[1], ".".join(filter(None, (below, placed[2]))) or "the object"

@@ -17,7 +17,7 @@ def flags_of(words: Iterable[str], switches: Container[str] = ()) -> dict[str, s
     found: dict[str, str | None] = {}
     awaiting = ""
     for word in words:
-        # A key that begins with a dash must not be shown as an unknown flag.
+        # The value of --ml-secret-key may begin with a dash. It must not be taken for a flag and shown in messages.
         if word.startswith("-") and awaiting != _SECRET:
             name, equals, value = word.lstrip("-").partition("=")
             found[name] = value if equals else None
@@ -28,7 +28,7 @@ def flags_of(words: Iterable[str], switches: Container[str] = ()) -> dict[str, s
 
 
 def is_on(flags: Mapping[str, str | None], name: str, *, default: bool = False) -> bool:
-    """Whether a boolean flag is true. It is if it stands alone."""
+    """Whether a boolean flag is true. A flag without a value is true."""
     if name not in flags:
         return default
     return (value := flags[name]) is None or value.lower() in _TRUE

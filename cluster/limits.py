@@ -1,4 +1,4 @@
-"""The limits on one Service, and what it loses past each of them. docs/limits.md states them. Pure."""
+"""The size limits for one Service, and the consequence of exceeding each (docs/limits.md). Pure."""
 
 from __future__ import annotations
 
@@ -7,19 +7,31 @@ from typing import Final
 
 MAX_LABELS: Final = 256
 MAX_LABEL_TEXT: Final = 16_384
-"""Characters of all labels together. Selectors need every label, so higher values let one Service take more memory in every process."""
+"""The most characters in all labels of one Service.
+
+Selectors need every label, so a higher value lets one Service take more memory in every process.
+"""
 MAX_PORTS: Final = 100
-"""Held as objects, which take up to 500 bytes each in the controller. For more, a bitmap tells which ones clash."""
+"""The most ports of a Service that are kept as objects, which take up to 500 bytes each in the controller.
+
+With more ports, a bitmap is used to detect port conflicts.
+"""
 MAX_INGRESS: Final = 256
-"""Entries of a status. Ours have two at most, but k3s writes one for each node."""
+"""The most entries read from status.loadBalancer.ingress. vipring writes up to two, but k3s one for each node."""
 MAX_EXTERNAL_IPS: Final = 256
-"""Entries of spec.externalIPs, where some list every node. Only the controller holds them."""
+"""The most entries that the controller reads from spec.externalIPs, where some users list every node.
+
+Other processes do not keep this field.
+"""
 MAX_ENDPOINTS: Final = 5000
-"""A speaker reads all endpoints at each change of one, without a pause. With many more, it would miss its heartbeats."""
+"""The most endpoints of one Service that a speaker tracks individually.
+
+Each change processes all of them without yielding. With many more, the speaker would miss its heartbeats.
+"""
 
 
 class Limit(StrEnum):
-    """A limit that a Service is past. It keeps its address in every case."""
+    """A size limit that a Service exceeds. The Service keeps its address in every case."""
 
     LABELS = "labels"
     PORTS = "ports"
@@ -42,5 +54,5 @@ _WORDS: Final = {
 
 
 def past(limit: str) -> str:
-    """What a Service past this limit has, and what that costs it. A later version may name a limit that this one lacks."""
+    """Describe an exceeded limit and its consequence. An unknown limit from a newer release gets a generic text."""
     return next((words for known, words in _WORDS.items() if known == limit), f"too many {limit}")

@@ -1,6 +1,7 @@
-"""The ConfigMap in which the reporter publishes the addresses of marked Pods, and from which the speakers read them. Pure.
+"""The format of the ConfigMap in which the reporter lists the Pods that it has marked as not ready. Pure.
 
-Each key is a node's name, and its value is a `MarkedNode` in JSON. So speakers need no right on other namespaces' Pods.
+Each key is a node's name, and its value is a `MarkedNode` in JSON. Speakers read the Pods' addresses from it, so they
+need no permission for other namespaces' Pods.
 """
 
 from __future__ import annotations
@@ -10,11 +11,11 @@ from typing import Annotated, Final
 import msgspec
 
 NAME: Final = "vipring-marked-pods"
-"""The ConfigMap, in vipring's namespace."""
+"""The name of the ConfigMap with the addresses of dead nodes' Pods, in vipring's namespace."""
 MAX_ADDRESSES: Final = 1024
-"""Of one node. That is enough for 500 Pods with two addresses each."""
+"""The most Pod addresses published for one node. It is enough for 500 dual-stack Pods."""
 MAX_PORTS: Final = 64
-"""Of one address."""
+"""The most ports published for one address."""
 
 Port = Annotated[int, msgspec.Meta(ge=1, le=0xFFFF)]
 
@@ -31,16 +32,19 @@ class MarkedAddress(msgspec.Struct, frozen=True, rename="camel", omit_defaults=T
 
 
 class MarkedNode(msgspec.Struct, frozen=True):
-    """`boot` is the Node's `status.nodeInfo.bootID`. After another boot, other Pods may have these addresses."""
+    """The addresses of the Pods that the reporter has marked as not ready on one node.
+
+    `boot` is the Node's `status.nodeInfo.bootID`. After a reboot, other Pods may have these addresses.
+    """
 
     boot: str
     addresses: Annotated[tuple[MarkedAddress, ...], msgspec.Meta(max_length=MAX_ADDRESSES)]
 
     def text(self) -> str:
-        """The value in the ConfigMap."""
+        """Encode this entry as JSON, for the ConfigMap's data."""
         return msgspec.json.encode(self).decode()
 
     @classmethod
     def parse(cls, text: str) -> MarkedNode:
-        """The inverse of `text`. Raises msgspec.DecodeError, whose message names the field."""
+        """Decode an entry from JSON. Raises msgspec.DecodeError, whose message names the field."""
         return msgspec.json.decode(text, type=cls)

@@ -35,9 +35,9 @@ def _rename(name: str) -> str:
 
 
 class Object(msgspec.Struct, frozen=True, rename=_rename, omit_defaults=True, gc=False):
-    """Base of all Structs here: immutable, camelCase on the wire, defaults left out when encoded.
+    """The base of all Kubernetes Structs: immutable, camelCase in JSON, and encoded without default values.
 
-    None refers to what holds it, so the garbage collector has nothing to do here, and they are smaller without its 16 bytes.
+    They form no reference cycles, so garbage collector tracking is off, which saves 16 bytes each.
     """
 
 
@@ -118,12 +118,12 @@ class Service(Object, frozen=True):
     spec: ServiceSpec = ServiceSpec()
     status: ServiceStatus = ServiceStatus()
     past_limits: tuple[str, ...] = ()
-    """No field of the API: each `Limit` at which `slim_service` has cut it."""
+    """The size limits (`Limit`) at which `slim_service` has truncated this Service. It is not an API field."""
     port_bits: bytes = b""
-    """No field of the API: all its ports, where `slim_service` has cut `spec.ports` (portbits.py)."""
+    """A bitmap of all ports (portbits.py), if `slim_service` has truncated `spec.ports`. It is not an API field."""
 
     def is_of_class(self, lb_class: str) -> bool:
-        """Whether it is for the load balancer with this `--lb-class`. One without a class serves the Services without one."""
+        """Whether the Service's loadBalancerClass equals `lb_class`. An empty one matches Services without a class."""
         return self.spec.load_balancer_class == (lb_class or None)
 
 
@@ -165,11 +165,11 @@ class EndpointSlice(Object, frozen=True):
     endpoints: list[Endpoint] | None = None
     ports: tuple[EndpointPort, ...] | None = None
     folded: EndpointCounts | None = None
-    """No field of the API: what it had before `slim.folded` left only one endpoint of each kind."""
+    """The original endpoint counts, if `slim.folded` has merged equivalent endpoints. It is not an API field."""
 
     @property
     def counts(self) -> EndpointCounts:
-        """Its endpoints, as the API server has them."""
+        """The numbers of all and of ready endpoints in the original slice, before any were merged to save memory."""
         endpoints = self.endpoints or ()
         return self.folded or EndpointCounts(
             len(endpoints), sum(each.conditions.ready is not False for each in endpoints)
@@ -177,7 +177,7 @@ class EndpointSlice(Object, frozen=True):
 
     @property
     def size(self) -> int:
-        """What it adds towards its Service's limit of endpoints. An empty slice counts as one."""
+        """How many endpoints this slice counts towards its Service's limit. An empty slice counts as one."""
         return max(1, self.folded.total if self.folded else len(self.endpoints or ()))
 
     @property
@@ -237,7 +237,10 @@ class Node(Object, frozen=True):
 
     @property
     def silent(self) -> bool:
-        """Whether Kubernetes has heard nothing from it for some 40 s. The pods of such a machine stay Running for good."""
+        """Whether the Node's condition `Ready` is Unknown, as after about 40 s without a report from its kubelet.
+
+        The Pods of such a node stay in phase Running indefinitely.
+        """
         return any(each.type == "Ready" and each.status == "Unknown" for each in self.status.conditions)
 
     @property
@@ -247,13 +250,13 @@ class Node(Object, frozen=True):
 
 
 class Namespace(Object, frozen=True):
-    """A v1 Namespace: pools may be kept for those with certain labels."""
+    """A v1 Namespace. Address pools can be restricted to namespaces with certain labels."""
 
     metadata: ObjectMeta = ObjectMeta()
 
 
 class ConfigMap(Object, frozen=True):
-    """A v1 ConfigMap. What is no UTF-8 text, kubectl puts into `binaryData`."""
+    """A v1 ConfigMap. kubectl puts values that are not valid UTF-8 into `binaryData`."""
 
     metadata: ObjectMeta = ObjectMeta()
     data: dict[str, str] | None = None
@@ -286,17 +289,17 @@ class Container(Object, frozen=True):
 
     @property
     def flags(self) -> dict[str, str | None]:
-        """As `flags_of` reads them."""
+        """The flags in the container's `command` and `args`, by name without dashes."""
         return flags_of([*self.command, *self.args])
 
     @property
     def role(self) -> str:
-        """`speaker`, `controller` or `reporter` if that is its subcommand, as with vipring. Otherwise it is empty."""
+        """The container's vipring subcommand: `speaker`, `controller` or `reporter`. Empty if it has none of them."""
         roles = ("speaker", "controller", "reporter")
         return next((word for word in [*self.command, *self.args][:2] if word in roles), "")
 
     def variable(self, name: str) -> str:
-        """The literal value of a variable; empty if absent."""
+        """Return the literal value of an environment variable, or "" if it is absent."""
         return next((str(each.value) for each in self.env or () if each.name == name), "")
 
     def config_map(self, own_namespace: str) -> tuple[str, str]:

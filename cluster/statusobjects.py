@@ -1,4 +1,4 @@
-"""Keeps objects that only report, such as ServiceL2Status, equal to what a process wants them to say."""
+"""Reconciles status-only objects, such as ServiceL2Status, with the state that a process wants to report."""
 
 from __future__ import annotations
 
@@ -25,14 +25,20 @@ from cluster.objects import ObjectMeta
 log = structlog.get_logger()
 
 PAUSE_S: Final = 0.1
-"""Between two objects: the speakers of a large cluster all write at once after a start."""
+"""The pause between writes of two status objects, because all speakers write at once after a start."""
 AGAIN_S: Final = 5.0
-"""Between two repairs at least of what somebody else deleted or changed. Both sides of a cut network want the same object."""
+"""The minimum interval between repairs of status objects that another writer has changed or deleted.
+
+During a network partition, speakers on both sides compete for the same object.
+"""
 _TIME: Final = "lastTransitionTime"
 
 
 def status_patch(wanted: msgspec.Struct, present: Mapping[str, Any]) -> dict[str, Any] | None:
-    """The merge patch that gives an object this status, None if it has it. A condition keeps its time while it stays true or false."""
+    """Return the merge patch from the status `present` to `wanted`, or None if they are equal.
+
+    A condition keeps its lastTransitionTime while its status is unchanged.
+    """
     status = msgspec.json.decode(msgspec.json.encode(wanted))
     since = {
         (each.get("type"), each.get("status")): each.get(_TIME) for each in present.get("conditions", ())
@@ -43,34 +49,35 @@ def status_patch(wanted: msgspec.Struct, present: Mapping[str, Any]) -> dict[str
 
 
 class Failures:
-    """What to do when a status could not be written: say so once, and wait longer each time."""
+    """Handles failed status writes: logs each error once, and computes the backoff."""
 
     def __init__(self, rng: random.Random) -> None:
         self._backoff = Backoff(rng)
         self._troubles = ErrorLogFilter()
 
     def failed(self, kind: Kind, error: ClusterError) -> float:
-        """Seconds until the next attempt."""
+        """Log a failed write unless the error is a repeat, and return the seconds until the next attempt."""
         if self._troubles.is_new(kind.plural, str(error), time.monotonic()):
             log.warning("statusNotWritten", kind=kind.name, error=str(error))
         return self._backoff.next_delay(error.wait_s)
 
     def over(self) -> None:
-        """A write has succeeded."""
+        """Reset the backoff after a successful write."""
         self._backoff.reset()
 
 
 class Report(NamedTuple):
-    """What one object is to say, and its labels beside those of its writer."""
+    """The desired status of one object, and its labels in addition to those that identify the writer."""
 
     status: msgspec.Struct
     labels: tuple[tuple[str, str], ...] = ()
 
 
 class StatusObjects:
-    """The objects of one kind that carry a writer's `labels`. It asks nothing of the API server before the first `want`.
+    """Reconciles the status objects of one kind whose `labels` identify this process as their writer.
 
-    An object of another writer that has a wanted name is replaced. `pod` gives the owner, with which Kubernetes deletes the objects.
+    It sends no request before the first `want`. Another writer's object with a desired name is replaced. `pod` returns
+    the Pod for the ownerReference, so that Kubernetes deletes the objects with that Pod.
     """
 
     def __init__(
@@ -98,12 +105,12 @@ class StatusObjects:
         self._wanted: Mapping[str, Report] = {}
         self._due: dict[str, None] = {}
         self._seen: set[str] = set()
-        """Names of which the watch has told since the last repair."""
+        """The names of the objects to check in the next repair pass, after a watch event or a write conflict."""
         self._repairs = Batches(AGAIN_S)
         self._news = anyio.Event()
 
     def want(self, reports: Mapping[str, Report]) -> None:
-        """These objects are to be there, by name, and no others."""
+        """Set the desired status objects, by name. All other objects of this writer will be deleted."""
         before, self._wanted = self._wanted, reports
         self._due.update(
             (name, None) for name in (*reports, *before) if reports.get(name) != before.get(name)
@@ -142,7 +149,7 @@ class StatusObjects:
             self._news.set()
 
     async def _next(self) -> float:
-        """Look at one name; seconds to wait after it."""
+        """Reconcile the next queued object, and return the seconds to wait afterwards."""
         if not self._may_write():
             return PAUSE_S
         name = next(iter(self._due))
@@ -166,7 +173,8 @@ class StatusObjects:
         if patch is None:
             return False
         if not present.status:
-            # The first status names the node for good, and another node may have replaced the object meanwhile.
+            # The node in a status is immutable once written. Make the first write conditional, because another node may
+            # have recreated the object.
             patch["metadata"] = {"resourceVersion": present.metadata.resource_version}
         try:
             await self._client.patch(f"{self._path}/{name}/status", patch, msgspec.Raw)

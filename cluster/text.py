@@ -1,4 +1,4 @@
-"""Users' text in lines that people and programs read: it can neither end a line nor make it endless."""
+"""Escapes and truncates user-supplied text, so that it is safe in log lines and messages."""
 
 from __future__ import annotations
 
@@ -6,22 +6,24 @@ from collections.abc import Iterable
 from typing import Final
 
 SHOWN: Final = 200
-"""Characters of a user's text that are shown; more than any name in Kubernetes has, but for a few annotations."""
+"""The most characters of user-supplied text that a message shows.
+
+It is enough for the usual Kubernetes names, though not for every annotation.
+"""
 NAMED: Final = 3
-"""Names that a sentence gives; of the others only the number is told."""
+"""The most names that a message lists. The rest are summarized as "and N more"."""
 
 
 def shown(text: str, most: int = SHOWN, *, only_ascii: bool = False) -> str:
-    """The text for a message, as it is where it is harmless.
+    """Escape and truncate user-supplied text for a message.
 
-    What could end the line, move the cursor or hide (control characters, line separators, marks of direction, zero-width
-    and other invisible characters) is escaped as in Python's source; with `only_ascii` every other character too, for
-    values in which a dash or a letter from elsewhere only looks right. Of a longer text the first `most` characters are
-    shown, and how many there are.
+    Control characters, line separators, direction marks and other invisible characters are escaped as in Python
+    source. `only_ascii` escapes all non-ASCII characters too, which exposes look-alike dashes and letters. A longer
+    text is cut to `most` characters, followed by its full length.
     """
     if len(text) <= most and text.isascii() and text.isprintable():
         return text
-    # Only what people can see is printable; ascii also escapes what is no text at all (lone surrogates).
+    # `isprintable` is false for invisible characters. `ascii` can escape lone surrogates too.
     seen = "".join(
         char if char.isprintable() and (char.isascii() or not only_ascii) else ascii(char)[1:-1]
         for char in text[:most]
@@ -30,19 +32,22 @@ def shown(text: str, most: int = SHOWN, *, only_ascii: bool = False) -> str:
 
 
 def quoted(text: str, most: int = SHOWN, *, only_ascii: bool = False) -> str:
-    """`shown` in quotes, for a value that is not what it should be, with what nobody sees there: a blank at an end."""
+    """Escape and quote an invalid value for a message, with a note if it has a leading or trailing space."""
     return f'"{shown(text, most, only_ascii=only_ascii)}"{unseen(text) if text.isprintable() else ""}'
 
 
 def unseen(text: str) -> str:
-    """What makes a text another one than people see, in brackets after a blank; empty where all is seen. No word of the text."""
+    """Return a note in parentheses if the text has surrounding spaces or invisible characters, else "".
+
+    The note begins with a space, and never quotes the text.
+    """
     if text != text.strip(" "):
         return " (with a blank at its end)" if text[-1:] == " " else " (with a blank before it)"
     return "" if text.isprintable() else " (with a line break or an invisible character in it)"
 
 
 def few(texts: Iterable[str]) -> str:
-    """The first three texts, as `shown`, and how many more there are."""
+    """Join the first three texts, escaped for a message, and append how many more there are."""
     every = list(texts)
     more = f" and {len(every) - NAMED} more" if len(every) > NAMED else ""
     return ", ".join(map(shown, every[:NAMED])) + more

@@ -12,15 +12,15 @@ from typing import Final, NamedTuple
 import yaml
 
 MAX_DEPTH: Final = 500
-"""Levels of a document. The parser in C recurses for each, and beyond some 20,000 the process crashes."""
+"""The deepest nesting of a YAML document. The C parser recurses, and crashes beyond about 20,000 levels."""
 MAX_ALIASED_VALUES: Final = 200_000
-"""Keys, scalars, lists and mappings that all aliases of a text may stand for. Its documents count together."""
+"""The most keys, scalars, lists and mappings that YAML aliases may expand to, over all documents of a text."""
 MAX_ALIASED_CHARACTERS: Final = 4_000_000
-"""The same for the characters of keys and scalars."""
+"""The most characters of keys and scalars that YAML aliases may expand to, over all documents of a text."""
 
 
 class BoundError(yaml.MarkedYAMLError):
-    """The text is beyond a bound. `problem` says which, without quoting the text."""
+    """A YAML text exceeds a size or depth limit. `problem` names the limit without quoting the text."""
 
     def __init__(self, event: yaml.Event | yaml.Node, problem: str) -> None:
         line = event.start_mark.line if event.start_mark else 0
@@ -34,7 +34,7 @@ class _Size(NamedTuple):
 
 
 class _Open(NamedTuple):
-    """A list or mapping that has begun, with the counts before it."""
+    """A YAML list or mapping that is still being parsed, with the running totals at its start."""
 
     anchor: str | None
     values: int
@@ -44,7 +44,10 @@ class _Open(NamedTuple):
 def bounded(
     events: Iterable[yaml.Event], *, max_depth: int = MAX_DEPTH, max_values: int | None = None
 ) -> Iterator[yaml.Event]:
-    """The same events. Raises BoundError at the first one beyond a bound; `max_values` is for written and aliased values together."""
+    """Pass YAML parser events through, and raise BoundError at the first one that exceeds a limit.
+
+    `max_values` limits the number of values with all aliases expanded.
+    """
     meter = _Meter()
     for event in events:
         if meter.count(event) > max_depth:
@@ -60,13 +63,13 @@ class _Meter:
     def __init__(self) -> None:
         self.values = self._characters = self._aliased_values = self._aliased_characters = 0
         self._anchors: dict[str, _Size | None] = {}
-        """None while the anchor's list or mapping is open."""
+        """The expanded size of each YAML anchor, or None while its list or mapping is still being parsed."""
         self._open: list[_Open] = []
         self._deepest = [0]
         """The deepest level so far: in the text, and in each open list or mapping."""
 
     def count(self, event: yaml.Event) -> int:
-        """Take in one event; the level that it reaches."""
+        """Add one parser event to the totals, and return the nesting depth that it reaches."""
         level = len(self._open)
         if isinstance(event, yaml.ScalarEvent):
             self.values += 1
@@ -93,7 +96,7 @@ class _Meter:
         return level
 
     def _follow(self, alias: yaml.AliasEvent) -> int:
-        """Count what an alias stands for; its levels. One without an anchor is the loader's to refuse."""
+        """Add an alias's expansion to the totals, and return its depth. The loader rejects undefined aliases later."""
         size = self._anchors.get(alias.anchor or "", _Size(0, 0, 0))
         if size is None:
             raise BoundError(alias, "an alias must not stand inside its own anchor")

@@ -1,4 +1,4 @@
-"""What is wrong with a YAML text, in words that never quote it: it may hold a password that lacks its quotes. Pure."""
+"""Describes YAML errors without quoting the input, which may contain a password. Pure."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import yaml
 from cluster.yamlbounds import MAX_DEPTH, BoundError
 
 _NO_TEXT: Final = re.compile(r"[^\t\n\r -~\x85\xa0-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
-"""What YAML 1.1 takes for no character of a text (section 5.1)."""
+"""Matches the characters that YAML 1.1 forbids in a stream (section 5.1)."""
 PLAIN_KEY: Final = "a key must be plain text"
 NEEDS_QUOTES: Final = {
     "!": "a value that begins with ! is read as a tag: it needs quotes",
@@ -19,7 +19,7 @@ NEEDS_QUOTES: Final = {
 
 
 def yaml_problem(error: yaml.YAMLError | UnicodeError, text: str) -> tuple[int | None, str]:
-    """The line of a mistake, from 1, where it is known, and what is wrong, without quoting the text."""
+    """Return a YAML error's 1-based line number, if known, and a description that does not quote the input."""
     if isinstance(error, yaml.reader.ReaderError):
         line = _NO_TEXT.split(text, maxsplit=1)[0].count("\n") + 1
         return line, "is not YAML: holds a control character, or one that is no character at all"
@@ -30,7 +30,7 @@ def yaml_problem(error: yaml.YAMLError | UnicodeError, text: str) -> tuple[int |
     if isinstance(error, BoundError):
         return line, problem
     if "nesting depth" in problem:
-        # Newer parsers in C have a higher bound of their own, and reach it first while they read ahead.
+        # Newer C parsers have their own depth limit. It is above MAX_DEPTH, but their lookahead reaches it first.
         problem = f"nested deeper than {MAX_DEPTH} levels"
     elif "unhashable" in problem:
         problem = f"{PLAIN_KEY} (a template that was not filled in?)"
@@ -43,7 +43,7 @@ def yaml_problem(error: yaml.YAMLError | UnicodeError, text: str) -> tuple[int |
     elif problem.startswith("block sequence entries") and ": - " in _line(text, line):
         problem = "a list has to begin on a line of its own (is the text joined by > where | belongs?)"
     elif not hasattr(yaml, "CSafeLoader"):
-        # The parser in C says one of its fixed sentences; that in Python quotes the text.
+        # The C parser's messages are fixed, but the Python parser's quote the input and could leak a secret.
         problem = "wrong punctuation or indentation"
     elif error.context and error.context_mark is not None and error.context_mark.line != mark.line:
         problem += f" {error.context} that begins in line {error.context_mark.line + 1}"
@@ -56,7 +56,7 @@ def _indentation(text: str, line: int) -> str:
 
 
 def _unseen_near(text: str, line: int) -> str:
-    """Whether a line holds a character that only looks like a blank, as text from a web page does; the line before it counts too."""
+    """Return a note if this line or the previous one has an invisible character, as pasted from a web page."""
     for number in (line, line - 1):
         if any(char != "\t" and not char.isprintable() for char in _line(text, number).rstrip("\r")):
             return f"; line {number} holds an invisible character that is no blank"

@@ -13,12 +13,12 @@ from cluster.yamlbounds import BoundError, bounded
 
 _LOADER: Final[type[yaml.SafeLoader]] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _WITH_COLONS: Final = ("tag:yaml.org,2002:str", re.compile(r"[-+]?[0-9][0-9_]*(?::[0-9]+)+(?:\.[0-9_]*)?$"))
-"""The community 64512:50 is text for kubectl, and would be a number of base 60 for PyYAML."""
+"""Resolves scalars like the BGP community 64512:50 as strings, as kubectl does, and not as base-60 numbers."""
 _TEXTS: Final = ("tag:yaml.org,2002:timestamp", "tag:yaml.org,2002:value")
 
 
 class _Values:
-    """What both parsers make of values. Kubernetes has no date type: a timestamp without quotes is text, and so is `=`."""
+    """A mixin that makes both YAML loaders read scalars like Kubernetes: unquoted timestamps and `=` are strings."""
 
     yaml_implicit_resolvers: ClassVar = {
         first: [rule for rule in (_WITH_COLONS, *rules) if rule[0] not in _TEXTS]
@@ -26,9 +26,12 @@ class _Values:
     }
 
     def construct_object(self, node: yaml.Node, deep: bool = False) -> object:
-        """The value of a node. PyYAML raises whatever comes for a value that does not fit its tag, as in `!!bool x`."""
+        """Construct a node's value, and raise a YAMLError if it does not fit its tag, as in `!!bool x`.
+
+        PyYAML itself raises various built-in exceptions in that case.
+        """
         try:
-            return super().construct_object(node, deep)  # type: ignore[misc]  # that of the parser beside it
+            return super().construct_object(node, deep)  # type: ignore[misc]  # defined by the loader class
         except (ValueError, LookupError, AttributeError, TypeError):
             if node.tag == "tag:yaml.org,2002:int" and len(node.value) > (
                 most := sys.int_info.default_max_str_digits
@@ -42,10 +45,9 @@ class _Values:
 
 
 class FileLoader(_Values, _LOADER):  # type: ignore[misc, valid-type]  # whichever PyYAML was built with
-    """Raises yaml.YAMLError for every text that it cannot read, or that is beyond the bounds of `cluster.yamlbounds`.
+    """A YAML loader that raises yaml.YAMLError for any invalid input, and enforces `cluster.yamlbounds`.
 
-    `cluster.yamlerrors.yaml_problem` says what is wrong without quoting the text; the error itself may quote it, and that may be
-    a token.
+    The error may quote the input, which could leak a token. `cluster.yamlerrors.yaml_problem` gives a safe message.
     """
 
     def __init__(self, stream: str | bytes) -> None:
@@ -54,7 +56,7 @@ class FileLoader(_Values, _LOADER):  # type: ignore[misc, valid-type]  # whichev
 
 
 class _SlowLoader(_Values, yaml.SafeLoader):
-    """The same by the parser in Python."""
+    """A variant of `FileLoader` that uses PyYAML's pure-Python parser."""
 
     def __init__(self, stream: str | bytes) -> None:
         _check_bounds(stream, yaml.SafeLoader)
@@ -62,7 +64,7 @@ class _SlowLoader(_Values, yaml.SafeLoader):
 
 
 class FileDumper(yaml.SafeDumper):
-    """Also quotes the texts that PyYAML reads as texts and kubectl does not: `y`, `08`, `0o17`, `1e3`."""
+    """A YAML dumper that also quotes strings that kubectl would read as other types: `y`, `08`, `0o17`, `1e3`."""
 
 
 FileDumper.add_implicit_resolver(
@@ -73,9 +75,10 @@ FileDumper.add_implicit_resolver(
 
 
 def first_document(data: bytes) -> object:
-    """The first document of a small file. Raises what FileLoader raises.
+    """Parse the first YAML document of a small file. Raises yaml.YAMLError.
 
-    The parser in C refuses an empty value before a comma, as in `{proxy-url:, server: x}`, which kubectl takes; that in Python reads it.
+    kubectl accepts an empty value before a comma, as in `{proxy-url:, server: x}`. PyYAML's C parser rejects that, so
+    the Python parser is the fallback.
     """
     try:
         return next(yaml.load_all(data, Loader=FileLoader), None)
