@@ -20,7 +20,11 @@ class _Collector(Collector):
     @override
     def collect(self) -> Iterator[Metric]:
         core = self._core
-        marked = GaugeMetricFamily("vipring_reporter_marked_pods", "Pods that have a mark.", labels=["node"])
+        marked = GaugeMetricFamily(
+            "vipring_reporter_marked_pods",
+            "Pods that a reporter has marked as not ready because their node is dead.",
+            labels=["node"],
+        )
         for node, pods in core.view.marked.items():
             marked.add_metric([node], len(pods))
         writes = CounterMetricFamily(
@@ -31,14 +35,22 @@ class _Collector(Collector):
         for labels, count in core.write_counts.items():
             writes.add_metric(labels, count)
         obstacle = GaugeMetricFamily(
-            "vipring_reporter_obstacle", "1 while this keeps the reporter from acting.", labels=["code"]
+            "vipring_reporter_obstacle",
+            "1 while the self-check with this code fails, so that the reporter could not fully handle a node failure.",
+            labels=["code"],
         )
         for code in Obstacle:
             obstacle.add_metric([code.value], int(code in core.obstacles.shown))
         yield from (marked, writes, obstacle)
-        yield CounterMetricFamily("vipring_reporter_reports", "Nodes found dead.", value=core.report_count)
         yield CounterMetricFamily(
-            "vipring_reporter_repeats", "Repeats of writes that had no answer yet.", value=core.repeat_count
+            "vipring_reporter_reports",
+            "Node failures that this reporter replica has detected.",
+            value=core.report_count,
+        )
+        yield CounterMetricFamily(
+            "vipring_reporter_repeats",
+            "Retries of API writes that had no response yet.",
+            value=core.repeat_count,
         )
 
 
