@@ -77,12 +77,12 @@ class SpeakerCollector(Collector):
         yield announced
         yield CounterMetricFamily(
             "vipring_owner_changes",
-            "Addresses for which the election has preferred another node.",
+            "Times that the elected owner of an address changed, as seen by this speaker.",
             value=self._state.owner_changes,
         )
         yield GaugeMetricFamily(
             "vipring_addresses_unowned",
-            "Addresses of Services that no node may announce, as every speaker sees it.",
+            "Addresses that no node is eligible to announce. Every speaker reports the cluster's total.",
             value=self._state.decider.unowned,
         )
         yield GaugeMetricFamily(
@@ -118,7 +118,7 @@ class SpeakerCollector(Collector):
         yield moves
         yield HistogramMetricFamily(
             "vipring_takeover_seconds",
-            "From a dead owner's last sign of life, as far as it is known here, to this node's announcement.",
+            "Failover time, from a dead owner's last known reply until this node announced the address.",
             buckets=journal.takeovers.buckets(),
             sum_value=journal.takeovers.sum,
         )
@@ -130,22 +130,22 @@ class SpeakerCollector(Collector):
         )
         yield CounterMetricFamily(
             "metallb_k8s_client_update_errors",
-            "Changes that could not be processed.",
+            "Changes of Kubernetes objects that could not be processed.",
             value=state.update_errors,
         )
         yield GaugeMetricFamily(
             "metallb_k8s_client_config_loaded_bool",
-            "1 if a configuration is in force.",
+            "1 if a configuration is active.",
             value=int(state.decider.config is not None),
         )
         yield GaugeMetricFamily(
             "metallb_k8s_client_config_stale_bool",
-            "1 if the current configuration was refused and an earlier one is in force.",
+            "1 if the latest configuration was rejected, wholly or in part. An earlier one may still be active.",
             value=int(state.config_error is not None),
         )
         yield GaugeMetricFamily(
             "vipring_api_connected",
-            "1 while every watch of the API server runs.",
+            "1 while no watch of the API server is failing.",
             value=int(not state.troubles.errors),
         )
 
@@ -155,7 +155,7 @@ class SpeakerCollector(Collector):
             "vipring_ring_enabled", "1 if this speaker takes part in the ring.", value=int(state.ring_enabled)
         )
         members = GaugeMetricFamily(
-            "vipring_members", "Members of the ring as seen from here.", labels=["state"]
+            "vipring_members", "Ring members known to this speaker, by state.", labels=["state"]
         )
         seen = (
             Counter(view.state for view in state.members().values())
@@ -167,7 +167,7 @@ class SpeakerCollector(Collector):
         yield members
         yield GaugeMetricFamily(
             "vipring_speakers_not_reached",
-            "Speakers that run and cannot be talked to from here: port 7946 is closed, or they hold another secret.",
+            "Running speakers that are unreachable: the ring's port (7946) is blocked, or their secret differs.",
             value=len(state.outsiders()),
         )
         events = CounterMetricFamily("vipring_membership_events", "Membership events.", labels=["event"])
@@ -175,10 +175,14 @@ class SpeakerCollector(Collector):
             events.add_metric([event], count)
         yield events
         yield CounterMetricFamily(
-            "vipring_ring_refutations", "Times this speaker had to refute its death.", value=state.refutations
+            "vipring_ring_refutations",
+            "Times that this speaker refuted a report that it was suspect or dead.",
+            value=state.refutations,
         )
         undecryptable = CounterMetricFamily(
-            "vipring_ring_undecryptable", "Packets of peers that hold another secret.", labels=["peer"]
+            "vipring_ring_undecryptable",
+            "Packets that could not be decrypted, because the peer uses a different secret.",
+            labels=["peer"],
         )
         for peer, count in state.complaints.totals.items():
             undecryptable.add_metric([peer], count)
@@ -191,7 +195,7 @@ class SpeakerCollector(Collector):
             return
         packets = CounterMetricFamily(
             "vipring_ring_packets",
-            "UDP packets of the ring, by their first message.",
+            "UDP packets of the ring, by the type of their first message.",
             labels=["direction", "type"],
         )
         traffic = CounterMetricFamily(
@@ -204,7 +208,9 @@ class SpeakerCollector(Collector):
                 traffic.add_metric(labels, seen.bytes)
         yield packets
         yield traffic
-        rejected = CounterMetricFamily("vipring_ring_rejected", "Input of peers refused.", labels=["reason"])
+        rejected = CounterMetricFamily(
+            "vipring_ring_rejected", "Packets and streams from peers that were rejected.", labels=["reason"]
+        )
         for reason, count in counters.rejected.items():
             rejected.add_metric([str(reason)], count)
         yield rejected
@@ -212,8 +218,12 @@ class SpeakerCollector(Collector):
 
     def _health(self, counters: Counters) -> Iterator[Metric]:
         for name, text, value in (
-            ("probes", "Members asked for a sign of life.", counters.probes),
-            ("probes_failed", "Probes that nobody answered.", counters.probes_failed),
+            ("probes", "SWIM liveness probes that this speaker started.", counters.probes),
+            (
+                "probes_failed",
+                "SWIM liveness probes that got no direct or indirect reply.",
+                counters.probes_failed,
+            ),
             ("suspicions", "Times a member became suspect.", counters.suspicions),
             (
                 "false_alarms",
@@ -221,16 +231,30 @@ class SpeakerCollector(Collector):
                 self._state.membership_events["memberAlive"],
             ),
             ("deaths", "Members declared dead.", counters.deaths),
-            ("doubts", "Members that did not answer the fast lane once.", counters.doubts),
-            ("verdicts", "Members that the fast lane declared dead.", counters.verdicts),
-            ("vetoes", "Doubts and accusations of the fast lane that evidence stopped.", counters.vetoes),
-            ("false_deaths", "Members declared dead that had not stopped.", counters.false_deaths),
-            ("send_errors", "UDP packets that the system refused to send.", counters.send_errors),
+            ("doubts", "Times that a monitored member began to miss heartbeats.", counters.doubts),
+            (
+                "verdicts",
+                "Members that this speaker declared dead after missed heartbeats.",
+                counters.verdicts,
+            ),
+            (
+                "vetoes",
+                "Suspected failures that were cancelled because the node answered, or the fault may be local.",
+                counters.vetoes,
+            ),
+            (
+                "false_deaths",
+                "False positives: members that were declared dead, and returned without a restart.",
+                counters.false_deaths,
+            ),
+            ("send_errors", "UDP packets that the kernel refused to send.", counters.send_errors),
             ("events_lost", "Membership events that the speaker was too slow to read.", counters.events_lost),
         ):
             yield CounterMetricFamily(f"vipring_ring_{name}", text, value=value)
         yield _histogram(
-            "vipring_ring_probe_rtt_seconds", "Round trips of directly answered probes.", counters.rtt
+            "vipring_ring_probe_rtt_seconds",
+            "Round-trip time of directly answered SWIM probes.",
+            counters.rtt,
         )
         yield _histogram("vipring_ring_loop_lag_seconds", "How late the ring's timers ran.", counters.lag)
         yield GaugeMetricFamily(

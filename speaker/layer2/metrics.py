@@ -20,7 +20,7 @@ def layer2_metrics(claims: Claims, facts: ResponderFacts, decider: DecisionView)
 def _claims(claims: Claims, facts: ResponderFacts, decider: DecisionView) -> Iterator[Metric]:
     states = GaugeMetricFamily(
         "vipring_claims",
-        "Claims of this node for addresses; idle: an address that it has no claim for.",
+        "Layer 2 addresses by this node's ownership state. The state idle means that it does not claim the address.",
         labels=["state"],
     )
     for word, count in claims.by_state(decider.elected_of(facts.version)).items():
@@ -28,12 +28,12 @@ def _claims(claims: Claims, facts: ResponderFacts, decider: DecisionView) -> Ite
     yield states
     yield CounterMetricFamily(
         "vipring_foreign_answers",
-        "Answers for addresses of this node by something that is no speaker, as often as they were told.",
+        "Reported address conflicts: a foreign host answered ARP or NDP for an address of this node.",
         value=claims.foreign_answers,
     )
     conflicts = GaugeMetricFamily(
         "vipring_address_conflict",
-        "Addresses of this node for which another machine answers now.",
+        "1 for each address of this node for which a foreign host currently answers ARP or NDP.",
         labels=["ip", "service"],
     )
     for address in claims.in_conflict():
@@ -43,7 +43,7 @@ def _claims(claims: Claims, facts: ResponderFacts, decider: DecisionView) -> Ite
     yield conflicts
     yield GaugeMetricFamily(
         "vipring_links_not_proven",
-        "Interfaces on which nobody is heard though somebody must be there, for IPv4 and IPv6 each.",
+        "Interfaces that fail the link check, because no expected neighbour replies. IPv4 and IPv6 count separately.",
         value=len(facts.missed(decider.has_address_in)),
     )
 
@@ -69,9 +69,11 @@ def _responder(facts: ResponderFacts, decider: DecisionView) -> Iterator[Metric]
     yield dropped
     yield CounterMetricFamily(
         "vipring_lease_expired",
-        "Times a responder fell silent for want of renewal.",
+        "Times that an ARP or NDP responder stopped answering, because its watchdog timer was not renewed.",
         value=facts.leases_expired,
     )
     yield CounterMetricFamily(
-        "vipring_responder_stalls", "Times a responder was not run.", value=facts.stalls
+        "vipring_responder_stalls",
+        "Times that an ARP or NDP responder process stalled, for example for lack of CPU time.",
+        value=facts.stalls,
     )
