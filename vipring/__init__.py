@@ -1,4 +1,4 @@
-"""vipring: the command line and the entry of both resident processes."""
+"""The vipring command line, and the entry points of speaker, controller and reporter."""
 
 import _vipring_aliases  # noqa: F401 - old import paths
 

@@ -1,7 +1,7 @@
 """Entry point of `vipring` and `kubectl vipring`.
 
-The resident processes are dispatched before typer and rich are imported: they never need them. `status` is dispatched
-before the other commands are, so that it answers within a second.
+Speaker, controller and reporter are dispatched without importing typer and rich, which they never need. `status` is
+dispatched without importing the other commands, so that it finishes within a second.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ def main() -> None:
 
         entry.leave_out_uvicorn_cli()
         sys.exit(getattr(entry, argv[0])(argv[1:]))
-    # Imports make no garbage, and looking for some takes a tenth of a short command's time.
+    # Imports create no garbage, yet garbage collection during them takes a tenth of a short command's run time.
     gc.disable()
     from vipring.group import command_first
 
@@ -40,13 +40,16 @@ def main() -> None:
     except OSError as error:
         if error.errno not in {errno.ENOSPC, errno.EPIPE}:
             raise
-        # What the buffer still holds cannot be written either.
+        # Redirect stdout to /dev/null, because flushing its buffer at exit would fail again.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         sys.exit(1 if error.errno == errno.EPIPE else f"vipring: cannot write: {error.strerror}")
 
 
 def complete() -> None:
-    """`kubectl_complete-vipring`, which kubectl runs with the words after `kubectl vipring`. The last one is unfinished."""
+    """Print shell completions, as the program `kubectl_complete-vipring`.
+
+    kubectl passes the arguments after `kubectl vipring`. The last one is the word to complete.
+    """
     words = ["vipring", *(sys.argv[1:] or [""])]
     os.environ.update(
         _VIPRING_COMPLETE="complete_bash", COMP_WORDS=shlex.join(words), COMP_CWORD=str(len(words) - 1)

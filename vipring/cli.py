@@ -1,4 +1,4 @@
-"""The command line of people: typer and rich. Resident processes never import this module."""
+"""The user-facing commands, built on typer and rich. The daemons never import this module."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ class Shell(StrEnum):
 @app.callback(invoke_without_command=True)
 def _root(
     invocation: typer.Context,
-    # These three are here for help and completion. `Group` passes them on to the command.
+    # The next three options are declared only for help and completion. `Group` passes them to the subcommand.
     kubeconfig: Kubeconfig = None,  # noqa: ARG001
     context: Context = None,  # noqa: ARG001
     namespace: Namespace = None,  # noqa: ARG001
@@ -324,7 +324,10 @@ def version(as_json: Json = False) -> None:
 
 
 def _in_the_lab(module: str, arguments: list[str]) -> int:
-    """Run a program of the lab, which the container image does not have."""
+    """Run `main` of a module of the local test cluster, and return its exit status.
+
+    The command fails with a message in the container image, which lacks the package `chaos`.
+    """
     try:
         main = importlib.import_module(module).main
     except ModuleNotFoundError as error:

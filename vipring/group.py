@@ -1,4 +1,4 @@
-"""kubectl's habits, for all commands at once: -h, -o, flags before the command, and a help page in sections."""
+"""Gives all commands kubectl's conventions: -h, -o, flags before the command, and help in sections."""
 
 from __future__ import annotations
 
@@ -15,14 +15,15 @@ from cluster.text import quoted
 from vipring.terminal import FORMATS, fail, output_format
 
 _GLOBAL_FLAGS: Final = ("--kubeconfig", "--context", "--namespace", "-n", "--output", "-o")
-"""Each takes a value."""
+"""Flags that may precede the command's name. Each takes a value."""
 _WITHOUT_CLUSTER: Final = ("completion", "help", "version")
-"""These accept and ignore the flags that choose a cluster.
+"""Commands that accept and ignore the flags that select a cluster.
 
-So they work through an alias such as `vipring --context edge`."""
+This lets them work through a shell alias such as `vipring --context edge`.
+"""
 
 Completer = Callable[[Mapping[str, Any]], Iterable[str]]
-"""From the options that were typed so far to the possible values of a parameter."""
+"""A function that takes the options typed so far, and returns the completions for a parameter."""
 
 
 def command_first(words: Sequence[str]) -> list[str]:
@@ -50,7 +51,7 @@ def _choose_format(context: typer.Context, value: str | None) -> None:
 
 
 def _output_option() -> Any:
-    """typer builds an option only from a function's signature."""
+    """Build the -o option from a dummy command, because typer derives options only from signatures."""
     holder = typer.Typer(add_completion=False)
 
     @holder.command()
@@ -79,7 +80,7 @@ def _ignored(option: Any) -> Any:
 
 
 class _Candidate(NamedTuple):
-    """What typer reads of a completion."""
+    """A shell completion candidate, with the attributes that typer reads."""
 
     value: str
     help: None = None
@@ -108,13 +109,13 @@ class Group(TyperGroup):
             if "as_json" in names:
                 command.params.insert(names.index("as_json"), output)
         for parameter in (each for command in (self, *self.commands.values()) for each in command.params):
-            # An option is completed by its flag, and an argument by its name.
+            # Completers are keyed by an option's flag without dashes, or by an argument's name.
             if completer := completers.get(parameter.opts[0].lstrip("-")):
-                # The options are built already, so the method is replaced on the instance.
+                # typer has already built the parameters, so install the completer by patching each instance.
                 parameter.shell_complete = partial(_candidates, completer)  # type: ignore[method-assign,assignment]
 
     def completers(self) -> Mapping[str, Completer]:
-        """By long flag without its dashes, or by an argument's name."""
+        """Return the shell completers, keyed by long flag without dashes or by argument name."""
         return {}
 
     @override

@@ -9,22 +9,22 @@ from pathlib import Path
 from typing import Final
 
 FINDINGS: Final = "trouble.md"
-"""The page on which each finding's id is a heading."""
+"""The manual's troubleshooting page, which has a heading for each finding id."""
 _LINK: Final = re.compile(r"!?\[([^\]]*)\]\(([^)\s]+)\)")
 _HEADING_OR_CODE: Final = re.compile(r"^```.*?^```|^(#+) ([^\n]+)", re.MULTILINE | re.DOTALL)
 
 
 def pages() -> dict[str, Path]:
-    """The files by name, such as relay.md or internals/ring.md."""
+    """Return the manual's Markdown files, keyed by names such as relay.md or internals/ring.md."""
     package = Path(__file__).parent
     root = package / "docs" if (package / "docs").is_dir() else package.parent / "docs"
     return {path.relative_to(root).as_posix(): path for path in root.rglob("*.md")}
 
 
 def entry(topic: str) -> str | None:
-    """The text for a finding's id, for PAGE or for PAGE#SECTION. None if the manual has no such topic.
+    """Return the manual's text for a finding's id, PAGE or PAGE#SECTION, or None if there is none.
 
-    A page may be written with `docs/` and `.md`, as messages name it. Links become the commands that follow them.
+    PAGE may include `docs/` and `.md`, as in messages. Links to other pages become `vipring help` commands.
     """
     name, _, anchor = topic.removeprefix("docs/").partition("#")
     known = pages()
@@ -39,7 +39,7 @@ def _headings(text: str) -> Iterator[re.Match[str]]:
 
 
 def _section(text: str, anchor: str) -> str:
-    """From the heading with this anchor to the next one of its level. Without an anchor, the whole text."""
+    """Return the Markdown section with this anchor, with its subsections. An empty anchor selects all text."""
     if not anchor:
         return text
     headings = _headings(text)

@@ -1,4 +1,4 @@
-"""What the resident processes serve over HTTP (docs/http.md): the constants that server and clients share.
+"""Constants of the daemons' HTTP API (docs/http.md), shared by server and client.
 
 The server is `vipring.daemon.server`, and the client `vipring.kube.client`.
 """
@@ -14,7 +14,7 @@ STATUS: Final = "/status"
 JOURNAL: Final = "/journal"
 MEMBERS: Final = "/members"
 BRIEF: Final = "brief"
-"""`speaker.status.BRIEF`, which the controller must not have to import."""
+"""The name of the short view of /status. It is copied here so that the controller need not import `speaker.status`."""
 NOT_SHOWN: Final = "NotShown"
 """The `reason` of the v1.Status with which a process refuses to show /status."""
 

@@ -15,24 +15,27 @@ from rich.text import Text
 from cluster.text import few, shown
 
 FEW: Final = 3
-"""Names that a cell lists. The others are counted."""
+"""How many names an abbreviated list shows before "and N more"."""
 LISTED: Final = 8
-"""With more nodes, those with equal shares are named together."""
+"""Up to this many nodes, each node's traffic share is printed. Above it, nodes with equal shares are grouped."""
 _CELL: Final = 1000
-"""Characters of a cell at most: each row is padded to the widest."""
+"""The maximum characters in a table cell. Without a limit, one long cell would widen every row."""
 _SENTENCE: Final = 4000
-"""Characters of a line outside of tables at most."""
+"""The maximum characters in an output line outside tables."""
 _GAP: Final = 2
 
 
 @dataclass(slots=True)
 class Table:
-    """Rows of cells; the first one has the headers. rich's tables take half a millisecond a row, too long for a large cluster."""
+    """A plain text table whose first row has the headers.
+
+    It replaces rich's tables, whose half a millisecond per row is too slow for a large cluster.
+    """
 
     rows: list[Sequence[str | Text]] = field(default_factory=list)
 
     def add_row(self, *cells: str | Text) -> None:
-        """A row whose cells stay on its line, whatever users have written into them."""
+        """Append a row. Strings are escaped and truncated, so that user-supplied text cannot break the line."""
         self.rows.append([shown(cell, _CELL) if isinstance(cell, str) else cell for cell in cells])
 
 
@@ -45,7 +48,7 @@ def table(*headers: str) -> Table:
 
 
 def print_table(console: Console, rows: Table) -> None:
-    """Print a table as wide as it is: like kubectl's it overflows a narrow terminal rather than lose a column or a name."""
+    """Print a table at its full width. Like kubectl's, it overflows a narrow terminal instead of being cropped."""
     widths = [max(map(_width, column)) + _GAP for column in zip(*rows.rows, strict=True)]
     segments: list[Segment] = []
     for row in rows.rows:
@@ -62,7 +65,7 @@ def _width(cell: str | Text) -> int:
 
 
 def say(console: Console, text: str, style: str = "") -> None:
-    """A line as it is: never folded, brackets kept."""
+    """Print one line without wrapping it or interpreting rich's markup."""
     console.print(shown(text, _SENTENCE), style=style, highlight=False, markup=False, soft_wrap=True)
 
 
@@ -72,7 +75,7 @@ def footnote(console: Console, text: str) -> None:
 
 
 def conclude(console: Console, notes: Sequence[str], errors: Sequence[str]) -> None:
-    """The last lines of a command."""
+    """Print a command's closing notes in yellow, and then its errors in red."""
     for note in notes:
         say(console, f"note: {note}", "yellow")
     for error in errors:
@@ -93,22 +96,22 @@ def age(since: str, now: datetime) -> str:
 
 
 def more(count: int) -> str:
-    """The end of a list of which `count` entries are left out."""
+    """Return " and N more" for `count` omitted list entries, or "" if there are none."""
     return f" and {count} more" if count > 0 else ""
 
 
 def some(texts: Sequence[str], between: str) -> str:
-    """The first few texts, and how many more there are."""
+    """Join the first FEW texts with `between`, and append "and N more" for the rest."""
     return between.join(texts[:FEW]) + more(len(texts) - FEW)
 
 
 def share_texts(shares: Mapping[str, float]) -> list[str]:
-    """Each node with its share, such as `n1 12.5%`."""
+    """Format each node's share of new connections, such as `n1 12.5%`."""
     return [f"{node} {_percent(share)}" for node, share in sorted(shares.items())]
 
 
 def shares_line(shares: Mapping[str, float]) -> str:
-    """The shares of all nodes, short enough for one line."""
+    """Format the nodes' shares of new connections as one line. With many nodes, equal shares are grouped."""
     if len(shares) <= LISTED:
         return ", ".join(share_texts(shares)) or "no node"
     equal: dict[float, list[str]] = {}

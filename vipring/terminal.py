@@ -1,4 +1,4 @@
-"""What the commands of people share: options, and the ways to tell and to fail."""
+"""Options, output helpers and error handling that the user-facing commands share."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ class Document(Protocol):
 
 
 def escape_output() -> None:
-    """Let a terminal without UTF-8 show a name's escapes rather than a traceback."""
+    """Make stdout and stderr escape characters that they cannot encode, instead of raising an exception."""
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, TextIOWrapper):
             stream.reconfigure(errors="backslashreplace")
@@ -109,7 +109,10 @@ def duration_option(flag: str, text: str, *, least: float = 0) -> Any:
 
 
 def print_json(document: object, *, in_stream: bool = False) -> None:
-    """A document for scripts: JSON, or YAML after -o yaml. One of a stream is a single line, or begins with `---`."""
+    """Print a document as JSON, or as YAML after -o yaml.
+
+    With `in_stream`, JSON is a single line and YAML begins with `---`, so that more documents can follow.
+    """
     data = msgspec.json.encode(document)
     if output_format.get() == "yaml":
         import yaml
@@ -125,9 +128,10 @@ def print_json(document: object, *, in_stream: bool = False) -> None:
 def report(
     document: Document, show: Callable[[], None], *, as_json: bool, shown: Container[str] = ()
 ) -> None:
-    """Print the document, or what `show` makes of it with its remarks and errors. The exit status is 1 if it has errors.
+    """Print a command's result, and exit with status 1 if the document has errors.
 
-    `shown` are errors that `show` makes plain by itself.
+    Without `as_json`, this calls `show` and then prints the document's warnings and errors. Errors in `shown` are
+    skipped, because the output of `show` already covers them.
     """
     if as_json:
         print_json(document)
@@ -158,7 +162,7 @@ def progress_line() -> Iterator[Callable[[str], None]]:
 
 
 def tell(text: str) -> None:
-    """A line beside the output."""
+    """Print a message on standard error, prefixed with the program's name."""
     typer.echo(f"vipring: {text}", err=True)
 
 
@@ -169,7 +173,7 @@ def fail(text: str, status: int = 1) -> NoReturn:
 
 
 def service_key(text: str) -> str:
-    """NAMESPACE/NAME from what the user wrote; ends the command where it is no Service."""
+    """Normalise a Service argument to NAMESPACE/NAME. Exit with status 2 if it is malformed."""
     key = text if "/" in text else f"default/{text}"
     if key.count("/") != 1 or not all(key.split("/")):
         fail(f"{text!r} is not a Service; allowed: NAME or NAMESPACE/NAME, or svc/NAME", 2)
@@ -177,9 +181,10 @@ def service_key(text: str) -> str:
 
 
 def end_as_interrupted() -> None:
-    """Clean up however the command is ended, also when its terminal goes away (but for `nohup`).
+    """Treat SIGTERM and SIGHUP like Ctrl-C, so that cleanup code runs. Under `nohup`, SIGHUP stays ignored.
 
-    A shell starts what a script runs in the background with SIGINT ignored. All ends go by that signal here, so it counts again.
+    Both are converted to SIGINT. Its handler is restored too, because a script's background jobs start with SIGINT
+    ignored.
     """
     signal.signal(signal.SIGINT, signal.default_int_handler)
     for number in (signal.SIGTERM, signal.SIGHUP):
@@ -188,6 +193,9 @@ def end_as_interrupted() -> None:
 
 
 def _interrupt(number: int, _frame: object) -> None:
-    """End as Ctrl-C does. A terminal that goes away says so more than once, and a second interrupt would end the tidying."""
+    """Convert a signal to SIGINT, and ignore its repetitions.
+
+    A closing terminal sends SIGHUP more than once, and a second interrupt would abort the cleanup.
+    """
     signal.signal(number, signal.SIG_IGN)
     os.kill(os.getpid(), signal.SIGINT)

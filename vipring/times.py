@@ -1,4 +1,4 @@
-"""Times as users and logs write them. Pure."""
+"""Parses the durations and timestamps of command-line arguments and logs. Pure."""
 
 from __future__ import annotations
 
@@ -9,8 +9,11 @@ from typing import Final
 from speaker.durations import go_duration
 
 NEWS_S: Final = 3.0
-"""How long news may take to reach everybody. A member passes a message on for 4 * ceil(log10(n + 1)) rounds of 0.2 s
-(memberlist's RetransmitMult and GossipInterval), 2.4 s in a ring of 998; the rest is for clocks that differ."""
+"""The time within which gossip delivers a membership change to all members.
+
+A member retransmits a message for 4 * ceil(log10(n + 1)) rounds of 0.2 s (memberlist's RetransmitMult and
+GossipInterval), which is 2.4 s with 998 members. The rest allows for clock skew.
+"""
 MOMENTS_ALLOWED: Final = (
     "2026-11-22T10:00:00Z, also with a fraction or an offset such as +02:00; without either it is UTC"
 )
