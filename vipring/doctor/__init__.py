@@ -1,1 +1,1 @@
-"""`vipring doctor`: looks up what the slower checks of `vipring.health` need, opens connections, and saves bundles."""
+"""`vipring doctor`: collects data for the slower health checks, tests connections, and saves support bundles."""

@@ -1,7 +1,8 @@
-"""Opens one TCP connection, closes it without sending anything, and tells how it ended. A shell.
+"""Opens one TCP connection, closes it without sending data, and reports the outcome.
 
-An error's number does not say who gave up: EHOSTUNREACH comes from this machine's ARP, from a router's, and from a firewall.
-Linux 5.8 and later keep the ICMP error with its sender in the socket's error queue (IP_RECVERR in ip(7)).
+The errno does not locate a failure: EHOSTUNREACH can mean that ARP failed on this machine or on a router, or that a
+firewall rejected the packet. Linux 5.8 and later keep the ICMP error with its sender in the socket's error queue
+(IP_RECVERR in ip(7)).
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ import anyio
 from vipring.health.inspection import Outcome, Reason
 
 WAIT_S: Final = 3.5
-"""Long enough for a lost SYN to be sent again twice, and for ARP to give up."""
+"""The connect timeout. It allows for two SYN retransmissions, and for ARP resolution to fail."""
 _OUTCOMES: Final[dict[int | None, Outcome]] = {
     errno.ECONNREFUSED: "refused",
     errno.ECONNRESET: "refused",
@@ -26,7 +27,7 @@ _OUTCOMES: Final[dict[int | None, Outcome]] = {
     errno.ENETUNREACH: "noRoute",
     errno.EADDRNOTAVAIL: "noRoute",
     errno.EAFNOSUPPORT: "noRoute",
-    # A prohibit route, a security policy, and a blackhole route.
+    # The next three errors come from a prohibit route, a security policy and a blackhole route, respectively.
     errno.EACCES: "noRoute",
     errno.EPERM: "noRoute",
     errno.EINVAL: "noRoute",
@@ -50,7 +51,7 @@ _REASONS: Final[dict[tuple[int, int, int], Reason]] = {
 
 
 class Ending(NamedTuple):
-    """The fields are those of `Connection`."""
+    """The result of one TCP connection attempt. `Connection` documents the fields."""
 
     outcome: Outcome
     reason: Reason = ""
@@ -58,7 +59,7 @@ class Ending(NamedTuple):
 
 
 async def attempt(address: str, port: int) -> Ending:
-    """How a connection to an IP address ends. anyio's connect_tcp would hide the error's number."""
+    """Try a TCP connection and return its result. A plain socket is used, as anyio's connect_tcp hides the errno."""
     try:
         opened = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET)
     except OSError as error:
@@ -73,7 +74,7 @@ async def attempt(address: str, port: int) -> Ending:
         except BlockingIOError:
             pass
         except OSError as error:
-            # ARP takes seconds to give up, so at once this number comes from an unreachable route.
+            # ARP takes seconds to fail, so an immediate EHOSTUNREACH comes from a local `unreachable` route.
             return Ending("noRoute") if error.errno == errno.EHOSTUNREACH else _failure(opened, error.errno)
         with anyio.move_on_after(WAIT_S):
             await anyio.wait_writable(opened)
@@ -85,12 +86,13 @@ async def attempt(address: str, port: int) -> Ending:
 def _failure(opened: socket.socket, number: int | None) -> Ending:
     outcome = _OUTCOMES.get(number, "unreachable")
     if (icmp := _icmp_error(opened)) is None:
-        # The BSDs and macOS have a number of their own for it.
+        # The BSDs and macOS report failed ARP or NDP resolution as EHOSTDOWN.
         return Ending(outcome, "noNeighbour" if number == errno.EHOSTDOWN else "")
     reason, sender = icmp
     if reason == "hostUnreachable" and _is_own(opened.family, sender):
         return Ending(outcome, "noNeighbour")
-    # With ICMP "network unreachable", it is a router that lacks the route. ICMPv6 "prohibited" is EACCES.
+    # After an ICMP error, the cause is not a missing local route, although the errno is the same: a router's "network
+    # unreachable" gives ENETUNREACH, and ICMPv6 "prohibited" gives EACCES.
     return Ending("unreachable" if outcome == "noRoute" else outcome, reason, sender)
 
 
@@ -109,7 +111,7 @@ def _icmp_error(opened: socket.socket) -> tuple[Reason, str] | None:
 
 
 def _is_own(family: socket.AddressFamily, address: str) -> bool:
-    """Whether this machine has the address: it is then the source of packets to itself. Nothing is sent."""
+    """Return whether the address is local, by checking which source the kernel picks for it. Nothing is sent."""
     with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as asking:
         asking.connect((address, 9))
         return bool(asking.getsockname()[0] == address)

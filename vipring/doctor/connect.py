@@ -1,4 +1,4 @@
-"""Opens the TCP connections of `doctor --connect`, and closes each without sending anything. A shell."""
+"""Opens the TCP connections of `doctor --connect`, and closes each without sending data."""
 
 from __future__ import annotations
 
@@ -13,13 +13,16 @@ from vipring.doctor.attempt import Ending, attempt
 from vipring.health.inspection import Connection, NodeTrial
 
 AT_ONCE: Final = 100
-"""Well below the 256 files that a process may open on macOS."""
+"""The maximum of concurrent connections, well below macOS's limit of 256 open files."""
 
 
 async def connect_all(
     wanted: Sequence[Connection], progress: Callable[[str], None]
 ) -> tuple[Connection, ...]:
-    """The same connections with their outcomes. The owner's NodePort is tried only where the address fails."""
+    """Try all `wanted` connections, and return copies with the outcomes filled in.
+
+    If a load balancer address fails, the NodePort of the announcing node is tried for comparison.
+    """
     done = list(wanted)
     waiting = iter(enumerate(wanted))
     sockets = asyncio.Semaphore(AT_ONCE)

@@ -12,7 +12,7 @@ from vipring.health.wording.words import counted
 
 
 class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
-    """The fields are those of `status --json`. `connections` is null without --connect."""
+    """The output of `doctor --json`, with fields as in `status --json`. `connections` is null without --connect."""
 
     verdict: Verdict
     summary: str
@@ -24,7 +24,7 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def diagnosis(snapshot: Snapshot) -> Diagnosis:
-    """The verdict and the findings of a snapshot."""
+    """Run the checks on a snapshot, and return the overall health with the findings."""
     known, seen = overview(snapshot), snapshot.inspection or Inspection()
     verdict, summary = _judged(known, seen, services_listed="services" not in snapshot.unread)
     return Diagnosis(

@@ -1,4 +1,4 @@
-"""Reduces Kubernetes objects and the timeline to the facts of an inspection. Pure."""
+"""Extracts the data for doctor's checks from Kubernetes objects and the timeline. Pure."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _PRODUCTS: Final = {
     _KUBE_VIP: r"kube-vip(-iptables)?([:@]|$)",
     "PureLB": r"purelb/(.*/)?allocator",
 }
-"""What the names of their images contain."""
+"""For each load balancer product, a regular expression that matches its container images."""
 _NAME: Final = "app.kubernetes.io/name"
 _INGRESS_CONTROLLERS: Final = (
     ("Traefik", {_NAME: "traefik"}),
@@ -41,7 +41,10 @@ _INGRESS_CONTROLLERS: Final = (
     ("HAProxy", {_NAME: "kubernetes-ingress"}),
     ("Contour", {"app": "contour"}),
 )
-"""The labels that their makers' charts or manifests give the Pods. Images would not do, because some also serve other Pods."""
+"""Ingress controllers, each with the Pod labels of its official chart or manifests.
+
+Images cannot identify them, because some images also run in other Pods.
+"""
 _FAILURES: Final = frozenset({Cause.NODE_DEAD, Cause.LINK_LOST})
 
 
@@ -99,7 +102,11 @@ def balancers(kind: str, workloads: Iterable[Workload]) -> Iterator[Balancer]:
 
 
 def _product(container: Container) -> str:
-    """A mirror may give vipring's image any name, so its arguments count. Other programs have a `controller` too."""
+    """Return the load balancer product that a container runs, or "".
+
+    vipring is recognised by its arguments, because a mirror may rename its image. The argument `controller` alone is
+    not enough, since other programs use it too.
+    """
     role = {*container.args[:1], *container.command[1:2]}
     if ("speaker" in role and any(each.name == "METALLB_NODE_NAME" for each in container.env or ())) or (
         "controller" in role and (VIPRING in container.image or "require-lease" in container.flags)
@@ -119,7 +126,10 @@ def _class(container: Container) -> str:
 
 
 def kube_vip_addresses(pods: Iterable[Pod]) -> set[Address]:
-    """The addresses that kube-vip's Pods are told to hold (kube-vip pkg/kubevip/config_envvar.go). Names are not resolved."""
+    """Return the virtual IPs configured in kube-vip's Pods. Host names are not resolved.
+
+    The variables are those of kube-vip's pkg/kubevip/config_envvar.go.
+    """
     lists = (
         each.variable(variable) or each.flags.get(flag) or ""
         for pod in pods
@@ -134,7 +144,7 @@ def kube_vip_addresses(pods: Iterable[Pod]) -> set[Address]:
 def pooled_vips(
     addresses: Iterable[Address], pools: Mapping[str, Collection[Network]]
 ) -> tuple[PooledVip, ...]:
-    """Those of kube-vip's addresses that a pool contains. `pools` has the networks by name."""
+    """Return the kube-vip `addresses` that are inside a pool. `pools` maps pool names to their networks."""
     return tuple(
         PooledVip(address=str(address), pool=name)
         for address in sorted(addresses, key=str)
@@ -144,19 +154,25 @@ def pooled_vips(
 
 
 def cilium_pools(pools: Iterable[Tree]) -> Iterator[Balancer]:
-    """Any pool starts Cilium's allocator, also a disabled one or one with a selector (cilium operator/pkg/lbipam)."""
+    """Yield each Cilium IP pool as an active load balancer.
+
+    Any pool starts Cilium's allocator, even a disabled one or one with a selector (cilium operator/pkg/lbipam).
+    """
     for pool in pools:
         yield Balancer(product=CILIUM, kind="CiliumLoadBalancerIPPool", name=pool["metadata"]["name"])
 
 
 def validating_webhooks(configurations: Iterable[Tree]) -> Iterator[Webhook]:
-    """MetalLB's, as `vipring migrate` recognises them. One whose failure is ignored does no harm."""
+    """Yield MetalLB's validating webhooks, identified as in `vipring migrate`.
+
+    Webhooks with failurePolicy Ignore are harmless, and are skipped.
+    """
     for tree in configurations:
         hooks, name = tree.get("webhooks") or [], tree["metadata"]["name"]
         if any(hook.get("failurePolicy") != "Ignore" for hook in hooks):
             service = at(hooks[0], "clientConfig", "service")
             namespace = service.get("namespace", "")
-            # Policy engines check metallb.io too, and serve their webhooks themselves.
+            # Match the name too, to skip policy engines that validate metallb.io with their own webhooks.
             named = "metallb" in f"{name} {service.get('name')}"
             if named and webhooks({Ref(WEBHOOKS, "", name): tree}, namespace, GROUP):
                 yield Webhook(name=name, namespace=namespace)
@@ -169,7 +185,7 @@ def conversion_webhook(crd: Tree) -> Iterator[Webhook]:
 
 
 def cpu_limits(speakers: Iterable[RunningPod]) -> dict[str, str]:
-    """The limits by node. They are those of the Pods, not of the DaemonSet, because a LimitRange adds one."""
+    """Return the speakers' CPU limits by node. They are read from the Pods, because a LimitRange may add one."""
     return {
         pod.spec.node_name: str(each.resources.limits["cpu"])
         for pod in speakers
@@ -207,7 +223,7 @@ def ingress_backends(ingresses: Iterable[Ingress]) -> tuple[str, ...]:
 
 
 def endpoint_nodes(slices: Iterable[EndpointSlice], services: Collection[str]) -> dict[str, tuple[str, ...]]:
-    """Up to two nodes with ready endpoints of each Service. One with an endpoint outside the cluster is left out."""
+    """Map each Service to at most two nodes with ready endpoints. Services with external endpoints are omitted."""
     nodes: dict[str, set[str]] = {}
     for one in slices:
         if (key := one.service_key) is not None and key in services:
@@ -217,11 +233,12 @@ def endpoint_nodes(slices: Iterable[EndpointSlice], services: Collection[str]) -
 
 
 def unplanned_moves(timeline: Timeline) -> tuple[Flapping, ...]:
-    """The moves that a failure has caused, by address."""
+    """Return, for each address, the owner changes caused by a node's death, link loss or stall."""
     losses: dict[str, list[tuple[str, str]]] = {}
     services: dict[str, tuple[str, ...]] = {}
     for move in timeline.moves:
-        # Where a stalled speaker takes an address back from another node, the failover has been counted already.
+        # Count a stall only if the address stayed with its node or got no owner. A move back from another node follows
+        # a failover that is already counted.
         paused = move.cause == Cause.STALLED and move.owner in {move.previous, None}
         if move.previous and (paused or move.cause in _FAILURES):
             losses.setdefault(move.address, []).append((move.previous, move.cause))

@@ -1,4 +1,4 @@
-"""Fetches the objects and logs of a bundle. A shell that reads no Secret."""
+"""Fetches the Kubernetes objects and logs for a support bundle. It reads no Secret."""
 
 from __future__ import annotations
 
@@ -23,14 +23,14 @@ if TYPE_CHECKING:
     from cluster.api.client import ApiClient
 
 LOG_LINES: Final = 200_000
-"""The lines of all logs together. The Pods share them equally."""
+"""The total number of log lines in a support bundle, divided equally among the Pods' logs."""
 LOG_WAIT_S: Final = 10.0
 
 
 async def gather(
     client: ApiClient, snapshot: Snapshot, journals: Journals, progress: Callable[[str], None]
 ) -> Bundle:
-    """The bundle of a snapshot, without secrets. What cannot be read goes into `left_out`, and nothing is raised."""
+    """Build a support bundle with secrets removed. Read errors go into its `left_out`, and are not raised."""
     reader = _Reader(client, snapshot)
     left_out: dict[str, str] = {}
     if not snapshot.failure:
@@ -63,7 +63,7 @@ class _Reader:
         self.logs: dict[str, str] = {}
 
     def object_reads(self) -> Reads:
-        """The reads of the configuration, the Pods and the Services, by kind."""
+        """Return one function per kind, which fetches the configuration objects, Pods or Services for the bundle."""
         here = self._namespace
         wanted: dict[Ref, Callable[[Tree], bool]] = {
             **{Ref(kind.name, here): lambda _: True for kind in CONFIGURING},
@@ -79,9 +79,10 @@ class _Reader:
         self.objects += filter(keep, ref.typed(await listed(self._client, ref, Tree)))
 
     def log_reads(self, left_out: dict[str, str]) -> Reads:
-        """The reads of the log of each Pod that runs vipring, and of the one before a restart. Other Pods go into `left_out`.
+        """Return functions that fetch each vipring Pod's log, and its previous log after a restart.
 
-        Nobody knows what another program logs. MetalLB logs the passwords of its Secrets, which the censor never sees.
+        Other Pods are only noted in `left_out`, because their logs cannot be redacted. MetalLB, for example, logs
+        passwords from Secrets, which this command never reads.
         """
         runs: list[tuple[str, RunningPod, str, bool]] = []
         for pod in (msgspec.convert(tree, RunningPod) for tree in self.objects if tree["kind"] == "Pod"):

@@ -1,4 +1,4 @@
-"""Reads what doctor's slower checks need. A shell that only ever sends GET."""
+"""Reads the Kubernetes objects for doctor's slower checks. It sends only GET requests."""
 
 from __future__ import annotations
 
@@ -31,8 +31,7 @@ if TYPE_CHECKING:
 Reads = dict[str, Callable[[], Awaitable[None]]]
 
 WAIT_S: Final = 30.0
-"""How long the API server may take over the data of one check.
-With a lower value, checks of a large cluster go without their data."""
+"""The timeout for reading one check's data from the API server. A lower value skips checks in large clusters."""
 _SYSTEM: Final = "kube-system"
 _PROXY_LABELS: Final = ("k8s-app=kube-proxy", "component=kube-proxy")
 _INGRESSES: Final = "/apis/networking.k8s.io/v1/ingresses"
@@ -45,7 +44,7 @@ _CLASSES: Final = (
 async def inspect(
     client: ApiClient, snapshot: Snapshot, speakers: Sequence[RunningPod], *, before_install: bool = False
 ) -> Inspection:
-    """Read everything side by side. What cannot be read goes into `unchecked`, and nothing is raised."""
+    """Read the data for doctor's checks concurrently. Errors go into the result's `unchecked`, and are not raised."""
     reader = _Reader(client, Inspection(before_install=before_install))
     reads: Reads = {
         STRICT_ARP: reader.kube_proxy,
@@ -76,7 +75,7 @@ async def inspect(
 async def failures_of(
     reads: Reads, wait_s: float = WAIT_S, progress: Callable[[str], None] = lambda _: None
 ) -> dict[str, str]:
-    """Read from the API server side by side. The result says for each read that failed why."""
+    """Run the API reads concurrently, and return the error message of each failed one by name."""
 
     async def failure(name: str) -> str:
         progress(f"reading {name}")
@@ -93,7 +92,10 @@ async def failures_of(
 
 
 class _Reader:
-    """Each method adds to `seen`, `slices` or `deployments` as soon as it has a part, and raises ClusterError."""
+    """Reads the data for doctor's checks into `seen`, `slices` and `deployments`.
+
+    The methods can raise ClusterError. They store partial results at once, so that those survive an error.
+    """
 
     def __init__(self, client: ApiClient, seen: Inspection) -> None:
         self._client = client
@@ -131,7 +133,10 @@ class _Reader:
         self.seen = replace(self.seen, balancers=(*self.seen.balancers, *found))
 
     async def kube_vip(self, speaker: RunningPod, source: str) -> None:
-        """It is often a static Pod, which has neither a workload nor labels."""
+        """Record kube-vip's addresses that are inside a pool.
+
+        All Pods of kube-system are listed, because kube-vip is often a static Pod without a workload or labels.
+        """
         pods, _ = await self._client.list(Ref("Pod", _SYSTEM).path, Pod)
         if addresses := facts.kube_vip_addresses(pods):
             pools = await self._pools(*speaker.config_map, source)
@@ -154,7 +159,7 @@ class _Reader:
         self.seen = replace(self.seen, webhooks=(*self.seen.webhooks, *found))
 
     async def ingress_classes(self) -> None:
-        """They only lead to a suggestion, so a missing right is no gap."""
+        """Record the IngressClasses and GatewayClasses. A 403 is ignored, because they only lead to a suggestion."""
         for kind, path in _CLASSES:
             if page := await if_allowed(if_there(self._client.list(path, Tree))):
                 found = (f"{kind} {each['metadata']['name']}" for each in page[0])

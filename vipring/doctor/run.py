@@ -1,4 +1,4 @@
-"""Runs `vipring doctor`: examines a cluster or reads a bundle, and prints the diagnosis. A shell."""
+"""Runs `vipring doctor`: examines a cluster or reads a support bundle, and prints the diagnosis."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def from_cluster(where: Where, namespace: str | None, wanted: Wanted, *, as_json
 
 
 async def examine(where: Where, wanted: Wanted, progress: Progress) -> tuple[Snapshot, bundle.Bundle | None]:
-    """A snapshot with its inspection, and the bundle if one is wanted. Raises SourceError."""
+    """Take a snapshot with doctor's extra data, and build a support bundle if wanted. Raises SourceError."""
     async with collector(where) as opened:
         snapshot, journals = await opened.snapshot(progress), Journals()
         if snapshot.failure:
@@ -88,7 +88,7 @@ async def examine(where: Where, wanted: Wanted, progress: Progress) -> tuple[Sna
 
 
 async def _journals(where: Where, opened: Collector, snapshot: Snapshot, progress: Progress) -> Journals:
-    """A speaker or reporter that was silent is not waited for again."""
+    """Fetch the event journals, skipping speakers and reporters that did not respond for the snapshot."""
     reader, heard = timeline.Collector(where), snapshot.heard()
     answering = {each.pod.name for each in snapshot.reporters if each.status is not None}
     await reader.poll(
