@@ -1,1 +1,1 @@
-"""The only checks: a snapshot of the cluster, and the findings that follow from it. Each command shows those of its subject."""
+"""All health checks: takes a snapshot of the cluster, and derives the findings that the commands show."""

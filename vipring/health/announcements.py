@@ -1,4 +1,4 @@
-"""Whether the nodes that should announce an address really do, from their own speakers' statuses. Pure."""
+"""Determines from the speakers' statuses whether the nodes that should announce an address really do. Pure."""
 
 from __future__ import annotations
 
@@ -15,12 +15,14 @@ INTERFACE_MISSING: Final = "interfaceMissing"
 
 
 class Announcement(msgspec.Struct, frozen=True):
-    """What the owner of one address does. `announcing` is null where its own speaker was not heard.
+    """Whether the owner of a layer 2 address announces it, and if not, why.
 
-    `reason` says why it does not announce: the state of its claim (docs/internals/claims.md), or noOwner, otherOwner,
-    ipv6NotAnnounced, leaseExpired, noInterface, interfaceMissing, notYet; empty while it does, or nobody knows.
-    `other` is the node that the owner's own speaker takes for the owner, where that is another one. With interfaceMissing,
-    the L2Advertisements name `wanted_interfaces`, and the owner can announce only on `own_interfaces`.
+    `announcing` is null if the owner's status is unavailable. `reason` is then empty, as it is while the owner
+    announces. Otherwise it is the claim's state (docs/internals/claims.md), noOwner, otherOwner, ipv6NotAnnounced,
+    leaseExpired, noInterface, interfaceMissing or notYet.
+
+    `other` is the node that the owner's speaker has elected, if it disagrees. With interfaceMissing, the
+    L2Advertisements name `wanted_interfaces`, but the owner can announce only on `own_interfaces`.
     """
 
     owner: str | None
@@ -34,10 +36,10 @@ class Announcement(msgspec.Struct, frozen=True):
 
 
 class Routing(msgspec.Struct, frozen=True):
-    """What the nodes do that should announce one address by BGP. Each of them is in one of the first three fields.
+    """The nodes that should advertise one address by BGP, grouped by whether they do.
 
-    `announcing` have sent the route to a peer. `failing` have not, each with its reason. The speakers of `unknown` were not
-    heard. `peers` has, for each peer of the nodes that were heard, the nodes from which it has the route.
+    `announcing` nodes have sent the route to a peer. `failing` maps nodes that have not to the reason. The status of
+    `unknown` nodes is unavailable. `peers` maps each known peer to the nodes that sent it the route.
     """
 
     announcing: tuple[str, ...]
@@ -47,7 +49,10 @@ class Routing(msgspec.Struct, frozen=True):
 
 
 def routing(route: RouteStatus, heard: Mapping[str, SpeakerStatus]) -> Routing:
-    """What is known of the address `route`; `heard` are the statuses by node. Only a node's own speaker knows its sessions."""
+    """Determine which nodes advertise `route` by BGP.
+
+    `heard` has the speakers' statuses by node. Each node's status is needed, as only it knows its sessions.
+    """
     announcing, failing, unknown = [], {}, []
     peers: dict[str, list[str]] = {}
     for node in route.nodes:
@@ -80,7 +85,7 @@ def metallb_nodes(status: SpeakerStatus) -> list[str]:
 
 
 def announcement(vip: VipStatus, own: SpeakerStatus | None) -> Announcement:
-    """What is known of the address `vip`; `own` is the status of its owner's speaker, None where it was not heard."""
+    """Determine whether the owner of `vip` announces it. `own` is the owner's status, or None if unavailable."""
     if vip.owner is None:
         return Announcement(None, False, "noOwner")
     if own is None:
@@ -89,13 +94,13 @@ def announcement(vip: VipStatus, own: SpeakerStatus | None) -> Announcement:
 
 
 def by_owner(owner: str, view: VipStatus | None, own: SpeakerStatus) -> Announcement:
-    """What an owner does with an address. `own` is its speaker's status, and `view` the address in there."""
+    """Determine whether `owner` announces an address, from its status `own` and the address's entry `view`."""
     if view is None:
         return Announcement(owner, False, "notYet")
     if view.announcing:
         return Announcement(owner, True, interfaces=view.interfaces, claim=view.claim)
     responder = _responder(view, own)
-    # Without any interface, the links are at fault, and not their names.
+    # If the node has no usable interface at all, the cause is its links, not the L2Advertisement's interface names.
     if responder and responder.interfaces and (wanted := responder.missing_interfaces.get(view.address)):
         return Announcement(
             owner,
@@ -110,7 +115,7 @@ def by_owner(owner: str, view: VipStatus | None, own: SpeakerStatus) -> Announce
 
 
 def missing_interfaces(known: Announcement) -> str:
-    """The sentence for the reason interfaceMissing."""
+    """Return a message that the owner has none of the interfaces that the L2Advertisement names."""
     wanted, own = few(known.wanted_interfaces), few(known.own_interfaces)
     return f"the L2Advertisement's `interfaces` names {wanted}, but the owner {known.owner} can announce only on {own}"
 

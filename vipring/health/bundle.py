@@ -1,4 +1,4 @@
-"""What a bundle holds. `vipring.kube.bundlefile` has the file's format."""
+"""The contents of a support bundle (`doctor --bundle`). `vipring.kube.bundlefile` has the file format."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class Bundle(Header, frozen=True, kw_only=True):
 
 
 def read(path: Path) -> Bundle:
-    """A saved bundle. Raises BundleError."""
+    """Read a support bundle from a file. Raises BundleError."""
     saved = bundlefile.read(path, Bundle)
     with bundlefile.evaluating(path):
         bundlefile.require_date(saved.journals.wall)

@@ -9,29 +9,30 @@ from typing import Final, Literal, NamedTuple, TypeAlias
 import msgspec
 
 Severity: TypeAlias = Literal["error", "warning", "note"]
-"""error: clients are affected. warning: they are at risk. note: good to know, and the exit status stays 0."""
+"""A finding's severity: clients are affected (error), at risk (warning), or neither (note, exit status 0)."""
 
 SEVERITIES: Final[tuple[Severity, ...]] = ("error", "warning", "note")
-"""The worst first."""
+"""The severities, from most to least severe."""
 MANUAL: Final = "docs/trouble.md"
 
 
 class Subject(Flag):
-    """What a finding is about, besides the Services that it names. `members`, `peers` and `plan --live` each show one."""
+    """The topic of a finding, by which `members`, `peers` and `plan --live` select the findings to show."""
 
     NONE = 0
     RING = auto()
     BGP = auto()
     CONFIG = auto()
     ALLOCATION = auto()
-    """`explain` shows these for a Service that lacks an address."""
+    """Findings about address allocation, which `explain` shows for a Service without an address."""
 
 
 class Kind(NamedTuple):
-    """One kind of finding, with its usual severity.
+    """The properties of one finding id, including its default severity.
 
-    `explains` are the ids of its consequences. Such a finding is left out if the two share a node, or the cause names
-    none. `passing`: it ends by itself, and `status --wait` waits for that. `blind`: the cluster, or a part of it, cannot be seen.
+    `explains` lists the ids that this finding can cause. A finding with such an id is suppressed if both share a node,
+    or the cause names no node. `passing` marks a transient state, whose end `status --wait` awaits. `blind` means that
+    some or all of the cluster could not be inspected.
     """
 
     severity: Severity
@@ -40,11 +41,11 @@ class Kind(NamedTuple):
     blind: bool = False
     subject: Subject = Subject.NONE
     by_service: bool = False
-    """It explains only findings that name none but its own Services."""
+    """If true, this finding suppresses a consequence only if it names all of that finding's Services."""
     caveat: str = ""
-    """As a note, it keeps the verdict from saying that all is well. This is said instead."""
+    """The text that the summary shows instead of "All is well" while this finding is present as a note."""
     mention: str = ""
-    """A cause that explains it says this too."""
+    """The text appended to the finding for the root cause, when that suppresses this finding."""
 
 
 _RING: Final = Subject.RING
@@ -61,7 +62,7 @@ _OF_A_DEATH: Final = ("SpeakerUnreachable", "NoLeader", "AddressNotAnnounced")
 _OF_A_CUT: Final = ("TwoOwners", "AddressNotAnnounced", "AddressConflict")
 
 CATALOG: Final[dict[str, Kind]] = {
-    # A cause stands before what it may bring about: findings of one severity are shown in this order.
+    # Causes are listed before their consequences. Findings of equal severity are shown in this order.
     "ClusterUnreachable": Kind("error", blind=True),
     "StatusUnavailable": Kind("error", blind=True),
     "NotInstalled": Kind("error", blind=True),
@@ -178,10 +179,10 @@ CATALOG: Final[dict[str, Kind]] = {
 
 
 class Finding(msgspec.Struct, frozen=True, kw_only=True):
-    """One cause. Its texts may quote users, so they are shown as text only.
+    """One diagnosed problem. Its texts may contain user input, so they must never be rendered as markup.
 
-    `object` is what is at fault, such as `node n3` or `pool default`. `node` is the node at fault, empty unless
-    there is exactly one; `nodes` are all of them. `services` are those that it affects. `manual` is its place in the manual.
+    `object` is what is at fault, such as `node n3` or `pool default`. `nodes` are the nodes at fault, and `node` is
+    set if there is exactly one. `services` are the affected Services. `manual` links to the manual's entry.
     """
 
     id: str
@@ -196,7 +197,7 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def manual(kind: str) -> str:
-    """The place of an id in the manual."""
+    """Return the link to the manual's section for a finding id."""
     return f"{MANUAL}#{kind.lower()}"
 
 

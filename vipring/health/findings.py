@@ -1,4 +1,4 @@
-"""The one function from a snapshot to its findings. Pure."""
+"""Runs all health checks on a snapshot, and merges their findings. Pure."""
 
 from __future__ import annotations
 
@@ -109,9 +109,10 @@ _PLACE: Final = {kind: place for place, kind in enumerate(CATALOG)}
 
 
 def findings(snapshot: Snapshot) -> list[Finding]:
-    """What is wrong, the worst first, and a cause before its consequences.
+    """Run the checks and return their findings, ordered by severity, with causes before consequences.
 
-    A finding that another one explains is left out. The cause takes over its Services and `mention`, and its severity if that is worse.
+    A finding that another one explains is omitted. The cause inherits its Services, its `mention` text, and its
+    severity if that is worse.
     """
     checks = CHECKS
     if snapshot.inspection is not None and snapshot.inspection.before_install:
@@ -119,7 +120,7 @@ def findings(snapshot: Snapshot) -> list[Finding]:
     elif blind := [*installation.check_sight(snapshot)]:
         return blind
     if installation.lacks_table(snapshot):
-        # An old table would contradict the speakers' newer answers.
+        # Drop the stale address table, which would contradict the speakers' newer statuses.
         snapshot = replace(snapshot, table=None)
     kept: list[Finding] = []
     for found in sorted(

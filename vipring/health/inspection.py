@@ -1,4 +1,4 @@
-"""What only `vipring doctor` looks up. Plain data within a snapshot; every field has a default."""
+"""The extra snapshot data that only `vipring doctor` collects. Every field has a default."""
 
 from __future__ import annotations
 
@@ -9,8 +9,10 @@ import msgspec
 Outcome: TypeAlias = Literal["connected", "refused", "timeout", "unreachable", "noRoute"]
 """How a TCP connection ended. With noRoute, the user's machine has sent nothing."""
 Reason: TypeAlias = Literal["", "noNeighbour", "hostUnreachable", "prohibited"]
-"""Why it was unreachable, where the system tells. noNeighbour: the user's machine got no ARP or NDP answer. The others
-are ICMP errors."""
+"""Why a connection's target was unreachable, if the operating system reports it.
+
+noNeighbour means that the user's machine got no ARP or NDP reply. The other values are ICMP errors.
+"""
 
 
 class KubeProxy(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -22,7 +24,7 @@ class KubeProxy(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Balancer(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """An object of a load balancer that is at work. `lb_class` is empty if it serves the Services without a class."""
+    """A Kubernetes object that shows an active load balancer. `lb_class` is empty if it serves classless Services."""
 
     product: str = ""
     kind: str = ""
@@ -70,7 +72,7 @@ class Flapping(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class NodeTrial(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A node with a share of a spread address. Of `tries` connections to the NodePort on its `address`, `failures` failed."""
+    """The NodePort test of one node that shares an address's traffic: `failures` of `tries` connections failed."""
 
     node: str = ""
     address: str = ""
@@ -79,14 +81,15 @@ class NodeTrial(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Connection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A connection to one address of a Service. `owner` is empty if only BGP announces the address.
+    """A test connection to one address of a Service, with its result.
 
-    Where it fails, `node_port` is tried on `node`, which is the owner or one of the BGP nodes. `node_outcome` is null if
-    it was not. `restricted`: the Service has loadBalancerSourceRanges.
+    `owner` is empty if only BGP announces the address. After a failure, `node_port` is tried on `node`, which is the
+    owner or a BGP node. `node_outcome` is null if it was not tried. `restricted` means that the Service has
+    loadBalancerSourceRanges.
 
-    A spread address has its nodes in `shares`, and gets `repeats` more connections. So does a Service with ready endpoints
-    on `dead_nodes` that no relay avoids. `failures` counts all that failed. `outcome` and `reason` are those of the first
-    of them, and `reported_by` is the sender of its ICMP error.
+    `repeats` more connections are opened if the address is spread over the nodes in `shares`, or has ready endpoints
+    on `dead_nodes` that no relay avoids. `failures` counts all failed connections. `outcome`, `reason` and
+    `reported_by` (the sender of the ICMP error) describe the first failure.
     """
 
     service: str = ""
@@ -115,10 +118,10 @@ class Connection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     @property
     def unresolved(self) -> bool:
-        """Whether this machine or a router gave up on a layer 2 address, as they do without an ARP or NDP answer."""
+        """Whether the failure suggests that ARP or NDP for a layer 2 address failed, here or on a router."""
         if self.outcome != "unreachable" or self.opened or not self.owner:
             return False
-        # An error from the owner shows that the packet has arrived.
+        # An ICMP error from the address's owner proves that the packet arrived, so ARP or NDP worked.
         by_owner = self.reported_by in {self.address, self.node_address}
         return not self.reported_by or (self.reason == "hostUnreachable" and not by_owner)
 

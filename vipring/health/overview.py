@@ -9,7 +9,7 @@ import msgspec
 
 from speaker.status import ESTABLISHED, BfdFault, MemberStatus, Unready
 from vipring.health.catalog import CATALOG, NO_RELAY, NO_SECOND_CHOICE, Finding
-from vipring.health.checks.addresses import AddressRow as AddressRow  # noqa: PLC0414 - a part of this document
+from vipring.health.checks.addresses import AddressRow as AddressRow  # noqa: PLC0414 - re-exported row type
 from vipring.health.checks.addresses import address_rows
 from vipring.health.checks.controllers import controller_conditions
 from vipring.health.checks.reporters import marked_pods, reporter_conditions
@@ -26,12 +26,15 @@ EXIT_STATUS: Final[dict[Verdict, int]] = {"well": 0, "atRisk": 1, "affected": 1,
 
 
 class SpeakerRow(msgspec.Struct, frozen=True, kw_only=True):
-    """One speaker. `state` is ready, notReady, maintenance, starting, silent, down, absent, metallb or notAsked; `reason` says why.
+    """One speaker in the output of `vipring status`.
 
-    `ring` is its state as the others see it: alive, suspect, dead, left, absent, off, or empty if unknown. `watchers` send it
-    heartbeats. `addresses` counts those that it announces on layer 2. `since` is its start.
-    `resets` is on or an `announcer.relay.messages.Reason`, and empty without --reset-connections.
-    `reset_limits` has each `ResetLimit` of that module that applies. `resets` can also be ConntrackUnreadable.
+    `state` is ready, notReady, maintenance, starting, silent (unreachable), down, absent, metallb or notAsked, and
+    `reason` explains it. `ring` is its membership as the others see it: alive, suspect, dead, left, absent, off, or
+    empty if unknown. `watchers` are its monitoring peers. `addresses` counts the layer 2 addresses that it announces.
+    `since` is its start time.
+
+    `resets` is "on", an `announcer.relay.messages.Reason` or ConntrackUnreadable, and empty without
+    --reset-connections. `reset_limits` lists the `ResetLimit` values that apply.
     """
 
     node: str
@@ -61,10 +64,11 @@ class ControllerRow(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ReporterRow(msgspec.Struct, frozen=True, kw_only=True):
-    """One replica of the reporter. `state` is ready, blocked, notReady, starting, silent, down or absent; `reason` says why.
+    """One replica of the reporter in the output of `vipring status`.
 
-    `obstacles` are the codes of `reporter.status.Obstacle` that block it, for all nodes or for some.
-    A replica that lacks only the quorum for a further death is ready, with that obstacle and its reason.
+    `state` is ready, blocked, notReady, starting, silent (unreachable), down or absent, and `reason` explains it.
+    `obstacles` are its failed self-checks (`reporter.status.Obstacle`), for all nodes or some. A replica that would
+    only lose its quorum after one more node's death is ready, but lists that obstacle and its reason.
     """
 
     pod: str
@@ -83,7 +87,7 @@ class MarkedRow(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PoolRow(msgspec.Struct, frozen=True, kw_only=True):
-    """One pool: its addresses in use, all of its addresses, and the Services that have one."""
+    """One pool, with the numbers of used addresses, of all addresses, and of Services that use it."""
 
     name: str
     used: int
@@ -112,7 +116,10 @@ class PeerRow(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Overview(msgspec.Struct, frozen=True, kw_only=True):
-    """`summary` is the verdict as a sentence. `settled` is false while a Pod or Service is starting."""
+    """The output of `vipring status`: overall health (`verdict` and `summary`), findings and tables.
+
+    `settled` is false during transient states, such as a starting Pod or Service.
+    """
 
     verdict: Verdict
     summary: str
@@ -131,7 +138,7 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def overview(snapshot: Snapshot) -> Overview:
-    """The verdict, the findings and the tables of a snapshot."""
+    """Evaluate a snapshot into overall health, findings and the tables of `vipring status`."""
     found, leader = findings(snapshot), snapshot.leader()
     speakers, addresses = tuple(_speakers(snapshot)), tuple(address_rows(snapshot))
     return Overview(
@@ -156,7 +163,7 @@ def overview(snapshot: Snapshot) -> Overview:
 
 
 def verdict(found: Sequence[Finding]) -> Verdict:
-    """What findings amount to. A fault that was seen counts for more than a part that could not be seen."""
+    """Derive the overall health from the findings. A known fault takes precedence over "unknown"."""
     severities = {each.severity for each in found if not CATALOG[each.id].blind}
     if "error" in severities:
         return "affected"
@@ -170,7 +177,7 @@ def _is_settled(found: Sequence[Finding]) -> bool:
 
 
 def _is_uninformed(snapshot: Snapshot) -> bool:
-    """Whether the speaker that gave the table has not read the Services yet."""
+    """Return whether the speaker that supplied the address table has not listed the Services yet."""
     return snapshot.table is not None and codes.unready(snapshot.table) == Unready.FIRST_LIST
 
 
@@ -200,7 +207,7 @@ def _summary(
         figures += f", {len(speakers) - asked} more not asked"
     if unknown:
         figures += f", {counted(unknown, 'address')} not confirmed"
-    # A single node has no moves.
+    # With a single node no address can move, so omit the caveats about the relay.
     beside = ("", NO_RELAY, NO_SECOND_CHOICE) if len(speakers) < 2 else ("",)
     caveats = dict.fromkeys(text for each in found if (text := CATALOG[each.id].caveat) not in beside)
     if judged == "well" and caveats:
@@ -239,7 +246,7 @@ def _speakers(snapshot: Snapshot) -> Iterator[SpeakerRow]:
             if status is not None and status.relay is not None
             else (),
         )
-    # The only speaker that was asked knows of the others from the ring.
+    # With --url, add rows for the other speakers from the queried speaker's member list.
     down = down_by_url(snapshot)
     for node in sorted(members.keys() | down.keys()) if snapshot.by_url else ():
         member = members.get(node) or MemberStatus(node, "", 0, "absent", 0, "", "")

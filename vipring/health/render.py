@@ -1,4 +1,4 @@
-"""The verdict and a finding, as all commands print them."""
+"""Prints the health summary and findings, in the same format for all commands."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _VERDICTS: Final = {
 
 
 def show_verdict(console: Console, verdict: Verdict, summary: str) -> None:
-    """The first line."""
+    """Print the one-line health summary, coloured by `verdict`."""
     tables.say(console, summary, _VERDICTS[verdict])
 
 
@@ -35,7 +35,7 @@ def report_with(
     as_json: bool,
     shown: Container[str] = (),
 ) -> None:
-    """`terminal.report`, with the findings of the command's subject. In JSON each is also a remark."""
+    """Print a command's result like `terminal.report`, adding the findings `found`. JSON has them in `remarks` too."""
     if as_json:
         document.remarks += (advice(f"{each.object}: {each.cause}; {each.remedy}") for each in found)
 
@@ -48,7 +48,10 @@ def report_with(
 
 
 def show_finding(console: Console, found: Finding, advice: Callable[[str], str]) -> None:
-    """Two lines: the cause, then the remedy and the command that prints the manual's entry. `advice` aims commands at the cluster."""
+    """Print a finding as two lines: its cause, and its remedy with the matching `vipring help` command.
+
+    `advice` adds the user's cluster flags, such as --context, to suggested commands.
+    """
     tables.say(
         console,
         advice(f"{found.severity} {found.id}: {found.object}: {found.cause}"),

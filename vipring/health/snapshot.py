@@ -1,6 +1,7 @@
-"""What one look at a cluster has seen. Plain data that round-trips through JSON, so it is a bug report and a test fixture too.
+"""The state of a cluster at one moment, as input for the health checks.
 
-Times are RFC 3339. Every field has a default, so that a snapshot of an earlier version can be read.
+It is plain data that round-trips through JSON, so it also serves in bug reports and as a test fixture. Times are RFC
+3339. Every field has a default, so that snapshots of earlier versions can be read.
 """
 
 from __future__ import annotations
@@ -20,11 +21,11 @@ from vipring.health.inspection import Inspection
 from vipring.manifests import NAMESPACE
 
 INVENTORY: Final = "the controller's Services"
-"""Their name in `Snapshot.unread`."""
+"""The key in `Snapshot.unread` for a failure to compare the controller's Services with the API server's."""
 RESOURCES: Final = "metallb.io resources"
-"""Their name in `Snapshot.unread`."""
+"""The key in `Snapshot.unread` for a failure to list the metallb.io resources."""
 RECENT_S: Final = 0.5
-"""Answers that are older than the newest by more than this say nothing of who is alive."""
+"""Only statuses received within this time of the newest one are used to decide which members are alive."""
 
 
 class PodFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -46,21 +47,21 @@ class PodFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     deleted: str = ""
     restarts: int = 0
     started_before: str = ""
-    """When the run before the last restart began."""
+    """The start time of the container's previous run, before its last restart."""
     waiting: str = ""
     image: str = ""
     metallb: bool = False
     port: int | None = None
     lb_class: str | None = None
-    """Its --lb-class. Null in a snapshot from before 0.3.0."""
+    """The container's --lb-class. Null in a snapshot from before 0.3.0."""
     scheduled: bool = True
 
 
 class Speaker(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """One speaker, with its brief /status, or with the `silence` that says why there is none.
+    """One speaker with its brief /status, or with the request's error in `silence`.
 
-    `answered` is when the status came, by the snapshot's clock. `late`: it has not answered a later question yet.
-    `refused`: the user may not ask it. `pod` is null for a speaker that was asked by its URL.
+    `answered` is when the status arrived, by the snapshot's clock. `late` means that a newer request is still in
+    flight, and `refused` that access was denied. `pod` is null for a speaker that was queried by URL.
     """
 
     node: str = ""
@@ -73,7 +74,7 @@ class Speaker(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Controller(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """One controller, with its /status, or with the `silence` that says why there is none. `refused` as for a speaker."""
+    """One controller with its /status, or with the request's error in `silence`. `refused` means access denied."""
 
     pod: PodFacts = PodFacts()
     status: ControllerStatus | None = None
@@ -98,9 +99,9 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     ready: str = ""
     cordoned: bool = False
     taint: str = ""
-    """Key and effect of a taint that keeps the speakers' DaemonSet away, although that selects the Node."""
+    """KEY:EFFECT of a taint that the speakers' DaemonSet does not tolerate, if it otherwise selects the Node."""
     unselected: bool = False
-    """The node selector or the affinity of the speakers' DaemonSet leaves it out."""
+    """Whether the node selector or affinity of the speakers' DaemonSet excludes the Node."""
     near_misses: tuple[str, ...] = ()
 
 
@@ -121,36 +122,36 @@ class ServiceFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     ports: tuple[PortFacts, ...] = ()
     local: bool = False
     restricted: bool = False
-    """It has loadBalancerSourceRanges."""
+    """Whether the Service has loadBalancerSourceRanges."""
     sticky: bool = False
-    """It has sessionAffinity ClientIP."""
+    """Whether the Service has sessionAffinity ClientIP."""
     single_datagram_ports: tuple[int, ...] = ()
-    """The UDP ports whose datagrams get a second choice."""
+    """The UDP ports whose datagrams the relay may steer away from a dead node's Pods."""
     lb_class: str | None = None
     selector: dict[str, str] = {}
     ignored: tuple[str, ...] = ()
-    """A line for each bad value of an optional annotation, without the value."""
+    """A message for each optional annotation that is ignored as invalid. The messages omit the values."""
     near_misses: tuple[str, ...] = ()
     pool: str = ""
-    """The pool that its annotation asks for."""
+    """The pool that the Service requests by annotation."""
     has_hostname: bool = False
-    """Its status has a host name, as from a cloud's load balancer."""
+    """Whether the Service's status has a host name, as a cloud's load balancer sets it."""
     external_ips: tuple[str, ...] = ()
     uid: str = ""
     version: str = ""
-    """Its resourceVersion."""
+    """The Service's resourceVersion."""
     sharing: str | None = None
-    """A digest of its sharing key, or empty without one. Null in a snapshot from before 0.4.0."""
+    """A hash of the Service's allow-shared-ip key, or empty without one. Null in a snapshot from before 0.4.0."""
     gateway: str = ""
-    """The Gateway for which it was created."""
+    """The Gateway for which the Service was created, if any."""
     proxied: tuple[str, ...] = ()
     """Those of `addresses` that have `ipMode: Proxy`."""
 
 
 class Difference(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A Service as the API server has `listed` it at the resourceVersion `version`, and as it is `known` to the controller.
+    """A Service that differs between the API server (`listed`) and the controller's cache (`known`).
 
-    Null stands for no such Service of type LoadBalancer.
+    Null means that this side has no such LoadBalancer Service. `version` is the listed resourceVersion.
     """
 
     service: str = ""
@@ -160,7 +161,11 @@ class Difference(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Comparison(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What the leader in the Pod `controller` knows of Services: its lasting `differences` from the API server, and their `uses`."""
+    """The result of comparing the leading controller's Services with the API server's.
+
+    `controller` is the leader's Pod, and `differences` are the persistent ones. `uses` are pool addresses that
+    Services use in spec.externalIPs or under another loadBalancerClass.
+    """
 
     controller: str = ""
     differences: tuple[Difference, ...] = ()
@@ -179,7 +184,7 @@ class EndpointFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
 
 
 class ResourceFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A resource or ConfigMap that has near misses or unknown pools, or is in a namespace that no speaker reads."""
+    """A resource or ConfigMap that has misspelt keys or unknown pools, or is in a namespace that no speaker reads."""
 
     kind: str = ""
     namespace: str = ""
@@ -203,14 +208,14 @@ class DaemonSetFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
 
 
 class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, dict=True):
-    """The statuses of speakers, controllers and reporters, and the Kubernetes objects.
+    """The statuses of speakers, controllers and reporters, and the Kubernetes objects, at one moment.
 
-    `taken` is by the clock of the user's machine. `source` is the API server, or with `by_url` the one speaker that was
-    asked; Kubernetes' objects and the controllers are then unknown. `failure` says why the source could not be asked.
-    `table` is one speaker's view of all members, addresses and unserved Services. `unread` says for a kind of object
-    why it could not be listed.
+    `taken` uses the clock of the user's machine. `source` is the API server, or with `by_url` the only queried
+    speaker; Kubernetes objects and controllers are then unknown. `failure` is the error if the source could not be
+    queried. `table` is one speaker's view of all members, addresses and unserved Services. `unread` maps each kind of
+    data that could not be read to the error.
 
-    Many checks need the same summaries of all answers. These are cached, because they are slow to compute in a large cluster.
+    Summaries over all statuses are cached, because many checks need them and they are slow in a large cluster.
     """
 
     taken: str = ""
@@ -232,10 +237,10 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, di
     daemon_sets: tuple[DaemonSetFacts, ...] = ()
     resources: tuple[ResourceFacts, ...] = ()
     config_namespace: str = ""
-    """Where the processes read their configuration. A flag can make that differ from `namespace`."""
+    """The namespace from which vipring reads its configuration. A flag can make it differ from `namespace`."""
     unread: dict[str, str] = {}
     inspection: Inspection | None = None
-    """Only `vipring doctor` adds it."""
+    """The extra data for the slower checks, which only `vipring doctor` collects."""
 
     def missed(self) -> dict[str, str]:
         """The nodes that most of the other speakers do not see alive: each is suspect, dead, left, or absent from the ring."""
@@ -257,7 +262,10 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, di
         }
 
     def heard(self) -> dict[str, SpeakerStatus]:
-        """The statuses by node. The old answer of a late speaker counts only until the others miss it."""
+        """Return the speakers' statuses by node.
+
+        An old status whose refresh is still in flight is dropped once most speakers no longer see that node alive.
+        """
         gone = (
             self._missed.keys() - self._recent.keys() if any(each.late for each in self.speakers) else set()
         )
@@ -289,25 +297,25 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, di
         return {node: status for age_s, node, status in answers if age_s <= newest_s + RECENT_S}
 
     def leader(self) -> ControllerStatus | None:
-        """The status of the controller that is at work, if it has answered."""
+        """Return the status of the leading controller, or None if no leader responded."""
         return next((each.status for each in self.controllers if each.status and each.status.at_work), None)
 
     def leader_pod(self) -> PodFacts | None:
-        """The Pod of that controller."""
+        """Return the Pod of the leading controller, or None if no leader responded."""
         return next((each.pod for each in self.controllers if each.status and each.status.at_work), None)
 
     def compared(self) -> Comparison:
-        """The comparison, or an empty one if its controller leads no more."""
+        """Return `comparison`, or an empty one if the compared controller is no longer the leader."""
         pod = self.leader_pod()
         return self.comparison if pod and pod.name == self.comparison.controller else Comparison()
 
     def age_s(self, since: str) -> float:
-        """Seconds from a time of Kubernetes to the snapshot; infinite where it is unknown."""
+        """Return the seconds from the RFC 3339 time `since` to the snapshot, or infinity if it is invalid."""
         return seconds_between(since, self.taken)
 
 
 def seconds_between(earlier: str, later: str) -> float:
-    """Seconds from one RFC 3339 time to another; infinite if either is none."""
+    """Return the seconds from one RFC 3339 time to another, or infinity if either is invalid."""
     try:
         first, second = (datetime.fromisoformat(each) for each in (earlier, later))
     except ValueError:

@@ -10,7 +10,7 @@ from vipring.health.snapshot import Snapshot
 
 
 def about(snapshot: Snapshot, subject: Subject, node: str | None = None) -> list[Finding]:
-    """The findings of a subject. With `node`, those about other nodes are left out."""
+    """Return the findings on one topic, such as BGP. With `node`, findings about other nodes are omitted."""
     found = (each for each in findings(snapshot) if subject & CATALOG[each.id].subject)
     return [each for each in found if node is None or not each.nodes or node in each.nodes]
 
@@ -26,7 +26,7 @@ def about_services(
     """The findings that name one of these Services, and those about what all Services depend on."""
     shared = Subject.RING | Subject.CONFIG | (Subject.BGP if by_bgp else Subject.NONE)
     shared |= Subject.ALLOCATION if pending else Subject.NONE
-    # These take over the Services that they explain, but stop all others too.
+    # These findings list only the Services whose findings they absorbed, but they block every pending Service.
     stopping = ("ControllerAbsent", "NoLeader") if pending else ()
     return [
         each

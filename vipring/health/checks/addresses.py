@@ -1,4 +1,7 @@
-"""Who announces each address, from one speaker's table and the owners' own words, and the findings that follow. Pure."""
+"""Determines which node announces each address, and reports addresses with problems. Pure.
+
+It compares one speaker's table of all addresses with the status of each address's owner.
+"""
 
 from __future__ import annotations
 
@@ -55,12 +58,15 @@ class AddressRow(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class _Words:
-    """What the speakers say of addresses. An age is in seconds before the snapshot, so their clocks may differ."""
+    """The speakers' statuses, indexed for deciding the state of each address.
+
+    Times are converted to seconds before the snapshot, so clock skew between nodes does not matter.
+    """
 
     def __init__(self, snapshot: Snapshot) -> None:
         self.heard = snapshot.heard()
         self.of: dict[str, dict[str, VipStatus]] = {}
-        """By address and node."""
+        """Each speaker's view of each address, keyed by address and then by node."""
         for node, status in self.heard.items():
             for vip in status.vips:
                 self.of.setdefault(vip.address, {})[node] = vip
@@ -70,7 +76,10 @@ class _Words:
             for node, status in self.heard.items()
             if codes.unready(status) == Unready.LEAVING and known[node].state == "starting"
         }
-        """These still name themselves as the owners of what they have handed over. A Pod that is stuck in Terminating is left out."""
+        """Nodes whose speakers are shutting down, unless the Pod is stuck in Terminating.
+
+        They still report themselves as the owners of addresses that they have handed over.
+        """
         self.gone = {node for node, each in known.items() if each.state in {"down", "absent"}}
         self.gone |= snapshot.missed().keys() - self.heard.keys()
         self._answer_s = {each.node: snapshot.age_s(each.answered) for each in snapshot.speakers}
@@ -83,7 +92,7 @@ class _Words:
         self.unheard = len(snapshot.speakers) > len(self.heard.keys() | self.gone) or snapshot.by_url
 
     def routed(self, row: AddressStatus, table: SpeakerStatus) -> tuple[str, str]:
-        """The state and reason of a BGP address. Most addresses share them."""
+        """Return the state and reason of a BGP address, cached by set of advertising nodes and IP version."""
         alike = row.nodes if row.node_set is None else row.node_set, 6 if ":" in row.address else 4
         if alike not in self._routed:
             self._routed[alike] = self._by_sessions(routing_nodes(row, table), alike[1])
@@ -107,14 +116,14 @@ class _Words:
         return self._answer_s[node] + seconds_between(moment, self.heard[node].now)
 
     def are_settled(self, views: dict[str, VipStatus]) -> bool:
-        """Whether all of these were said well after the last of them began."""
+        """Return whether all `views` of an address were fetched at least MOVE_S after the latest change in any."""
         began_s = min(
             self._age_s(node, each.claim.since if each.claim else each.since) for node, each in views.items()
         )
         return began_s - max(self._answer_s[node] for node in views) >= MOVE_S
 
     def is_settled_with_table(self, node: str) -> bool:
-        """Whether a node's answer and the table both came well after the last move of any address."""
+        """Return whether the node's status and the address table were fetched at least MOVE_S after the last move."""
         return self._move_s - max(self._answer_s[node], self._table_s) >= MOVE_S
 
 
@@ -130,7 +139,7 @@ def _carries(status: SpeakerStatus, version: int) -> bool:
 
 
 def _without_speakers(snapshot: Snapshot) -> list[AddressRow]:
-    """No speaker answers, and a table is from before that. What Kubernetes knows of addresses is all there is."""
+    """Build the address rows from the Services alone, for when no speaker responds and any table is stale."""
     ours = {key for row in (snapshot.table.addresses if snapshot.table else ()) for key in row.services}
     services = (each for each in snapshot.services if each.lb_class is None or each.key in ours)
     hidden = any(each.state in {"silent", "down", "metallb"} for each in conditions(snapshot).values())
@@ -143,7 +152,7 @@ def _without_speakers(snapshot: Snapshot) -> list[AddressRow]:
 
 
 def _unadvertised(pairs: Iterable[tuple[str, str]], state: str, reason: str) -> list[AddressRow]:
-    """A row for each address that no table has. The pairs are an address and a Service."""
+    """Build rows for addresses that are not in a speaker's table, from (address, Service) pairs."""
     return [
         AddressRow(address=address, services=tuple(keys), protocol="", state=state, reason=reason)
         for address, keys in grouped(pairs)
@@ -151,7 +160,7 @@ def _unadvertised(pairs: Iterable[tuple[str, str]], state: str, reason: str) -> 
 
 
 def address_rows(snapshot: Snapshot) -> list[AddressRow]:
-    """Every address of the table, and those of Services that nothing advertises."""
+    """Return a row for each address in the speaker's table, and for each Service address that is not advertised."""
     table = snapshot.table
     if not snapshot.heard():
         return _without_speakers(snapshot)
@@ -193,7 +202,7 @@ def _by_layer2(row: AddressStatus, words: _Words, table: SpeakerStatus) -> Addre
 
 
 def _state(owner: str | None, view: VipStatus | None, words: _Words, *, ring: bool) -> tuple[str, str]:
-    """The state and reason of an address that nobody contests."""
+    """Return the state and reason of a layer 2 address that has no address conflict or second owner."""
     if owner is None:
         return "unannounced", _NO_OWNER
     own = words.heard.get(owner)
@@ -205,7 +214,7 @@ def _state(owner: str | None, view: VipStatus | None, words: _Words, *, ring: bo
     if known.announcing:
         return "announced", ""
     settled = words.are_settled({owner: view}) if view is not None else words.is_settled_with_table(owner)
-    # While a claim is held, another speaker answers.
+    # "held" means that the elected owner waits while another speaker still answers for the address.
     if not settled or known.reason == "held" or owner in words.leaving:
         return "moving", known.reason
     detail = (
@@ -233,7 +242,7 @@ def _row(row: AddressStatus, protocol: str, state: str, reason: str) -> AddressR
 
 
 def check_addresses(snapshot: Snapshot) -> Iterator[Finding]:
-    """Conflicts, two owners, owners that do not announce, and moves."""
+    """Report addresses that conflict with a foreign host, have two owners, are not announced, or are moving."""
     rows = {row.address: row for row in address_rows(snapshot) if row.state not in {"announced", "unknown"}}
     if not rows:
         return
@@ -280,7 +289,10 @@ def check_addresses(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _of_two_owners(nodes: list[str], views: list[dict[str, VipStatus]]) -> tuple[str, str]:
-    """Cause and remedy. A speaker that hands an address over agrees on its owner."""
+    """Return cause and remedy for addresses that several nodes announce.
+
+    An unfinished handover gets its own text, because the speakers then agree on the owner.
+    """
     cause = f"more than one node announces: {few(nodes)}"
     claims = ((node, view.claim) for each in views for node, view in each.items() if view.announcing)
     if former := sorted({node for node, claim in claims if claim and claim.state == "handingOver"}):
@@ -297,7 +309,7 @@ def check_services(snapshot: Snapshot) -> Iterator[Finding]:
     if table is None or not table.unserved or not snapshot.heard():
         return
     created = {each.key: each.created for each in snapshot.services}
-    # One that the list lacks is newer than the list.
+    # A Service that is missing from the API server's list was created after that list was read.
     unlisted_s = snapshot.age_s(snapshot.services_listed)
     patience_s = {"noIPAllocated": FIRST_S if leader is None else WAITING_S, "noReadyEndpoint": POD_START_S}
     alike: dict[tuple[str, bool], list[ServiceDiagnosis]] = {}

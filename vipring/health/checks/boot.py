@@ -17,12 +17,12 @@ _AWAITED: Final = {
     SERVICE_PROXY: ("its node's service proxy", "the Pod of kube-proxy or of its replacement"),
     POD_NETWORK: ("the Pod network", "the network plugin's Pod"),
 }
-"""What a speaker waits for, and what to check."""
+"""For each wait reason: the name of the awaited component, and the Pod that the user should check."""
 _RESTART: Final = "kubectl delete pod -n kube-system -l k8s-app=kube-proxy --field-selector spec.nodeName={}"
 
 
 def check_boot_waits(snapshot: Snapshot) -> Iterator[Finding]:
-    """One finding for each thing that nodes wait for, and another for those that announce meanwhile."""
+    """Report speakers that wait after a boot, grouped by reason and by whether they announce meanwhile."""
     waits = {node: each.wait for node, each in snapshot.heard().items() if each.wait is not None}
     for (reason, (awaited, suspect)), keeps in product(_AWAITED.items(), (False, True)):
         if nodes := [
@@ -42,7 +42,10 @@ def check_boot_waits(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_lost_rules(snapshot: Snapshot) -> Iterator[Finding]:
-    """Nodes that cannot forward. It is an error even if their addresses have moved, because their Pods reach no Service."""
+    """Report nodes that have lost kube-proxy's rules.
+
+    This is an error even after their addresses have moved, because their Pods reach no Service.
+    """
     waits = {node: each.wait for node, each in snapshot.heard().items() if each.wait is not None}
     if nodes := [node for node, each in waits.items() if each.reason == KUBE_PROXY_LOST]:
         effect = (

@@ -1,4 +1,4 @@
-"""How each controller fares, and the findings on controllers, pools and Services without an address. Pure."""
+"""Determines each controller's state, and checks controllers, pools and Services without an address. Pure."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ _PENDING: Final = {
         "no pool gives out the address that it asks for: correct loadBalancerIP or metallb.io/loadBalancerIPs, or extend a pool",
     ),
 }
-"""The finding and the remedy for a code of the controller."""
+"""Maps the controller's reason for not allocating an address to a finding id and a remedy."""
 _OTHER: Final = ("ServicePending", "change what the Service asks for, or the pools")
 
 
 def controller_conditions(snapshot: Snapshot) -> dict[str, Condition]:
-    """The condition of each controller, by Pod. The states are those of a `ControllerRow`."""
+    """Return each controller's state and its reason, keyed by Pod name. `ControllerRow` lists the states."""
     down = down_nodes(snapshot)
     return {
         each.pod.name: _condition(snapshot, each, down=each.pod.node in down) for each in snapshot.controllers
@@ -49,7 +49,7 @@ def _condition(snapshot: Snapshot, controller: Controller, *, down: bool) -> Con
 
 
 def check_controllers(snapshot: Snapshot) -> Iterator[Finding]:
-    """No controller, no leader, or one that is not well beside the leader."""
+    """Report controllers that are missing, unreachable, starting or not ready, and the lack of a leader."""
     if snapshot.by_url:
         return
     known = controller_conditions(snapshot)
@@ -83,7 +83,11 @@ def check_controllers(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _absent(snapshot: Snapshot, known: dict[str, Condition]) -> Finding:
-    """A Pod on a node that is down has no log to read. It stays for minutes, and under Recreate it holds up an update."""
+    """Build the finding that no controller runs.
+
+    For a Pod on a dead node, the remedy is forced deletion: its log cannot be read, it lingers for minutes, and it
+    blocks an update with the Recreate strategy.
+    """
     pods, namespace = [each.pod for each in snapshot.controllers], snapshot.namespace
     cause = f"none runs, so {_NO_ADDRESS}"
     if not pods:
@@ -100,7 +104,11 @@ def _absent(snapshot: Snapshot, known: dict[str, Condition]) -> Finding:
 
 
 def _is_new_or_ending(snapshot: Snapshot, pod: PodFacts) -> bool:
-    """An update ends the old leader only when a new Pod is ready. A slow pull puts that long after the Pod's creation."""
+    """Return whether a Pod is terminating, or was recently created or changed its readiness.
+
+    Readiness counts because an update stops the old leader only once a new Pod is ready. After a slow image pull, that
+    is long after the Pod's creation.
+    """
     return is_ending(snapshot, pod) or min(map(snapshot.age_s, (pod.created, pod.changed))) < WAITING_S
 
 
@@ -125,7 +133,7 @@ def _without_leader(snapshot: Snapshot, known: dict[str, Condition]) -> Iterator
 def check_allocation(snapshot: Snapshot) -> Iterator[Finding]:
     """Services to which the controller cannot give an address, and pools that are almost full."""
     leader = snapshot.leader()
-    # Without pools, the configuration's finding names the Services.
+    # If there are no pools, `check_config` reports the pending Services instead.
     if leader is None or not leader.pools:
         return
     exhausted = False
@@ -147,13 +155,13 @@ def check_allocation(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_staleness(snapshot: Snapshot) -> Iterator[Finding]:
-    """A leader whose Services are not the API server's. One that cannot read them has another finding."""
+    """Report a leader whose cached Services differ from the API server's. `check_api` covers read errors."""
     compared, leader = snapshot.compared(), snapshot.leader()
     if not compared.differences or leader is None or "services" in leader.api_errors:
         return
     faults = grouped((_fault(each), each.service) for each in compared.differences)
     cause = "; ".join(fault.format(few(keys)) for fault, keys in faults)
-    # A Service that only the controller has holds an address back, but has no clients.
+    # A deleted Service in the controller's cache still reserves an address, but has no clients to affect.
     present = [each.service for each in compared.differences if each.listed is not None]
     yield finding(
         "ControllerStale",
@@ -166,7 +174,7 @@ def check_staleness(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _fault(difference: Difference) -> str:
-    """What is wrong, with {} for the Services."""
+    """Describe how the controller's cache differs, as a template with {} for the Services' names."""
     listed, known = difference.listed, difference.known
     if listed is None:
         return "it still has {}, which the API server does not list as a LoadBalancer"
@@ -176,13 +184,13 @@ def _fault(difference: Difference) -> str:
 
 
 def restart_controller(snapshot: Snapshot) -> str:
-    """The remedy for a leader whose view is wrong. The next one lists all Services."""
+    """Return the advice to restart a leader with a stale cache, since a new leader lists all Services again."""
     if (pod := snapshot.leader_pod()) is None:
         return "bring a controller to work"
     return f"restart the controller with `kubectl delete pod -n {snapshot.namespace} {pod.name}`"
 
 
 def why_no_leader(standby: ControllerStatus) -> str:
-    """Why no controller is at work, by one that stands by."""
+    """Explain why no controller is the leader, using a standby controller's status."""
     why = standby.api_errors.get("leases", standby.blocked or "one takes the Lease over within some 10 s")
     return f"no controller is at work: {shown(why, 500)}"

@@ -1,9 +1,11 @@
-"""Which connections `doctor --connect` opens, and what their outcomes mean. Pure.
+"""Chooses the connections that `doctor --connect` opens, and interprets their outcomes. Pure.
 
-A connection to the address passes the network, the node's firewall, kube-proxy and a Pod. One to the NodePort passes the
-same kube-proxy and Pod, but not the address. Together with the other Services' outcomes, that locates a fault.
-No connection to a spread address shows which node got it, so the NodePorts of all nodes with a share are compared.
-A cause names only what was observed. What usually lies behind that stands in the remedy.
+A connection to the load balancer address passes the network, the node's firewall, kube-proxy and a Pod. One to the
+NodePort tests kube-proxy and the Pod without the address. Comparing both, and other Services, locates a fault. If an
+address is spread over several nodes, a connection does not show which node got it, so the NodePorts of all those nodes
+are compared.
+
+A finding's cause states only observations. Likely explanations go into its remedy.
 """
 
 from __future__ import annotations
@@ -29,15 +31,23 @@ from vipring.health.wording.subnets import question
 from vipring.health.wording.words import named
 
 NODE_TRIES: Final = 5
-"""Connections to each NodePort of a spread Service. Under Cluster, a single one may fail at a broken Pod on any node."""
+"""The number of test connections to each node's NodePort, for a Service that is spread over several nodes.
+
+One is not enough: with externalTrafficPolicy Cluster, it may hit a broken Pod on any node.
+"""
 MOST_TRIES: Final = 64
 _MISSED: Final = 0.001
-"""A spread address gets so many connections that they miss its smallest share this rarely, but MOST_TRIES at most."""
+"""The accepted probability that no test connection reaches the node with the smallest traffic share.
+
+It determines the number of connections, up to MOST_TRIES.
+"""
 _BY_CHANCE: Final = 0.1
 THOROUGH: Final = 10
-"""So many spread addresses get all these connections. A further one does only if it has a node that was not tried yet.
+"""How many spread addresses are tested with repeated connections.
 
-It also bounds the addresses that get several connections because of a dead node's endpoints."""
+Further addresses are tested that way only if they use an untested node. The same limit applies to addresses with
+endpoints on a dead node.
+"""
 _WORDS: Final = {
     "connected": "connected",
     "refused": "refused",
@@ -51,7 +61,10 @@ _UNHEARD: Final = "Wi-Fi on {node} (use a cable, or promiscuous mode), a wrong V
 
 
 def wanted_connections(snapshot: Snapshot) -> list[Connection]:
-    """One for each announced address of each Service, to its first TCP port. Only IP addresses are named, never hosts."""
+    """Plan a test connection to the first TCP port of each Service, for each of its announced addresses.
+
+    The targets are always IP addresses, never host names.
+    """
     hosts = {node.name: node.address for node in snapshot.nodes if _is_address(node.address)}
     shares = shares_by_address(snapshot)
     found = []
@@ -75,7 +88,7 @@ def wanted_connections(snapshot: Snapshot) -> list[Connection]:
 
 
 def _with_dead_endpoints(connections: Iterable[Connection], snapshot: Snapshot) -> Iterator[Connection]:
-    """A single connection would probably reach a live Pod."""
+    """Add repeats for Services with endpoints on a dead node, as one connection would probably reach a live Pod."""
     dead = {key: set(each.nodes) for each in check_dead_endpoints(snapshot) for key in each.services}
     endpoints, thorough = {each.service: each for each in snapshot.endpoints}, 0
     for each in connections:
@@ -118,7 +131,7 @@ def _tries(share: float) -> int:
 
 
 def _announced(snapshot: Snapshot) -> Iterator[tuple[AddressStatus, ServiceFacts]]:
-    """What is not announced has a finding already."""
+    """Yield each announced address with each of its Services. Other checks report unannounced addresses."""
     services = {each.key: each for each in snapshot.services}
     withheld = {
         vip.address
@@ -144,7 +157,10 @@ def _is_address(text: str) -> bool:
 
 
 class _Fault(NamedTuple):
-    """Where connections end. `cause` has {} for them. Without `certain`, the user's machine may be the cause."""
+    """A suspected location of connection failures.
+
+    `cause` has {} for the failed connections. Unless `certain` is true, the user's machine may be at fault.
+    """
 
     what: str
     cause: str
@@ -154,7 +170,7 @@ class _Fault(NamedTuple):
 
 
 class _Evidence:
-    """What works, by the connections that succeeded."""
+    """The pools, owners and NodePorts that test connections reached, used to locate the failures of others."""
 
     def __init__(self, connections: Sequence[Connection]) -> None:
         good = [each for each in connections if each.opened]
@@ -167,7 +183,7 @@ class _Evidence:
             self.owners_in.setdefault(_network(each), set()).add(each.owner)
 
     def fault(self, failed: Connection) -> _Fault:
-        """The likeliest place at which a connection ends."""
+        """Return the most likely location of a connection's failure."""
         node, pool, owner = failed.node, failed.pool, failed.owner
         arrives = _network(failed) in self.networks
         if failed.outcome == "noRoute":
@@ -175,13 +191,13 @@ class _Evidence:
             return _Fault(
                 "this machine", "it has no route to {}, or forbids the connection", remedy, certain=False
             )
-        # If all of many connections fail while the NodePort works, the endpoints do not explain it.
+        # Endpoints on a dead node are not the cause if every repeated connection fails while the NodePort works.
         by_chance = failed.opened or not failed.repeats or failed.node_outcome != "connected"
         if failed.dead_nodes and arrives and by_chance and not failed.unresolved:
             cause = f"connections to {{}} fail while it has ready endpoints on {few(failed.dead_nodes)}, where the speaker is down"
             remedy = "try again when Kubernetes or the reporter has removed those endpoints"
             return _Fault(named("node", failed.dead_nodes), cause, remedy, failed.dead_nodes)
-        # Only the owner answers ARP, also for a spread address.
+        # An ARP failure points to the owner: only it answers ARP, even if connections are spread over several nodes.
         alone = bool(owner) and len(self.owners_in[_network(failed)]) == 1
         by_owner = failed.unresolved or (failed.node_outcome == "connected" and not failed.shares)
         if owner and by_owner and (arrives or alone):
@@ -206,7 +222,10 @@ class _Evidence:
         return _Fault(f"Service {failed.service}", f"{{}} accepts no connection{beside}", _CHECK_PODS)
 
     def _of_spread(self, failed: Connection, *, arrives: bool) -> _Fault | None:
-        """The owner is only one of the nodes that may have got the connection. None if the whole pool is silent."""
+        """Locate the failure of a connection to a spread address, which any node with a share may have received.
+
+        Returns None if the NodePorts give no clue and no address of the pool is reachable.
+        """
         nodes = tuple(each.node for each in failed.shares)
         compared = any(each.tries for each in failed.shares)
         if blocked := _blocked(failed) if compared else tuple(filter(self.blocked.__contains__, nodes)):
@@ -225,7 +244,10 @@ class _Evidence:
 
 
 def _of_owner(failed: Connection, *, arrives: bool) -> _Fault:
-    """Connections end at the owner. With one owner for the whole pool, nothing shows that packets from here arrive at all."""
+    """Describe a connection failure at the node that owns the address.
+
+    `arrives` is false if no connection to the pool succeeded. The path from this machine is then suspected too.
+    """
     node, pool, asked = failed.node, failed.pool, _question(failed)
     cause, unheard = f"{node} announces {{}}", _UNHEARD.format(node=node)
     if failed.node_outcome:
@@ -261,9 +283,9 @@ def _question(connection: Connection) -> str:
 
 
 def _blocked(connection: Connection) -> tuple[str, ...]:
-    """The nodes whose NodePort always fails, if they are no majority and chance would hardly explain it.
+    """Return the nodes whose NodePort failed every time, unless they are a majority or chance could explain it.
 
-    Under Cluster the others fail now and then too, at the Pods of a node that forwards nothing.
+    With externalTrafficPolicy Cluster, healthy nodes also fail sometimes, when they pick a Pod on a broken node.
     """
     tried = [each for each in connection.shares if each.tries]
     blocked = tuple(each.node for each in tried if each.failures == each.tries)
@@ -279,17 +301,17 @@ def _check_forwarding(nodes: Sequence[str]) -> str:
 
 
 def _network(connection: Connection) -> tuple[str, bool]:
-    """Addresses that the user's machine reaches alike: those of one pool and IP family."""
+    """Return (pool, is IPv6), the key for addresses that share a network path from the user's machine."""
     return connection.pool, ":" in connection.address
 
 
 def check_connections(snapshot: Snapshot) -> Iterator[Finding]:
-    """One finding for each place at which connections end."""
+    """Report the failed test connections, with one finding for each suspected location."""
     connections = snapshot.inspection.connections if snapshot.inspection else None
     if connections is None:
         return
     evidence, tried = _Evidence(connections), {each.service for each in connections}
-    # These have findings that name the cause.
+    # Skip addresses with ipMode Proxy or an owner outside their subnet, which have more specific findings.
     proxied = proxied_addresses(snapshot)
     remote = {each.address for each in remote_addresses(snapshot) if each.failed}
     connections = tuple(
@@ -304,7 +326,7 @@ def check_connections(snapshot: Snapshot) -> Iterator[Finding]:
             faults.setdefault(evidence.fault(each), []).append(each)
     certain = {node for fault in faults if fault.certain for node in fault.nodes}
     for each in connections:
-        # With ClientIP affinity, all connections from this machine go to one node.
+        # Report failing NodePorts even if the address worked: ClientIP affinity sends this machine to one node only.
         if each.outcome == "connected" and (blocked := tuple(n for n in _blocked(each) if n not in certain)):
             cause = f"{{}} is spread, and the NodePort fails on {few(blocked)}: other clients may fail there"
             fault = _Fault(named("node", blocked), cause, _check_forwarding(blocked), blocked, certain=False)
@@ -339,7 +361,7 @@ def _named(connection: Connection) -> str:
 
 
 def _ending(connection: Connection) -> str:
-    """What was observed."""
+    """Describe a connection's outcome in a few words, such as "timed out"."""
     if connection.reason == "noNeighbour":
         return f"no {_question(connection)} answer"
     sender = connection.reported_by

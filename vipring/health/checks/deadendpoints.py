@@ -20,8 +20,10 @@ from vipring.history.reports import spared_in_words
 from vipring.kube.pods import REPORTER_LABELS
 
 MARKING_S: Final = 10.0
-"""How long after its report the reporter may take to change all EndpointSlices.
-With a lower value, a reporter that is still writing is taken for one that has failed."""
+"""How long the reporter may take to update all EndpointSlices after it finds a node dead.
+
+With a lower value, a reporter that is still writing would be reported as failed.
+"""
 _NO_RELAY: Final = (Gap.NO_GROUP, Gap.NO_NEIGHBOUR)
 _LAST: Final = "last"
 _UNAVOIDED: Final = "unavoided"
@@ -40,7 +42,7 @@ def check_dead_endpoints(snapshot: Snapshot) -> Iterator[Finding]:
     lacking = set(without_second_choice(snapshot))
     local = {each.key for each in snapshot.services if each.local}
     ours: set[str] = set()
-    # With affinity, kube-proxy picks the same Pod again, wherever the relay sends the packet.
+    # The relay cannot avoid dead Pods under ClientIP affinity, because kube-proxy picks the same Pod again.
     exposed = {each.key for each in snapshot.services if each.sticky}
     gaps = (gap for status in snapshot.heard().values() for gap in status.unprotected)
     unprotected = {address for gap in gaps if gap.reason in _NO_RELAY for address in gap.addresses}
@@ -70,7 +72,7 @@ def check_dead_endpoints(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _without_second_choice(service: ServiceFacts) -> str:
-    """_SCTP or _UDP if the relay passes on no packet for one of its ports of that protocol. Otherwise empty."""
+    """Return _SCTP or _UDP if the Service has such a port for which the relay cannot avoid dead Pods, else ""."""
     if any(each.protocol == "SCTP" for each in service.ports):
         return _SCTP
     udp = {each.port for each in service.ports if each.protocol == "UDP"}
@@ -104,7 +106,7 @@ def _texts(snapshot: Snapshot, case: str, nodes: list[str]) -> tuple[str, str]:
 
 
 def _just_marked(snapshot: Snapshot) -> set[str]:
-    """The Pods whose marks may be newer than the list of endpoints."""
+    """Return the Pods that the reporter marked not ready so recently that the listed endpoints may not show it."""
     within_s = snapshot.age_s(snapshot.endpoints_listed) + MARKING_S
     nodes = {
         each.node
@@ -121,7 +123,7 @@ def _open_reports(snapshot: Snapshot, nodes: Collection[str]) -> list[ReportStat
 
 
 def _dead_nodes(snapshot: Snapshot) -> set[str]:
-    """The nodes whose speakers are down, unless something shows that only the speaker is."""
+    """Return the nodes whose speakers are down, except those with evidence that the node itself still runs."""
     down = {node for node, each in conditions(snapshot).items() if each.state == "down"}
     certain = lost_nodes(snapshot) | {each.node for each in _open_reports(snapshot, down)}
     probes = {node: Counter[str]() for node in down}
@@ -133,11 +135,12 @@ def _dead_nodes(snapshot: Snapshot) -> set[str]:
 
 
 def _lives(snapshot: Snapshot, node: str, probes: Counter[str]) -> bool:
-    """`probes` counts the node's states among the speakers that probe it.
+    """Return whether a node still runs although its speaker is down.
 
-    A missing report shows nothing, since the reporter never reports a node that it could not reach before.
+    `probes` counts the other speakers' probe results for the node, by state. The lack of a death report proves
+    nothing, because the reporter never reports a node that it could not reach before.
     """
     if probes:
         return 2 * probes["silent"] < probes.total()
-    # While Kubernetes calls the Node ready, only its kubelet can have found the speaker unready.
+    # An unready speaker Pod on a Ready Node shows that the kubelet is alive, since only it can have set that state.
     return any(each.node == node and each.pod and not each.pod.ready for each in snapshot.speakers)

@@ -20,11 +20,11 @@ _ANNOTATION: Final = "the annotation metallb.io/loadBalancerIPs"
 
 
 def check_duplicates(snapshot: Snapshot) -> Iterator[Finding]:
-    """A pool address in the status of Services that may not share it."""
+    """Report pool addresses that are assigned to several Services which are not allowed to share one."""
     table = snapshot.table
     if table is None:
         return
-    # Another load balancer, such as that of k3s, may write the nodes' addresses into every status.
+    # Check only pool addresses. Another load balancer, such as k3s's, may write node IPs into every Service's status.
     pooled = {row.address for row in table.addresses}
     pooled.update(address for each in table.unserved if each.pools for address in each.addresses)
     classes = {each.pod.lb_class or "" for each in snapshot.speakers if each.pod}
@@ -61,7 +61,10 @@ def _terms(service: ServiceFacts) -> Terms:
 
 
 def check_clashes(snapshot: Snapshot) -> Iterator[Finding]:
-    """An assigned address that another Service uses too. On other ports, spec.externalIPs is a known way to share one."""
+    """Report assigned addresses that another Service uses in spec.externalIPs or under another class.
+
+    spec.externalIPs with different ports is only a note, because it is a known way to share an address.
+    """
     for use in snapshot.compared().uses:
         if not use.holders:
             continue
@@ -87,7 +90,10 @@ def check_clashes(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_external_ips(snapshot: Snapshot) -> Iterator[Finding]:
-    """Addresses in spec.externalIPs that are neither a Service's nor a Node's: any of vipring's Services, and all in a pool."""
+    """Report spec.externalIPs that are neither announced nor a Node's address.
+
+    This covers all external IPs of vipring's Services, and those of other Services that are inside a pool.
+    """
     rows = snapshot.table.addresses if snapshot.table is not None else ()
     ours = {key for row in rows for key in row.services}
     having = {
@@ -134,12 +140,15 @@ def check_other_classes(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _unassigned(snapshot: Snapshot, via: Via) -> list[Use]:
-    """A Service that waits for an address may be about to get this one, and has a finding if it does not."""
+    """Return the uses, of kind `via`, of pool addresses that vipring has not assigned.
+
+    Pending Services are skipped. They may be about to get the address, and have their own finding otherwise.
+    """
     waiting = {each.key for each in snapshot.services if not each.addresses}
     uses = snapshot.compared().uses
     return [each for each in uses if each.via == via and not each.holders and each.service not in waiting]
 
 
 def _in_gateway(name: str) -> str:
-    """The Gateway's controller would undo a change of its Service."""
+    """Return the advice to change the Gateway, because its controller would undo an edit of the Service."""
     return f"remove spec.addresses from the Gateway {name}, and put {_ANNOTATION} into its spec.infrastructure.annotations"

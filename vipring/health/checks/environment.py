@@ -31,7 +31,7 @@ _RIVAL_REMEDIES: Final = {
 
 
 def check_environment(snapshot: Snapshot) -> Iterator[Finding]:
-    """All checks of this file. Most need an inspection."""
+    """Check the installation's settings and other software in the cluster. Most checks need doctor's extra data."""
     seen = snapshot.inspection or Inspection()
     yield from _obstacles(seen)
     yield from _other_balancers(snapshot, seen)
@@ -74,7 +74,7 @@ def _obstacles(seen: Inspection) -> Iterator[Finding]:
 
 
 def _rivals(snapshot: Snapshot, seen: Inspection) -> Iterator[Balancer]:
-    """Those that serve the same Services. The MetalLB that vipring is to replace, or is replacing, is none."""
+    """Yield other load balancers that serve vipring's Services, except a MetalLB that vipring replaces."""
     own = [each for each in seen.balancers if (each.product, each.namespace) == (VIPRING, snapshot.namespace)]
     classes = {each.lb_class for each in own} or {""}
     migrating = any(each.pod and each.pod.metallb for each in snapshot.speakers)
@@ -155,7 +155,7 @@ def _cpu_limits(seen: Inspection) -> Iterator[Finding]:
 
 
 def _versions(snapshot: Snapshot) -> Iterator[Finding]:
-    """Builds of one version can differ, so the speakers' images count too."""
+    """Report mixed versions. The speakers' images are compared too, because builds of one version can differ."""
     speakers = [each for each in snapshot.speakers if each.status or (each.pod and each.pod.metallb)]
     images = len({each.pod.image for each in speakers if each.pod}) > 1
     groups = grouped(

@@ -1,4 +1,4 @@
-"""Handovers that do not end, because the successor is on the segment but does not take the address. Pure."""
+"""Reports stuck handovers, in which an address's next owner is reachable but does not take it over. Pure."""
 
 from __future__ import annotations
 
@@ -14,11 +14,14 @@ from vipring.health.snapshot import Snapshot, seconds_between
 from vipring.health.wording.words import named
 
 PENDING_S: Final = 10.0
-"""A handover that lasts this long is reported. A shorter time reports a successor whose watches are only a little behind."""
+"""How long an address handover may take before it is reported as stuck.
+
+A lower value would report a next owner whose API watches merely lag a little.
+"""
 
 
 def check_handovers(snapshot: Snapshot) -> Iterator[Finding]:
-    """One finding for each successor and cause. If the successor announces too, the finding is TwoOwners."""
+    """Report stuck address handovers, grouped by successor and cause. TwoOwners covers those where both announce."""
     heard = snapshot.heard()
     views: dict[str, dict[str, VipStatus]] = {}
     pending: dict[tuple[str, str, str], list[tuple[str, VipStatus]]] = {}

@@ -11,7 +11,7 @@ from vipring.health.wording.words import of_nodes
 
 
 def check_packet_loss(snapshot: Snapshot) -> Iterator[Finding]:
-    """Nodes that answer, but lose many signed heartbeats."""
+    """Report live nodes with a high loss rate of heartbeats."""
     reports = [
         (frozenset((node, other)), percent)
         for node, each in snapshot.heard().items()
@@ -29,7 +29,7 @@ def check_packet_loss(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_echoes(snapshot: Snapshot) -> Iterator[Finding]:
-    """Heartbeats that are all signed."""
+    """Report nodes between which ICMP echo fails, so that all heartbeats must be the costlier signed pings."""
     heard = snapshot.heard()
     pairs = (
         (node, other) for node, each in heard.items() for other in each.ring.without_echoes if other in heard
@@ -44,7 +44,10 @@ def check_echoes(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _in_most_pairs(pairs: Iterable[Iterable[str]]) -> list[str]:
-    """Either end of a pair may be at fault."""
+    """Return the likely culprits among pairs of nodes, since either end of a failing pair may be at fault.
+
+    A node qualifies if it is in more than half as many pairs as the most frequent node.
+    """
     counts = Counter(node for pair in pairs for node in pair)
     most = max(counts.values(), default=0)
     return sorted(node for node, count in counts.items() if 2 * count > most)

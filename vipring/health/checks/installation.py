@@ -1,4 +1,4 @@
-"""Findings on the installation as a whole: what could not be seen, the API server, the configuration. Pure."""
+"""Checks the installation as a whole: data that could not be collected, API access and configuration. Pure."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ from vipring.health.wording.words import grouped, named, of_nodes, of_services
 from vipring.kube import codes
 
 TABLE_S: Final = 30.0
-"""How long the last table of addresses serves while no speaker gives a new one."""
+"""How long the last table of addresses stays valid while requests for a new one fail."""
 WRONG_CLOCK_S: Final = 120.0
-"""A speaker whose clock differs from this machine's by more may take a valid certificate for invalid."""
+"""The clock skew from this machine beyond which a speaker is suspected of rejecting valid certificates."""
 _BY_URL: Final = "ask a speaker with `vipring status --url http://NODE-IP:7472`"
 _CORRECT: Final = "correct it: a Pod that starts does not know the last valid version"
 _CORRECT_POOLS: Final = (
@@ -30,7 +30,7 @@ _CORRECT_POOLS: Final = (
 
 
 def check_sight(snapshot: Snapshot) -> Iterator[Finding]:
-    """Why nothing can be told."""
+    """Report why no check can run: the cluster is unreachable, vipring is missing, or no speaker responds."""
     known = conditions(snapshot)
     states = {each.state for each in known.values()}
     if snapshot.failure:
@@ -63,12 +63,12 @@ def check_sight(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def lacks_table(snapshot: Snapshot) -> bool:
-    """Whether the request for the table of addresses has failed, and no recent one serves."""
+    """Return whether fetching the table of addresses failed, and the last table is older than TABLE_S."""
     return "table" in snapshot.unread and snapshot.age_s(snapshot.table_answered) > TABLE_S
 
 
 def check_gaps(snapshot: Snapshot) -> Iterator[Finding]:
-    """What was not seen, though something can be told."""
+    """Report the parts of a snapshot that could not be collected, and therefore were not checked."""
     heard = snapshot.heard()
     if snapshot.by_url and heard:
         cause = "only this speaker was asked: not the other speakers, nor the controller"
@@ -94,7 +94,7 @@ def check_gaps(snapshot: Snapshot) -> Iterator[Finding]:
         yield finding(
             "NotChecked", INVENTORY, cause, "try again, and read the controller's log if this lasts"
         )
-    # `status` works without the right to list resources.
+    # Only `doctor` reports that metallb.io resources could not be listed. `status` does not require that permission.
     optional = {"table", INVENTORY} if snapshot.inspection is not None else {"table", INVENTORY, RESOURCES}
     if unread := {kind: why for kind, why in snapshot.unread.items() if kind not in optional}:
         cause = f"they could not be listed: {next(iter(unread.values()))}"
@@ -121,11 +121,11 @@ def check_api(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_starts(snapshot: Snapshot) -> Iterator[Finding]:
-    """Speakers that have never reached the API server. Unlike others, they have no last known state."""
+    """Report speakers that have not reached the API server since they started, and so have no cached state."""
     heard = snapshot.heard()
     blind = {node: each for node, each in heard.items() if codes.unready(each) == Unready.FIRST_LIST}
     if errors := {node: each.api.error for node, each in blind.items() if each.api.error}:
-        # A speaker that is asked alone knows of others only if they have found it.
+        # With --url only one speaker is queried. If it has live ring peers, those may still be announcing.
         all_blind = len(blind) == len(heard) and not (
             snapshot.by_url and any(each.ring.alive > 1 for each in heard.values())
         )
@@ -141,7 +141,7 @@ def check_starts(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _with_wrong_clock(snapshot: Snapshot, found: Finding) -> Finding:
-    """The finding, with the clocks of its nodes if they are wrong."""
+    """Return the finding, extended by a hint on clock skew if one of its nodes has a wrong clock."""
     wrong = {
         each.node: f"{_minute(each.status.now)} on {each.node}, but {_minute(each.answered)} here"
         for each in snapshot.speakers

@@ -1,4 +1,4 @@
-"""Owners that have none of the interfaces that an L2Advertisement names, and interfaces that cannot serve. Pure."""
+"""Reports network interfaces that are unusable, or that an L2Advertisement names but an owner lacks. Pure."""
 
 from __future__ import annotations
 
@@ -34,9 +34,10 @@ _TEXTS: Final = {
 
 
 def check_interfaces(snapshot: Snapshot) -> Iterator[Finding]:
-    """One finding for each list of wanted interfaces. It shows the own ones of the first owner.
+    """Report owners that have none of their L2Advertisement's interfaces, grouped by interface list.
 
-    An address that its former owner still announces is a HandoverPending instead.
+    The message shows the first owner's actual interfaces. An address that its former owner still announces is reported
+    as HandoverPending instead.
     """
     alike: dict[tuple[str, ...], list[tuple[str, str, tuple[str, ...], str]]] = {}
     heard = snapshot.heard()
@@ -62,18 +63,21 @@ def check_interfaces(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def blocked(status: SpeakerStatus) -> list[BlockedStatus]:
-    """A node's interfaces that cut off clients, for both IP versions."""
+    """Return the node's interfaces on which it cannot serve clients, for both IP versions."""
     return [each for responder in (status.responder, status.ndp) if responder for each in responder.blocked]
 
 
 def unexplained(lost: Iterable[str], status: SpeakerStatus) -> list[str]:
-    """Those of a node's lost prefixes whose cause InterfaceUnusable does not name."""
+    """Filter the prefixes to which a node has `lost` its link, dropping those that InterfaceUnusable covers."""
     addresses = [ip_address(one) for each in blocked(status) for one in each.addresses]
     return [each for each in lost if not (addresses and any(map(ip_network(each).__contains__, addresses)))]
 
 
 def check_unusable(snapshot: Snapshot) -> Iterator[Finding]:
-    """One finding for each interface and reason. It is an error if the clients are certain to have no other node."""
+    """Report interfaces that cannot serve clients, grouped by name and reason.
+
+    The finding is an error if clients certainly use the interface and no other node has taken the address.
+    """
     heard = snapshot.heard()
     alike: dict[tuple[str, str, bool], dict[str, set[str]]] = {}
     for node, status in sorted(heard.items()):

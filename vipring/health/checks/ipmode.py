@@ -11,14 +11,14 @@ from vipring.health.wording.words import of_services
 
 
 def proxied_addresses(snapshot: Snapshot) -> set[tuple[str, str]]:
-    """Service and address of each that is vipring's."""
+    """Return (Service, address) for each of vipring's addresses that has `ipMode: Proxy`."""
     proxied = {each.key: each.proxied for each in snapshot.services if each.proxied}
     rows = snapshot.table.addresses if snapshot.table and proxied else ()
     return {(key, row.address) for row in rows for key in row.services if row.address in proxied.get(key, ())}
 
 
 def check_ip_modes(snapshot: Snapshot) -> Iterator[Finding]:
-    """An error, unless connections have shown that the nodes' proxy ignores the field."""
+    """Report addresses with `ipMode: Proxy`: as an error, or as a warning if test connections to them work."""
     if not (pairs := proxied_addresses(snapshot)):
         return
     connections = (snapshot.inspection.connections if snapshot.inspection else None) or ()

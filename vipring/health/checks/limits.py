@@ -1,4 +1,4 @@
-"""The finding for Services that are past a limit. Pure."""
+"""Reports Services that exceed one of vipring's size limits. Pure."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from vipring.health.wording.words import grouped, of_services
 
 
 def check_limits(snapshot: Snapshot) -> Iterator[Finding]:
-    """One finding for each limit, as a speaker reports them."""
+    """Report the Services that a speaker lists as too large, with one finding for each exceeded limit."""
     found = snapshot.table.past_limits if snapshot.table is not None else {}
     for limit, keys in grouped((limit, key) for key, limits in sorted(found.items()) for limit in limits):
         yield of_services(

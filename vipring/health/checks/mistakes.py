@@ -1,4 +1,4 @@
-"""Settings that are valid, but probably do not do what was meant. Each can be deliberate, so alone it is a note. Pure."""
+"""Reports valid settings that are probably mistakes. They are notes by default, as each can be deliberate. Pure."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _LACKING: Final = {
     "BGPAdvertisement": {"noMatchingAdvertisement"},
     "BGPPeer": {"noPeers"},
 }
-"""The problems of a Service for which an object of each kind is missing."""
+"""For each resource kind, the problem codes that a Service gets when such a resource is missing."""
 _WATCHED: Final = "if it dies, new connections avoid its Pods, but open ones hang"
 _UNWATCHED: Final = "not every speaker can watch it by ping, so its Pods get connections after its death until Kubernetes notices"
 
@@ -33,7 +33,7 @@ _UNWATCHED: Final = "not every speaker can watch it by ping, so its Pods get con
 def check_subnets(snapshot: Snapshot) -> Iterator[Finding]:
     """Layer 2 addresses outside the nodes' subnets, and BGP addresses inside them."""
     table = snapshot.table
-    # The speaker of a node with another subnet may be the one that was not heard.
+    # With --url only one node's subnets are known, and another node may have the address's subnet.
     if table is None or snapshot.by_url:
         return
     subnets = subnets_of(snapshot.heard().values())
@@ -66,7 +66,7 @@ def check_subnets(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_host_bits(snapshot: Snapshot) -> Iterator[Finding]:
-    """Pools with a CIDR that begins below the address that is written."""
+    """Report pools whose CIDR has host bits set, and so includes addresses below the one written."""
     leader = snapshot.leader()
     for line in leader.config.host_bits if leader is not None else ():
         yield finding(
@@ -109,7 +109,7 @@ def check_node_addresses(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_classes(snapshot: Snapshot) -> Iterator[Finding]:
-    """Services without an address that are not vipring's, by their class."""
+    """Report pending Services whose loadBalancerClass vipring does not serve."""
     classes = {each.pod.lb_class for each in snapshot.controllers}
     if not classes or None in classes:
         return
@@ -159,7 +159,7 @@ def _waiting_for(snapshot: Snapshot, resources: list[ResourceFacts]) -> list[str
 
 
 def check_near_misses(snapshot: Snapshot) -> Iterator[Finding]:
-    """Annotations and labels that have no effect."""
+    """Report annotation and label keys that resemble known ones, but have no effect."""
     remedy = "correct it, or remove it"
     for line, keys in grouped((line, each.key) for each in snapshot.services for line in each.near_misses):
         yield of_services("MisspeltKey", keys, line, remedy)
@@ -171,14 +171,17 @@ def check_near_misses(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_unused(snapshot: Snapshot) -> Iterator[Finding]:
-    """A ConfigMap beside resources, of which only one is active."""
+    """Report that both a ConfigMap and metallb.io resources exist, although only one of them is used."""
     if snapshot.table is not None and snapshot.table.config.unused:
         remedy = "delete the one that you no longer want; `vipring plan --live` shows which is active"
         yield finding("ConfigUnused", "the configuration", snapshot.table.config.unused, remedy)
 
 
 def _watched_nodes(snapshot: Snapshot) -> dict[str, bool]:
-    """For each node, whether all speakers would avoid its Pods after its death outside the ring. Unknown ones are left out."""
+    """Map each node to whether all speakers would avoid its Pods after its death, even if it runs no speaker.
+
+    Nodes for which this is unknown are omitted.
+    """
     relays = [status.relay if status.ring.enabled else None for status in snapshot.heard().values()]
     avoiding = [
         each for each in relays if each and (part := each.parts.get(RelayPart.SECOND_CHOICE)) and part.on
@@ -188,14 +191,17 @@ def _watched_nodes(snapshot: Snapshot) -> dict[str, bool]:
         if each.watched is not None:
             watched[each.node] = watched.get(each.node, len(avoiding) == len(relays)) and each.watched
     if is_large(len(snapshot.nodes)) and avoiding and len(avoiding) == len(relays):
-        # In a large cluster, speakers begin to probe such a node only when it gets an endpoint.
+        # In a large cluster, a node without a speaker is probed only once it has an endpoint, so assume that works.
         probed = {each.node for relay in avoiding for each in relay.neighbours}
         watched |= {each.name: True for each in snapshot.nodes if each.name not in probed}
     return watched
 
 
 def check_taints(snapshot: Snapshot) -> Iterator[Finding]:
-    """Nodes that a taint keeps without a speaker, now or from the next update on, and others that nobody watches."""
+    """Report nodes that lack a speaker because of a taint, or will lose it at the next update.
+
+    Nodes that the DaemonSet does not select are reported if the speakers cannot monitor them by ping.
+    """
     having = {each.node for each in snapshot.speakers if each.pod and not each.pod.terminating}
     remedy = "unless that is meant, add a toleration to the speakers (Helm: speaker.tolerations)"
     tainted = [each for each in snapshot.nodes if each.taint]

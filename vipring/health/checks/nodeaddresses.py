@@ -1,4 +1,4 @@
-"""Speakers that still have an address which their Node has given up. Pure."""
+"""Reports speakers that still use their Node's former IP address. Pure."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from vipring.health.wording.words import of_nodes
 
 
 def changed_addresses(snapshot: Snapshot, unheard: Iterable[str]) -> Iterator[Finding]:
-    """One finding for each of these nodes whose speaker had another address than the Node has now."""
+    """Report each `unheard` (unresponsive) node whose IP address has changed since its speaker started."""
     current = {each.name: each.address for each in snapshot.nodes if each.ready != "Unknown"}
     pods = {each.node: each.pod for each in snapshot.speakers if each.pod is not None}
     in_ring = _ring_addresses(snapshot, current)
     for node in unheard:
         if node not in pods or (new := parse(current.get(node, ""))) is None:
             continue
-        # The kubelet may have updated the Pod's status already.
+        # Check the address in the ring too, because the kubelet may already have updated the Pod's IP.
         former = (parse(each) for each in (pods[node].address, in_ring.get(node, "")))
         if old := next(
             (each for each in former if each and each.version == new.version and each != new), None
@@ -33,7 +33,7 @@ def changed_addresses(snapshot: Snapshot, unheard: Iterable[str]) -> Iterator[Fi
 
 
 def _ring_addresses(snapshot: Snapshot, current: dict[str, str]) -> dict[str, str]:
-    """The members' addresses by node. Empty if the ring runs on other addresses than the Nodes', as on a second network."""
+    """Return the ring members' IPs by node. Empty if the ring does not use the Nodes' IPs, as on a secondary network."""
     members = [each for status in snapshot.heard().values() for each in status.ring.members]
     if any(each.is_self and each.address != current.get(each.name, each.address) for each in members):
         return {}

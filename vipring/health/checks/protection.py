@@ -1,4 +1,4 @@
-"""Addresses that the relay does not protect although it runs, and proxies that keep it from running. Pure."""
+"""Reports addresses whose connections the relay cannot preserve, and proxies that disable the relay. Pure."""
 
 from __future__ import annotations
 
@@ -31,15 +31,18 @@ _TEXTS: Final[dict[str, tuple[str, str]]] = {
         "Speakers before 0.3.0 fail this probe too",
     ),
 }
-"""The cause and the remedy."""
+"""The templates of cause and remedy, for each reason why the relay cannot protect an address."""
 
 
 def check_protection(snapshot: Snapshot) -> Iterator[Finding]:
-    """One finding for each kind of gap. A single node has nowhere to move an address to, so it has none."""
+    """Report addresses whose open connections the relay could not preserve in a move, grouped by reason.
+
+    Single-node clusters are skipped, because their addresses cannot move.
+    """
     heard, table = snapshot.heard(), snapshot.table
     if table is None or max(len(snapshot.speakers), table.ring.alive) < 2:
         return
-    # Where a relay is off, unavailable or starting, another finding says why its probes fail.
+    # Consider only working relays. Other findings cover those that are off, unavailable or starting.
     relaying = {node for node, status in heard.items() if _relays(status)}
     for reason, (cause, remedy) in _TEXTS.items():
         gaps = [
@@ -75,7 +78,7 @@ def _relays(status: SpeakerStatus) -> bool:
 def _affected(
     gaps: list[tuple[str, UnprotectedStatus]], table: SpeakerStatus
 ) -> tuple[dict[str, tuple[str, ...]], list[str]]:
-    """The addresses with their Services, and the nodes that announce them."""
+    """Return the addresses that `gaps` leave unprotected, with their Services, and the nodes that announce them."""
     owned = {address: node for node, gap in gaps for address in gap.addresses}
     routers = {v: {node for node, gap in gaps if gap.version == v and not gap.addresses} for v in (4, 6)}
     routing: dict[tuple[int | tuple[str, ...], int], set[str]] = {}
@@ -93,7 +96,10 @@ def _affected(
 
 
 def check_segments(snapshot: Snapshot) -> Iterator[Finding]:
-    """BGP addresses whose nodes lie on several segments. A router's rehash can move a connection out of its relay group."""
+    """Report BGP addresses that are advertised from several layer 2 segments.
+
+    An ECMP rehash can then move a connection to a node that cannot relay it back.
+    """
     table = snapshot.table
     if table is None:
         return
@@ -128,14 +134,17 @@ def check_segments(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _remote_nodes(relays: Mapping[str, RelayStatus], version: int) -> dict[str, set[str]]:
-    """For each node, those that share no segment with it. A node that is alone is left out, since it reports NO_NEIGHBOUR."""
+    """Map each node to the nodes that share no layer 2 segment with it.
+
+    A node that is alone on its segment is omitted, because it reports NO_NEIGHBOUR itself.
+    """
     found = {}
     for node, relay in relays.items():
         near = {
             each.node for each in relay.neighbours if each.interface and _version(each.address) == version
         }
         if near:
-            # A Node on the same segment may list only an address of the other version.
+            # Do not count a node as remote if it is on the segment, but lists only an address of the other IP version.
             probed = {each.node for each in relay.neighbours if _version(each.address) == version}
             unknown = {each.node for each in relay.neighbours if each.interface} - probed
             found[node] = {each.node for each in relay.neighbours} - near - unknown

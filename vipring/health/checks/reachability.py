@@ -36,7 +36,7 @@ class _Failure(NamedTuple):
 def check_reachability(snapshot: Snapshot) -> Iterator[Finding]:
     """Speakers that run, and cannot talk to each other."""
     heard = snapshot.heard()
-    # Other findings explain why these cannot be reached.
+    # Ignore failures to reach speakers that have no ring or do not respond. Other findings cover them.
     excused = {
         *(node for node, status in heard.items() if not status.ring.enabled),
         *(each.node for each in snapshot.speakers if each.silence and not each.refused),
@@ -52,9 +52,9 @@ def check_reachability(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_isolation(snapshot: Snapshot) -> Iterator[Finding]:
-    """Speakers that hear no other node, and announce addresses that the rest of the ring announces too.
+    """Report speakers that reach no other node, and announce addresses that the rest of the ring announces too.
 
-    A closed port does not cause that, because the owners would still answer the lone speaker's ARP probes.
+    A closed port cannot cause this, because the owners would still answer the isolated speaker's ARP probes.
     """
     heard = snapshot.heard()
     alone = [node for node, each in heard.items() if each.ring.enabled and each.ring.alive == 1]
@@ -85,7 +85,8 @@ def _failures(snapshot: Snapshot, heard: dict[str, SpeakerStatus]) -> Iterator[_
         for target, problem in problems.items():
             what = problem if problem == ANOTHER_SECRET else problem[:3]
             yield _Failure(node, target, what if what in {"TCP", "UDP", ANOTHER_SECRET} else _BOTH)
-        # A speaker waits a minute before it reports one that it takes for dead. Here it is known that the other runs.
+        # Also count members that are listed as dead although their status shows that they run. The speaker itself would
+        # report them as unreachable only after a minute.
         for member in status.ring.members:
             other = heard.get(member.name)
             if (
@@ -99,7 +100,7 @@ def _failures(snapshot: Snapshot, heard: dict[str, SpeakerStatus]) -> Iterator[_
 
 
 def _at_fault(failures: Collection[_Failure]) -> list[str]:
-    """A few nodes of which one is part of every failure. Empty if as many others would explain them as well."""
+    """Return a small set of nodes such that every failure involves one of them, or [] if the blame is ambiguous."""
     pairs = {each.pair for each in failures}
     involved = len(frozenset().union(*pairs))
     found: list[str] = []
@@ -152,7 +153,7 @@ def _of_network(failures: Collection[_Failure], port: int) -> Finding:
     elif kinds == {"TCP"} and all(each.source in culprits for each in failures):
         cause = f"{closed} is closed out of {few(culprits)}: it cannot connect to {others}"
     else:
-        # A ping needs both directions, so it cannot tell them apart.
+        # A UDP ping needs both directions, so its failure does not show which direction is blocked.
         cause = f"{closed} is closed on {few(culprits)}, which is part of every failure (with {others})"
     remedy = f"open {_BOTH} port {port} in the firewall of {few(nodes)}, in both directions"
     return of_nodes("SpeakerUnreachable", nodes, cause, remedy)

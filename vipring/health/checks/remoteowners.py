@@ -22,7 +22,7 @@ from vipring.health.wording.subnets import question, subnets_of
 from vipring.health.wording.words import named
 
 LISTED: Final = 20
-"""A selector names so many nodes at most. More get a label."""
+"""The most node names in a suggested node selector. For more nodes, the remedy suggests a label."""
 _LABEL_LENGTH: Final = 63
 
 
@@ -38,7 +38,7 @@ class RemoteAddress(NamedTuple):
 
 
 class _Segment:
-    """The nodes that have an address in a subnet, and the senders by which their segment is recognised."""
+    """The nodes with an address in one subnet, and the ARP or NDP sender IPs that identify their layer 2 segment."""
 
     def __init__(self, subnet: Network) -> None:
         self.subnet = subnet
@@ -54,9 +54,13 @@ class _Segment:
                 self._hears |= bool(each.heard)
 
     def is_heard(self, status: SpeakerStatus, on: Collection[str] = ()) -> bool | None:
-        """Whether a speaker hears the segment, on these interfaces or on any. None if the speakers cannot tell."""
+        """Return whether a speaker receives frames from this segment, or None if that cannot be determined.
+
+        If `on` is not empty, only those interfaces count.
+        """
         interfaces = self._interfaces(status)
-        # Where the nodes in the subnet do not even hear each other, as without signatures, silence proves nothing.
+        # Missing frames prove nothing if even the subnet's own nodes record none from each other, as when frames are
+        # unsigned.
         audible = self._hears or len(self.nodes) == 1
         if not (interfaces and self._senders and audible and status.ring.enabled):
             return None
@@ -89,7 +93,7 @@ def remote_addresses(snapshot: Snapshot) -> list[RemoteAddress]:
     """The addresses whose owner is off their segment, although another eligible node is on it."""
     heard = snapshot.heard()
     segments = _segments(heard).values()
-    # Most subnets are on all nodes, or are one node's bridge without a Service's address.
+    # Only subnets that some node lacks matter. Most of those are one node's bridge, and contain no Service address.
     partial = [each for each in segments if len(each.nodes) < len(heard)]
     connections = (snapshot.inspection.connections if snapshot.inspection else None) or ()
     unresolved = {each.address for each in connections if each.unresolved}
@@ -109,10 +113,11 @@ def remote_addresses(snapshot: Snapshot) -> list[RemoteAddress]:
             if any(address in subnet for subnet in own) or not (around := _around(address, vip, partial)):
                 continue
             hears = {each.is_heard(status, vip.interfaces) for each in around}
-            # A speaker that has just started, or whose link has just come up, has not heard the others yet.
+            # Right after a speaker starts or its link comes up, it has received no frames from other speakers yet.
             settled = seconds_between(vip.claim.since if vip.claim else vip.since, status.now) >= MOVE_S
             deaf = hears == {False}
-            # Behind a router, a missing answer can be a timeout. But so is a firewall's drop.
+            # Behind a router, failed ARP or NDP can appear as a timeout. So can a firewall's drop, so a timeout counts
+            # only if the owner also receives nothing from the segment.
             failed = True not in hears and (vip.address in unresolved or (deaf and vip.address in silent))
             if failed or (deaf and settled):
                 pool = pools.get(vip.address, "")
@@ -121,14 +126,17 @@ def remote_addresses(snapshot: Snapshot) -> list[RemoteAddress]:
 
 
 def _around(address: Address, vip: VipStatus, segments: Collection[_Segment]) -> list[_Segment]:
-    """The subnets of the address, if an eligible node has one. After the first RANKED, any node may be eligible."""
+    """Return the segments whose subnet contains the address, or [] if none has a node that could own it.
+
+    `vip.ranking` is truncated to RANKED nodes, so with a full ranking any node may be eligible.
+    """
     around = [each for each in segments if address in each.subnet]
     eligible = len(vip.ranking) >= RANKED or any(not each.nodes.isdisjoint(vip.ranking) for each in around)
     return around if eligible else []
 
 
 def check_remote_owners(snapshot: Snapshot) -> Iterator[Finding]:
-    """One finding for each pool and subnet."""
+    """Report addresses whose owner is outside their subnet, with one finding for each pool and subnet."""
     alike: dict[tuple[str, Network], list[RemoteAddress]] = {}
     for each in remote_addresses(snapshot):
         alike.setdefault((each.pool, each.subnet), []).append(each)
@@ -160,7 +168,7 @@ def check_remote_owners(snapshot: Snapshot) -> Iterator[Finding]:
 def _remedy(
     snapshot: Snapshot, pool: str, segment: _Segment, segments: Collection[_Segment], owners: Collection[str]
 ) -> str:
-    """The selector also excludes the nodes that would be the next such owners."""
+    """Suggest an L2Advertisement node selector that excludes `owners` and all other nodes off the segment."""
     inside = set[str]().union(*(each.nodes for each in segments if each.subnet.overlaps(segment.subnet)))
     others = {node: status for node, status in snapshot.heard().items() if node not in inside}
     outside = sorted(

@@ -1,4 +1,4 @@
-"""How each replica of the reporter fares, which Pods it has marked, and the findings that follow. Pure."""
+"""Checks the state of the reporter's replicas, and reports the Pods that they marked not ready. Pure."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ _OF_A_SPEAKER: Final = (
     Obstacle.NOT_IN_RING,
     Obstacle.NODE_UNREACHABLE,
 )
-"""For single nodes, these also follow from a speaker that is down or being replaced."""
+"""The reporter's self-checks that also fail for a node merely because its speaker is down or being replaced."""
 
 
 def _against_marks(status: ReporterStatus) -> list[ObstacleStatus]:
@@ -50,7 +50,7 @@ def _against_marks(status: ReporterStatus) -> list[ObstacleStatus]:
 
 
 def reporter_conditions(snapshot: Snapshot) -> dict[str, Condition]:
-    """The condition of each replica, by Pod. The states are those of a `ReporterRow`."""
+    """Return each reporter replica's state and its reason, keyed by Pod name. `ReporterRow` lists the states."""
     down = down_nodes(snapshot) if snapshot.reporters else set()
     return {each.pod.name: _condition(snapshot, each, down) for each in snapshot.reporters}
 
@@ -63,7 +63,7 @@ def _condition(snapshot: Snapshot, reporter: Reporter, down: set[str]) -> Condit
     if status.ready and not obstacles:
         return Condition("ready")
     why = obstacles[0].message if obstacles else "it has not read everything yet"
-    # A new replica has heard no speaker yet, and a new policy takes a moment to apply.
+    # Give a new replica time to contact the speakers, and a new admission policy time to take effect.
     if is_ending(snapshot, pod) or snapshot.age_s(pod.created if status.ready else pod.changed) < WAITING_S:
         return Condition("starting", why)
     if status.ready and all(_concerns_further_death(each, down) for each in obstacles):
@@ -72,23 +72,26 @@ def _condition(snapshot: Snapshot, reporter: Reporter, down: set[str]) -> Condit
 
 
 def _concerns_further_death(obstacle: ObstacleStatus, down: set[str]) -> bool:
-    """Whether the replica works, and would lose its quorum only if another node died. One death of three leads to that."""
+    """Return whether the failed self-check only warns that one more node's death would cost the quorum.
+
+    This is normal after one of three nodes has died.
+    """
     return obstacle.code == Obstacle.NO_QUORUM and bool(obstacle.nodes) and down.isdisjoint(obstacle.nodes)
 
 
 def _covers(status: ReporterStatus, node: str) -> bool:
-    """Whether a replica knows of nothing that would keep it from marking the Pods of this node."""
+    """Return whether a reporter replica is ready and able to mark the Pods of `node` as not ready."""
     return status.ready and all(each.nodes and node not in each.nodes for each in _against_marks(status))
 
 
 def current_statuses(snapshot: Snapshot) -> list[ReporterStatus]:
-    """The replicas' answers. One that has lost the API server may be outdated, so it counts only without another."""
+    """Return the reporter replicas' statuses. Those without API access may be stale, and are only a fallback."""
     statuses = [each.status for each in snapshot.reporters if each.status is not None]
     return [each for each in statuses if all(one.code != Obstacle.API for one in each.obstacles)] or statuses
 
 
 def marked_pods(snapshot: Snapshot) -> dict[str, str]:
-    """The node of each marked Pod, ordered by node and Pod."""
+    """Map each Pod that the reporter marked not ready to its node, ordered by node and Pod."""
     pairs = {
         (node, pod)
         for each in current_statuses(snapshot)
@@ -99,7 +102,7 @@ def marked_pods(snapshot: Snapshot) -> dict[str, str]:
 
 
 def check_marks(snapshot: Snapshot) -> Iterator[Finding]:
-    """The Pods that have a mark now."""
+    """Report the Pods that the reporter has currently marked as not ready."""
     if marked := marked_pods(snapshot):
         nodes = sorted(set(marked.values()))
         yield finding(
@@ -112,14 +115,14 @@ def check_marks(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_reporters(snapshot: Snapshot) -> Iterator[Finding]:
-    """What keeps replicas from working. That is a warning only if no other replica would do the work."""
+    """Report problems of the reporter's replicas. They are warnings only if no other replica can take over."""
     known = reporter_conditions(snapshot)
     pods = {each.pod.name: each.pod for each in snapshot.reporters}
 
     def having(*states: State) -> list[str]:
         return [name for name, each in known.items() if each.state in states]
 
-    # A replica that is not needed may wait for ever, if each must have a node of its own.
+    # With one replica per node, a surplus replica stays Pending for ever. Report that only if a node is free.
     occupied = {pods[name].node for name in known if name not in having("down")}
     has_room = bool(_usable_nodes(snapshot) - occupied) or not any(occupied)
     broken = [name for name in having("absent", "notReady") if pods[name].scheduled or has_room]
@@ -155,7 +158,10 @@ def check_reporters(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _oversized(snapshot: Snapshot) -> Iterator[Finding]:
-    """One note for each limit. It concerns only these objects, so it is never a warning."""
+    """Report Pods and namespaces that the reporter skips for exceeding a size limit.
+
+    Each limit gets one note. It is never a warning, because all other Pods are still covered.
+    """
     found = {one for each in current_statuses(snapshot) for one in each.oversized}
     for kind, message in sorted({(each.kind, each.message) for each in found}):
         names = sorted(each.name for each in found if (each.kind, each.message) == (kind, message))
@@ -170,7 +176,7 @@ def _oversized(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _unpublished(snapshot: Snapshot) -> Iterator[Finding]:
-    """Marks work without the ConfigMap, and only the resets need it."""
+    """Report replicas that cannot write the ConfigMap of marked Pods. Only connection resets depend on it."""
     messages = {
         each.pod.name: obstacle.message
         for each in snapshot.reporters
@@ -189,12 +195,12 @@ def _unpublished(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _usable_nodes(snapshot: Snapshot) -> set[str]:
-    """Those that may take a replica. Taints are not known."""
+    """Return the uncordoned nodes with a responding speaker, which could run a reporter. Taints are ignored."""
     return snapshot.heard().keys() - {each.name for each in snapshot.nodes if each.cordoned}
 
 
 def _obstacles(snapshot: Snapshot, replicas: list[Reporter]) -> Iterator[Finding]:
-    """One finding for each code, however many replicas have it."""
+    """Report the replicas' failed self-checks, with one finding for each code."""
     by_code: dict[str, list[tuple[Reporter, ObstacleStatus]]] = {}
     for each in replicas:
         for obstacle in _against_marks(each.status) if each.status else ():
@@ -203,7 +209,7 @@ def _obstacles(snapshot: Snapshot, replicas: list[Reporter]) -> Iterator[Finding
         first, obstacle = found[0]
         nodes = sorted({node for _, each in found for node in each.nodes})
         effect = f"it may be unable to mark the Pods of {few(nodes)}" if nodes else "it cannot mark Pods"
-        # That speaker has a finding of its own, with the severity that it deserves.
+        # If an unresponsive speaker explains the failure, make it a note. The speaker has its own finding.
         follows = nodes and code in _OF_A_SPEAKER and len(snapshot.heard()) < len(snapshot.speakers)
         yield _cannot_work(
             list(dict.fromkeys(each.pod.name for each, _ in found)),
@@ -215,7 +221,10 @@ def _obstacles(snapshot: Snapshot, replicas: list[Reporter]) -> Iterator[Finding
 
 
 def _severity(snapshot: Snapshot, *nodes: str) -> Severity:
-    """Whether some replica still serves each of these nodes, or without any, the cluster. A single node needs none."""
+    """Return "note" if a reporter replica still covers each of `nodes`, and else "warning".
+
+    Without `nodes`, any working replica is enough. A single-node cluster needs none.
+    """
     statuses = [each.status for each in snapshot.reporters if each.status is not None]
     served = all(
         any(_covers(each, node) and each.node != node for each in statuses) for node in nodes or [""]
@@ -232,7 +241,7 @@ def _cannot_work(
 
 
 def check_reporter_wanted(snapshot: Snapshot) -> Iterator[Finding]:
-    """Suggests the reporter where the relay leaves a gap. A single node has no other to take over."""
+    """Suggest enabling the reporter if the relay alone cannot avoid a dead node's Pods. One node needs neither."""
     if snapshot.inspection is None or snapshot.reporters or len(snapshot.speakers) < 2:
         return
     classes = snapshot.inspection.ingress_classes

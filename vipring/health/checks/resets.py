@@ -15,7 +15,7 @@ from vipring.health.wording.words import grouped, named, of_nodes
 from vipring.kube import codes
 
 _FIRST_VERSION: Final = 0, 5
-"""Earlier speakers have no --reset-connections."""
+"""The first speaker version (major, minor) that supports --reset-connections."""
 _VERSION: Final = re.compile(r"([0-9]{1,6})\.([0-9]{1,6})")
 _TIMEOUTS: Final = "give the clients timeouts or TCP keepalives"
 _LIMITS: Final[dict[str, tuple[str, str]]] = {
@@ -29,25 +29,28 @@ _LIMITS: Final[dict[str, tuple[str, str]]] = {
     ),
     ResetLimit.CILIUM: ("the Pods' connections to a dead node's Pods may get no reset, and hang", _TIMEOUTS),
 }
-"""The consequence and the remedy of each."""
+"""The consequence and the remedy for each limitation of connection resets."""
 _CORRECTED: Final = ", ".join(f"{major}.{minor}.{patch}" for (major, minor), patch in CORRECTED.items())
 _LIFTS: Final[dict[str, str]] = {
     BudgetReason.SLOW_VERSION: f"upgrade kube-proxy to {_CORRECTED} or later, or ",
     BudgetReason.UNKNOWN_VERSION: f"run kube-proxy {_CORRECTED} or later with its metrics on 127.0.0.1:10249, or ",
 }
-"""What ends each kind of budget."""
+"""For each reason why the lists of tracked clients are capped, the advice that removes the cap."""
 _LATER_LIMIT: Final = "some connections to a dead node get no reset, and hang", _TIMEOUTS
 
 
 def resets_code(status: SpeakerStatus | None) -> str:
-    """`on`, or the `Reason` why not. Empty if the speaker was not asked to reset connections, or is unknown."""
+    """Return "on" if a speaker can reset connections to dead nodes, and else the `Reason` why not.
+
+    The result is empty if resets are not enabled or the status is unknown.
+    """
     if status is None or status.relay is None or (part := status.relay.resets) is None:
         return ""
     return "on" if part.on else part.reason_code
 
 
 def check_resets(snapshot: Snapshot) -> Iterator[Finding]:
-    """Speakers that are asked to reset connections, and cannot. --relay=off takes that request back."""
+    """Report speakers that have --reset-connections but cannot reset any, unless --relay=off is the reason."""
     causes = (
         (part.reason, node)
         for node, each in _survivors(snapshot).items()
@@ -65,7 +68,7 @@ def check_resets(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_reset_limits(snapshot: Snapshot) -> Iterator[Finding]:
-    """Relays that work, but whose resets miss connections. This concerns LoadBalancers too."""
+    """Report relays that cannot reset all connections to a dead node, including those through LoadBalancers."""
     limits = {node: each.relay.reset_limits for node, each in _survivors(snapshot).items() if each.relay}
     for code, nodes in grouped((code, node) for node, found in limits.items() for code in found):
         consequence, remedy = _LIMITS.get(code, _LATER_LIMIT)
@@ -73,7 +76,7 @@ def check_reset_limits(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_client_lists(snapshot: Snapshot) -> Iterator[Finding]:
-    """Client lists without room for all connections. Nodes that have the same reason share a finding."""
+    """Report nodes whose lists of clients to reset after a node's death are full, grouped by reason."""
     full = {
         node: each.relay
         for node, each in _survivors(snapshot).items()
@@ -101,7 +104,7 @@ def _why_full(relay: RelayStatus) -> str:
 
 
 def check_resets_wanted(snapshot: Snapshot) -> Iterator[Finding]:
-    """Suggests the resets beside a reporter, on the nodes where they would work."""
+    """Suggest --reset-connections for the nodes that support it, if the reporter is enabled."""
     if snapshot.inspection is None or not snapshot.reporters:
         return
     if nodes := [node for node, each in _survivors(snapshot).items() if _lacks_only_the_flag(each)]:
@@ -114,7 +117,7 @@ def check_resets_wanted(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _survivors(snapshot: Snapshot) -> dict[str, SpeakerStatus]:
-    """The speakers that answered. A single node outlives no other."""
+    """Return the speakers' statuses by node. Empty for a single node, whose death leaves nobody to send resets."""
     in_ring = snapshot.table.ring.alive if snapshot.table is not None else 0
     return snapshot.heard() if max(len(snapshot.speakers), in_ring) > 1 else {}
 

@@ -1,4 +1,4 @@
-"""Checks of what a failover would do, or has done too often. Pure."""
+"""Checks for single points of failure, cordoned nodes that still announce, and flapping addresses. Pure."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ FLAPPING_MOVES: Final = 3
 
 
 def check_single_nodes(snapshot: Snapshot) -> Iterator[Finding]:
-    """Services that one node's death takes down. A cluster of one node is not told so."""
+    """Report Services that one node's death would take down. Single-node clusters are skipped."""
     if snapshot.inspection is None or snapshot.table is None or len(snapshot.speakers) < 2:
         return
     endpoints = snapshot.inspection.endpoint_nodes
     rankings = {vip.address: vip.ranking for each in snapshot.heard().values() for vip in each.vips}
-    # While speakers are missing, other findings say why few nodes can announce.
+    # Count an address's eligible nodes only if the ring is complete. Missing speakers have their own findings.
     whole = not any(each.ring.missing or not each.ring.enabled for each in snapshot.heard().values())
     backends = snapshot.inspection.ingress_backends
     by_pods = {key: endpoints[key][0] for key in backends if len(endpoints.get(key, ())) == 1}
@@ -51,7 +51,10 @@ def _single(nodes: Mapping[str, str], why: str, remedy: str) -> Iterator[Finding
 
 
 def check_ingress_replicas(snapshot: Snapshot) -> Iterator[Finding]:
-    """Ingress and Gateway controllers with one replica. `check_single_nodes` judges those behind one of vipring's addresses."""
+    """Report ingress and Gateway controllers with one replica.
+
+    Those behind one of vipring's addresses are left to `check_single_nodes`.
+    """
     if snapshot.inspection is None or snapshot.table is None or len(snapshot.speakers) < 2:
         return
     served = {key for row in snapshot.table.addresses for key in row.services}

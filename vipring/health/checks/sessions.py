@@ -23,7 +23,7 @@ _REMEDIES: Final = {
 
 
 def check_sessions(snapshot: Snapshot) -> Iterator[Finding]:
-    """One finding for a router that several nodes miss, and one for a node that misses several routers."""
+    """Report BGP and BFD sessions that are down. Routers that fail on the same nodes share one finding."""
     heard = snapshot.heard()
     reached = {
         codes.router(each) for status in heard.values() for each in status.peers if each.state == ESTABLISHED
@@ -59,7 +59,7 @@ def check_sessions(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _cut_off(snapshot: Snapshot) -> dict[tuple[str, ...], list[str]]:
-    """The Services with an address that lacks a session, by the nodes that should announce it."""
+    """Return the Services that have an address without any BGP session, keyed by the nodes that should advertise it."""
     addresses = {row.address for row in address_rows(snapshot) if row.reason == NO_SESSION}
     table = snapshot.table
     found: dict[tuple[str, ...], list[str]] = {}
@@ -71,29 +71,29 @@ def _cut_off(snapshot: Snapshot) -> dict[tuple[str, ...], list[str]]:
 
 
 def _why(session: PeerStatus) -> str:
-    """The error of an established session is from an earlier one, unless it is BFD's."""
+    """Describe a BGP session's fault. An established session's `error` is stale and ignored, unless BFD caused it."""
     if session.state != ESTABLISHED or codes.bfd_fault(session) == BfdFault.NOT_UP:
         return session.error or session.state
     return f"BGP is established, but BFD's state is {session.bfd}"
 
 
 def _trouble(status: SpeakerStatus, session: PeerStatus, *, reached: bool) -> str:
-    """The id of the finding on a session, empty for none. `reached`: some node has a session with the router."""
+    """Return the finding id for a BGP session, or "" if it is healthy. `reached`: any node reaches this router."""
     established = session.state == ESTABLISHED
     if established and codes.bfd_fault(session) != BfdFault.NOT_UP and session.bfd in {"", "up"}:
         return ""
     young = seconds_between(session.since, status.now) < FIRST_S
-    # A router may refuse a speaker for a moment after its predecessor has gone.
+    # After a speaker restarts, a router may briefly refuse its new session.
     if (young and (established or not session.error)) or (reached and has_just_started(status)):
         return "PodStarting"
-    # BFD may have ended the session and be up again. The router then refuses the next one for another reason.
+    # If BFD ended the last session but is up again, blame BGP: the router refuses the new session for another reason.
     return (
         "BfdDown" if established or (codes.bfd_fault(session) and session.bfd != "up") else "BgpSessionDown"
     )
 
 
 def check_routes(snapshot: Snapshot) -> Iterator[Finding]:
-    """Routes that a router cannot take."""
+    """Report BGP peers to which some routes cannot be advertised."""
     sessions = [(node, each) for node, status in snapshot.heard().items() for each in status.peers]
     if routers := [*dict.fromkeys(codes.router(each) for _, each in sessions if each.untold)]:
         yield finding(

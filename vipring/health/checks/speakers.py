@@ -1,4 +1,4 @@
-"""How each speaker fares, and the findings that follow. The table of `status` and the findings share `conditions`. Pure."""
+"""Determines each speaker's state, for both the table of `status` and the findings about speakers. Pure."""
 
 from __future__ import annotations
 
@@ -20,19 +20,27 @@ SPEAKER_START_S: Final = 120.0
 """How long a Pod may take to start, which includes pulling its image.
 With a lower value, a slow pull is reported as a fault. A higher one hides a stuck Pod for longer."""
 WAITING_S: Final = 30.0
-"""How long a speaker that has started may wait for the API server, the ring and its routers. A Pod may outlive its grace period as long."""
+"""How long a new speaker may wait for the API server, the ring or its routers before that counts as a fault.
+
+A terminating Pod may also exceed its grace period by this time.
+"""
 FIRST_S: Final = 10.0
-"""How long it may lack anything else, such as a neighbour's answer.
-With a lower value, an ordinary start is reported as a fault."""
+"""How long short start-up states, such as waiting for a neighbour's reply, are tolerated.
+
+With a lower value, an ordinary start is reported as a fault.
+"""
 RESTARTS: Final = 5
 RECOVERED_S: Final = 600.0
 SHORT_RUN_S: Final = 1800.0
-"""A speaker keeps restarting if it has RESTARTS, has run for less than RECOVERED_S, and the run before began within this time."""
+"""A speaker counts as crash-looping only if its previous run began within this time.
+
+It must also have at least RESTARTS restarts, and have run for less than RECOVERED_S.
+"""
 
 NO_CONFIG: Final = frozenset({Unready.NO_CONFIG, Unready.ROUTES_MISSING})
 _NO_LINK: Final = frozenset({Unready.LINK_CUT, Unready.NO_INTERFACE})
 _TOLD_ELSEWHERE: Final = NO_CONFIG | _NO_LINK | {Unready.NO_SESSION, Unready.RELAY_UNAVAILABLE}
-"""The reasons that have a finding of their own."""
+"""The reasons for not being ready that have a more specific finding than SpeakerNotReady."""
 _WAITS: Final = frozenset(
     {
         Unready.FIRST_LIST,
@@ -62,11 +70,14 @@ State: TypeAlias = Literal[
     "standby",
     "blocked",
 ]
-"""Only a speaker is maintenance or metallb, only a controller leader or standby, and only a reporter blocked."""
+"""The state of a vipring process in `status`.
+
+"maintenance" and "metallb" apply only to speakers, "leader" and "standby" to controllers, and "blocked" to reporters.
+"""
 
 
 class Condition(NamedTuple):
-    """The `state` and `reason` of a speaker's, controller's or reporter's row."""
+    """The state of a speaker, controller or reporter as `status` shows it, with the reason."""
 
     state: State
     reason: str = ""
@@ -84,12 +95,12 @@ def conditions(snapshot: Snapshot) -> dict[str, Condition]:
 
 
 def lost_nodes(snapshot: Snapshot) -> set[str]:
-    """The nodes of which Kubernetes hears nothing."""
+    """Return the nodes whose Ready condition is Unknown, because their kubelets no longer report."""
     return {each.name for each in snapshot.nodes if each.ready == "Unknown"}
 
 
 def down_nodes(snapshot: Snapshot) -> set[str]:
-    """The nodes whose speakers are down, or of which Kubernetes hears nothing."""
+    """Return the nodes whose speakers are down, or whose Ready condition is Unknown."""
     down = {node for node, each in conditions(snapshot).items() if each.state == "down"}
     return down | lost_nodes(snapshot)
 
@@ -108,14 +119,17 @@ def is_starting(snapshot: Snapshot, pod: PodFacts) -> bool:
 
 
 def stands_still(pod: PodFacts) -> str:
-    """Why a Pod that is not starting has no process; empty if Kubernetes believes that it runs."""
+    """Return why a Pod is not running, such as ImagePullBackOff. Empty if Kubernetes reports it as running."""
     if pod.terminating:
         return "it is stuck in Terminating"
     return pod.waiting or ("" if pod.phase == "Running" else pod.phase or "Pending")
 
 
 def unanswered(snapshot: Snapshot, pod: PodFacts, silence: str, *, down: bool) -> Condition:
-    """The condition of a controller or reporter that gave no status. `down`: its node is."""
+    """Classify a controller or reporter that returned no status.
+
+    `silence` is the request's error, and `down` is whether the Pod's node is down.
+    """
     if down:
         return Condition("down", f"its node {pod.node} is down")
     if is_starting(snapshot, pod) or not (silence or stands_still(pod)):
@@ -126,7 +140,7 @@ def unanswered(snapshot: Snapshot, pod: PodFacts, silence: str, *, down: bool) -
 
 
 def has_just_started(status: SpeakerStatus, within_s: float = WAITING_S) -> bool:
-    """Whether a speaker has run for less than so many seconds."""
+    """Return whether a speaker has run for less than `within_s` seconds."""
     return seconds_between(status.since, status.now) < within_s
 
 
@@ -149,7 +163,7 @@ def _unheard(snapshot: Snapshot, speaker: Speaker, in_ring: str, *, lost: bool) 
         return Condition("down", "Kubernetes hears nothing of the Node")
     if pod.metallb:
         return Condition("metallb")
-    # The young Pod of a dead node looks like one that is starting, once Kubernetes calls it unready.
+    # A new, unready Pod on a dead node looks as if it were starting, so check whether the ring declared it dead.
     died = in_ring == "dead" and not pod.terminating and not stands_still(pod)
     if is_starting(snapshot, pod) and not died:
         return Condition("starting", "its Pod is ending" if pod.terminating else "its Pod is starting")
@@ -164,7 +178,7 @@ def _unheard(snapshot: Snapshot, speaker: Speaker, in_ring: str, *, lost: bool) 
 
 def _missed(snapshot: Snapshot, node: str, in_ring: str) -> Condition:
     if in_ring == "left":
-        # The list of Pods may be a moment older than the ring's news.
+        # A speaker that has just left is probably being replaced, although the older Pod list does not show that yet.
         return Condition(
             "starting" if snapshot.member_age_s(node) < FIRST_S else "down", "it has left the ring"
         )
@@ -174,7 +188,10 @@ def _missed(snapshot: Snapshot, node: str, in_ring: str) -> Condition:
 
 
 def down_by_url(snapshot: Snapshot) -> dict[str, str]:
-    """With --url, the nodes that the one speaker misses, each with the reason. It remembers their Pods without an API server."""
+    """With --url, return the nodes that the queried speaker considers down, each with the reason.
+
+    This works without an API server, because the speaker has cached the other speakers' Pods.
+    """
     table = snapshot.table
     if not snapshot.by_url or table is None:
         return {}
@@ -182,20 +199,20 @@ def down_by_url(snapshot: Snapshot) -> dict[str, str]:
         node: _missed(snapshot, node, in_ring)
         for node, in_ring in snapshot.missed().items()
         if node in table.ring.missing and node != table.node
-        # A new speaker may not have met the others yet.
+        # A speaker that has just started may not have discovered the other members yet.
         if in_ring != "absent" or not has_just_started(table)
     }
     return {node: each.reason for node, each in known.items() if each.state == "down"}
 
 
 def _is_alive(snapshot: Snapshot, node: str, in_ring: str) -> bool:
-    """Whether a ring vouches for a node. Only its kubelet may have died."""
+    """Return whether the ring sees a node as alive, as it does when only the kubelet has died."""
     members = snapshot.table.ring.members if snapshot.table is not None else ()
     return not in_ring and any(each.name == node and each.state == "alive" for each in members)
 
 
 def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
-    """Speakers that are down, absent, silent, not ready, starting or in maintenance."""
+    """Report speakers that are down, absent, unreachable, not ready, starting or in maintenance."""
     known = conditions(snapshot)
     speakers = {each.node: each for each in snapshot.speakers}
     unheard = [node for node, each in known.items() if each.state in {"down", "absent", "silent"}]
@@ -234,7 +251,7 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
         yield of_nodes("SpeakerNotReady", unready, f"the speaker is not ready: {why}", look(unready))
     if starting := nodes("starting"):
         cause = f"the speaker is starting or being replaced: {known[starting[0]].reason}"
-        # While no speaker is ready, nobody may be announcing.
+        # Starting speakers are a warning if no speaker is ready, because the addresses may then be unannounced.
         severity: Severity = "note" if nodes("ready") or nodes("maintenance") else "warning"
         yield of_nodes("PodStarting", starting, cause, WAIT, severity=severity)
     ends = ((_UNCORDON if heard[node].cordoned else _UNLABEL, node) for node in nodes("maintenance"))
@@ -248,7 +265,7 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_restarts(snapshot: Snapshot) -> Iterator[Finding]:
-    """Speakers that answer between two crashes."""
+    """Report speakers that are crash-looping, although they respond at the moment."""
     pods = [
         each.pod
         for each in snapshot.speakers
@@ -267,20 +284,28 @@ def check_restarts(snapshot: Snapshot) -> Iterator[Finding]:
 def _keeps_restarting(snapshot: Snapshot, pod: PodFacts, status: SpeakerStatus) -> bool:
     if pod.restarts < RESTARTS or not has_just_started(status, RECOVERED_S):
         return False
-    # The count includes every reboot of the Pod's life. Where Kubernetes has forgotten the run before, the average has to do.
+    # The restart count includes old node reboots, so also require a short previous run. If its start is unknown, use
+    # the average run time.
     if pod.started_before:
         return snapshot.age_s(pod.started_before) < SHORT_RUN_S
     return snapshot.age_s(pod.created) / pod.restarts < SHORT_RUN_S
 
 
 def lacks_pods(snapshot: Snapshot, daemon_set: DaemonSetFacts) -> bool:
-    """Whether a node that the DaemonSet selects has no Pod. Its status may be older than the list of Pods."""
+    """Return whether a node that the DaemonSet selects has no Pod.
+
+    The Pod list is checked too, because the DaemonSet's status may be older.
+    """
     desired = sum(each.desired for each in snapshot.daemon_sets)
     return daemon_set.scheduled < daemon_set.desired and len(snapshot.speakers) < desired
 
 
 def is_creating_pods(snapshot: Snapshot, daemon_set: DaemonSetFacts) -> bool:
-    """Whether a missing Pod may still come. Between the end of a Pod and the creation of the next one, nothing else shows an update."""
+    """Return whether missing speaker Pods are probably about to be created.
+
+    The signs are a new Pod or DaemonSet, or a recent graceful leave. Nothing else reveals a rolling update between one
+    Pod's deletion and the next one's creation.
+    """
     newest_s = min(
         (snapshot.age_s(each.pod.created) for each in snapshot.speakers if each.pod), default=SPEAKER_START_S
     )
@@ -292,7 +317,7 @@ def is_creating_pods(snapshot: Snapshot, daemon_set: DaemonSetFacts) -> bool:
 
 
 def check_daemon_sets(snapshot: Snapshot) -> Iterator[Finding]:
-    """Speakers for which there is not even a Pod."""
+    """Report speaker DaemonSets that select no node, or that lack Pods on some nodes."""
     if not snapshot.speakers and not any(each.desired for each in snapshot.daemon_sets):
         for each in snapshot.daemon_sets:
             new = snapshot.age_s(each.created) < FIRST_S
@@ -319,14 +344,14 @@ def check_daemon_sets(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_links(snapshot: Snapshot) -> Iterator[Finding]:
-    """Links on which a speaker hears nobody."""
+    """Report nodes whose link check fails, so that they have no working link to a network segment."""
     known = conditions(snapshot)
     causes = []
     for node, status in snapshot.heard().items():
         lost = [prefix for member in status.ring.members if member.is_self for prefix in member.lost]
         if known[node].state == "notReady" and codes.unready(status) in _NO_LINK:
             causes.append((status.not_ready, node))
-        # A node without IPv6 has lost all of it for good, which is no fault while other nodes have it.
+        # A node without IPv6 always lists ::/0 as lost. That is no fault while other nodes have IPv6.
         elif known[node].state != "starting" and (
             segments := [each for each in unexplained(lost, status) if each != "::/0"]
         ):
@@ -344,7 +369,7 @@ def check_links(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_ring(snapshot: Snapshot) -> Iterator[Finding]:
-    """Speakers without a ring, where layer 2 would need it."""
+    """Report speakers whose ring is disabled. This is only a note with one node, or if all addresses use BGP."""
     alone = [node for node, each in snapshot.heard().items() if not each.ring.enabled]
     if alone:
         rows = snapshot.table.addresses if snapshot.table is not None else ()
@@ -359,7 +384,10 @@ def check_ring(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def without_relay(snapshot: Snapshot) -> str:
-    """What a move and a death cost where no relay runs. kube-proxy resets unknown connections, and eBPF proxies drop them."""
+    """Describe what happens to connections without the relay, when an address moves or a node dies.
+
+    They "break or hang" because kube-proxy resets unknown connections, and eBPF proxies drop them.
+    """
     how_long = (
         "until the reporter has marked its Pods, or for 40 to 50 s if it spares them"
         if snapshot.reporters
@@ -369,14 +397,17 @@ def without_relay(snapshot: Snapshot) -> str:
 
 
 def relay_remedy(snapshot: Snapshot, remedy: str) -> str:
-    """Adds the reporter, which works with any proxy, if it is off and another node could take over."""
+    """Extend `remedy` by the advice to enable the reporter, if it is off and the cluster has several nodes.
+
+    Unlike the relay, the reporter works with any service proxy.
+    """
     if snapshot.reporters or len(snapshot.speakers) < 2:
         return remedy
     return f"{remedy}; the reporter (reporter.enabled=true) shortens the failures after a death to about 2 s"
 
 
 def check_relay(snapshot: Snapshot) -> Iterator[Finding]:
-    """Relays that cannot work. That is a warning only where --relay=on asks for one."""
+    """Report nodes whose relay is unavailable: as a warning with --relay=on, and otherwise as a note."""
     relays = {
         node: each.relay
         for node, each in snapshot.heard().items()
@@ -400,7 +431,10 @@ def check_relay(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def without_second_choice(snapshot: Snapshot) -> list[str]:
-    """The nodes on which no relay avoids a dead node's Pods. A last survivor has no neighbour to relay to."""
+    """Return the nodes whose relay cannot steer new connections away from a dead node's Pods.
+
+    This includes a node that is or would be the last survivor, since it has no neighbour to relay to.
+    """
     nodes = {each.node for each in snapshot.speakers}
     alone = len(nodes) == 2 or len(nodes - down_nodes(snapshot)) == 1 < len(nodes)
     return [
@@ -416,7 +450,7 @@ def without_second_choice(snapshot: Snapshot) -> list[str]:
 
 
 def check_second_choice(snapshot: Snapshot) -> Iterator[Finding]:
-    """Relays that keep open connections, but cannot avoid a dead node's Pods."""
+    """Report relays that preserve open connections, but cannot steer new ones away from a dead node's Pods."""
     parts = {
         node: each.relay.parts.get(RelayPart.SECOND_CHOICE)
         for node, each in snapshot.heard().items()

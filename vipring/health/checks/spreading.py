@@ -1,4 +1,4 @@
-"""The shares of spread addresses, and the finding for spreading that is asked for but not in force. Pure."""
+"""Checks spreading, which distributes an address's new connections over several nodes. Pure."""
 
 from __future__ import annotations
 
@@ -12,7 +12,10 @@ from vipring.health.wording.words import named
 
 
 def shares_by_address(snapshot: Snapshot) -> dict[str, dict[str, float]]:
-    """Each node's fraction of new connections, as the owner spreads them. For BGP, as the table's speaker would."""
+    """Return each node's fraction of new connections, for each spread address.
+
+    The figures come from the address's owner, or for BGP from the speaker that supplied the address table.
+    """
     found: dict[str, dict[str, float]] = {}
     table = snapshot.table
     if table is None:
@@ -21,14 +24,14 @@ def shares_by_address(snapshot: Snapshot) -> dict[str, dict[str, float]]:
     owners = {row.address: row.owner for row in table.addresses if row.elected}
     for node, status in (*heard.items(), (None, table)):
         for each in status.spread:
-            # With several interfaces, that with the most nodes stands for all.
+            # If shares differ by interface, use the interface with the most nodes.
             if shares := max(each.shares.values(), key=len, default=None):
                 found.update((address, shares) for address in each.addresses if owners.get(address) == node)
     return found
 
 
 def check_spreading(snapshot: Snapshot) -> Iterator[Finding]:
-    """One finding for each reason why announcing nodes do not spread, or leave out other nodes."""
+    """Report nodes that take no part in spreading an address's connections, with one finding for each reason."""
     table = snapshot.table
     if table is None:
         return
@@ -48,9 +51,10 @@ def check_spreading(snapshot: Snapshot) -> Iterator[Finding]:
 def _obstacles(
     heard: Mapping[str, SpeakerStatus], table: SpeakerStatus
 ) -> dict[str, tuple[set[str], set[str]]]:
-    """By reason, the nodes that take no part in spreading, and the addresses. One that others do not reach has its own reason.
+    """Map each reason for being left out of spreading to the affected nodes and addresses.
 
-    Speakers without a relay know nothing of spreading. For them, `table` has the spread addresses and their nodes.
+    A node that fails the relay probes is listed under its own relay's problem, if it has one. Speakers without a relay
+    report nothing on spreading, so their addresses are taken from `table`.
     """
     announcers = {row.address: (*row.nodes, row.owner) if row.owner else row.nodes for row in table.addresses}
     foreign = {*metallb_nodes(table), *(node for node, status in heard.items() if status.relay is None)}

@@ -1,4 +1,4 @@
-"""kube-proxy's IPVS mode without strict ARP, from the speakers' kernels, or else from kube-proxy's configuration. Pure."""
+"""Detects kube-proxy in IPVS mode without strictARP, from the nodes' kernels or its configuration. Pure."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ _REMEDY: Final = "set ipvs.strictARP (--ipvs-strict-arp) to true {}, and restart
 
 
 def check_strict_arp(snapshot: Snapshot) -> Iterator[Finding]:
-    """It matters only while an IPv4 address is announced on layer 2, or before an installation."""
+    """Report kube-proxy in IPVS mode without strictARP, before an installation or if any address uses ARP."""
     seen = snapshot.inspection or Inspection()
     answered = _by_arp(snapshot)
     if not (answered or seen.before_install):
         return
     services = (key for keys in answered for key in keys)
     answers = {node: each.responder.kernel_answers for node, each in snapshot.heard().items()}
-    # A single node is the owner anyway.
+    # With a single node this is harmless, because that node owns every address anyway.
     severity: Severity = "note" if len(snapshot.nodes) == 1 else "error"
     if nodes := sorted(node for node in answers if answers[node]):
         where = f"in {seen.kube_proxy.source}" if seen.kube_proxy else "in kube-proxy's configuration"
@@ -33,7 +33,7 @@ def check_strict_arp(snapshot: Snapshot) -> Iterator[Finding]:
             "StrictArpOff", named("node", nodes), cause, remedy, services=services, severity=severity
         )
     elif answers and None not in answers.values():
-        return  # The kernels know better than a ConfigMap, which may be a leftover.
+        return  # The nodes' kernel settings are fine. Ignore the ConfigMap, which may be stale.
     elif seen.kube_proxy is not None and seen.kube_proxy.ipvs and not seen.kube_proxy.strict_arp:
         cause, remedy = _CAUSE.format("every node"), _REMEDY.format("there")
         yield finding(
@@ -42,7 +42,7 @@ def check_strict_arp(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def needs_kube_proxy(snapshot: Snapshot) -> bool:
-    """Whether the check matters, and only kube-proxy's configuration can decide it."""
+    """Return whether the strictARP check applies, and needs kube-proxy's configuration to decide."""
     if snapshot.inspection is not None and snapshot.inspection.before_install:
         return True
     return bool(_by_arp(snapshot)) and not all(map(_knows, snapshot.heard().values()))
@@ -55,7 +55,10 @@ def _by_arp(snapshot: Snapshot) -> list[tuple[str, ...]]:
 
 
 def _knows(status: SpeakerStatus) -> bool:
-    """An older speaker does not say it, but its relay works only beside kube-proxy's other modes."""
+    """Return whether a speaker's status is enough to decide the strictARP check for its node.
+
+    Older speakers lack `kernel_answers`, but an active relay there proves that kube-proxy is not in IPVS mode.
+    """
     relay = status.relay
     relays = relay is not None and relay.state == "active"
     ipvs = relay is not None and any(each.reason_code == Reason.IPVS for each in relay.parts.values())

@@ -31,7 +31,7 @@ _NO_POD: Final = "Kubernetes has created no Pod there"
 
 
 def check_updates(snapshot: Snapshot) -> Iterator[Finding]:
-    """Updates that leave old speakers running, because maxUnavailable nodes have no ready one. One finding for each reason."""
+    """Report rolling updates that are stuck because maxUnavailable nodes lack a ready speaker, grouped by reason."""
     for daemon_set in snapshot.daemon_sets:
         if not daemon_set.max_unavailable or daemon_set.updated >= daemon_set.desired:
             continue
@@ -43,7 +43,7 @@ def check_updates(snapshot: Snapshot) -> Iterator[Finding]:
         known = conditions(snapshot)
         blocking = {each.node: why for each in speakers if (why := _blocks(snapshot, each, known[each.node]))}
         blocking |= dict.fromkeys(_without_pod(snapshot, daemon_set), _NO_POD)
-        # A node without a Pod is not counted as updated, although no old speaker is left there.
+        # Count from `scheduled`, not `desired`: a node without a Pod is not updated, but runs no old speaker either.
         outdated = daemon_set.scheduled - daemon_set.updated
         if outdated <= 0 or len(blocking) < daemon_set.max_unavailable:
             continue
@@ -76,7 +76,10 @@ def _blocks(snapshot: Snapshot, speaker: Speaker, condition: Condition) -> str:
 
 
 def _without_pod(snapshot: Snapshot, daemon_set: DaemonSetFacts) -> list[str]:
-    """The nodes whose Pods are overdue. Empty if they cannot be told from those that the DaemonSet does not select."""
+    """Return the nodes that should have a speaker Pod by now, but have none.
+
+    The list is empty if they cannot be distinguished from nodes that the DaemonSet does not select.
+    """
     if not lacks_pods(snapshot, daemon_set) or is_creating_pods(snapshot, daemon_set):
         return []
     running = {each.node for each in snapshot.speakers}

@@ -1,4 +1,4 @@
-"""What the collector makes of Pods and answers, and whom it asks. Pure."""
+"""Normalises the speakers' status responses, and chooses which speakers to query. Pure."""
 
 from __future__ import annotations
 
@@ -11,13 +11,16 @@ from vipring.health.snapshot import PodFacts, Snapshot, Speaker
 
 
 def current_pods(pods: Iterable[PodFacts]) -> list[PodFacts]:
-    """One speaker for each node, by the node's name. The new one counts where an update has left two."""
+    """Return one speaker Pod per node, sorted by node. If an update has left two, the new one is chosen."""
     ordered = sorted(pods, key=lambda pod: (not pod.terminating, pod.phase == "Running", pod.created))
     return sorted({pod.node: pod for pod in ordered}.values(), key=lambda pod: pod.node)
 
 
 def as_brief(answer: SpeakerStatus, now: str = "") -> SpeakerStatus:
-    """The brief view of any answer. That of an earlier version keeps its empty `view`, and gets `now` as its clock."""
+    """Reduce any /status response to the `brief` view.
+
+    A response from an older speaker keeps its empty `view`, and gets `now` as its timestamp.
+    """
     ring = answer.ring
     members = tuple(each for each in ring.members if each.is_self or each.state != "alive")
     alive = ring.alive if answer.view else sum(each.state == "alive" for each in ring.members)
@@ -35,7 +38,10 @@ def as_brief(answer: SpeakerStatus, now: str = "") -> SpeakerStatus:
 
 
 def as_table(answer: SpeakerStatus) -> SpeakerStatus:
-    """The view `table`, also from the full document of an earlier version. That has no unserved Services."""
+    """Convert an older speaker's full /status to the `table` view, without unserved Services.
+
+    A response that already has a view is returned unchanged.
+    """
     if answer.view:
         return answer
     rows = {
@@ -62,12 +68,15 @@ def as_table(answer: SpeakerStatus) -> SpeakerStatus:
 
 
 def has_changed(before: SpeakerStatus, after: SpeakerStatus) -> bool:
-    """Whether a speaker has seen something between two answers that makes those of the others outdated."""
+    """Return whether an address moved or the live member count changed, which outdates other speakers' statuses."""
     return bool(after.view) and (before.last_move, before.ring.alive) != (after.last_move, after.ring.alive)
 
 
 def teller(snapshot: Snapshot, last: str, failed: Container[str]) -> Speaker | None:
-    """The speaker whose view of the cluster is the most complete. Among equals, the node `last` keeps the job."""
+    """Choose the speaker to fetch the address table from: the one with the most complete view of the cluster.
+
+    Nodes in `failed` rank last. On a tie, the previous choice `last` wins.
+    """
     heard, missed = snapshot.heard(), snapshot.missed()
 
     def merit(speaker: Speaker) -> tuple[object, ...]:

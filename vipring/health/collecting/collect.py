@@ -1,7 +1,7 @@
-"""Fills snapshots: asks the API server, and through it every speaker, controller and reporter. A shell.
+"""Collects snapshots from the API server and, through its Pod proxy, from all of vipring's processes.
 
-Each question runs as a task of its own and leaves its answer behind. A snapshot starts the questions that are due, waits
-a moment for them, and takes whatever answers there are. So a question that hangs holds up no later snapshot.
+Each request runs as its own task and stores its response. A snapshot starts the requests that are due, waits briefly,
+and uses the stored responses. A hanging request therefore delays no later snapshot.
 """
 
 from __future__ import annotations
@@ -66,30 +66,36 @@ if TYPE_CHECKING:
 LATER_S: Final = 0.25
 """How long a snapshot after the first one waits for answers. Those that come later go into the next one."""
 CHOICE_S: Final = 0.3
-"""How long the first snapshot waits for more speakers, after the first has answered, to choose one for the table.
-A higher value slows every command while a speaker is silent."""
+"""How long to wait for more speakers after the first response, before choosing one to fetch the address table from.
+
+It applies to the first snapshot. A higher value slows every command while a speaker is unreachable.
+"""
 BRIEFS_PER_S: Final = 25
-"""How many speakers a second are asked again. A large cluster's take turns."""
+"""How many speakers per second are polled for their brief status. Large clusters are polled round-robin."""
 SWEEP_S: Final = 5.0
-"""When a speaker tells of a change, all are asked at once, but at most this often.
-With a lower value, a cluster that keeps changing gets more requests."""
+"""The minimum interval between polls of all speakers at once, which any reported change triggers.
+
+With a lower value, a cluster that keeps changing gets more requests.
+"""
 ROWS_PER_S: Final = 500
-"""How many rows of the table a second are fetched again, since they cost the speaker time."""
+"""The rate limit, in rows per second, for refetching the address table, which costs the speaker CPU time."""
 SMALL: Final = 2000
-"""Up to this product of speakers and addresses, speakers of an earlier version are asked for their full status."""
+"""Older speakers lack the brief view. Their full status is fetched only if speakers * addresses is at most this."""
 PODS_S: Final = 2.0
 OBJECTS_S: Final = 15.0
-"""How long lists are kept: of the Pods, and of the other objects.
-Lower values load the API server more. With higher ones, findings rest on older objects."""
+"""How long lists from the API server are cached: PODS_S for Pods, and OBJECTS_S for other objects.
+
+Lower values load the API server more. With higher ones, findings use older data.
+"""
 REST: Final = 10.0
-"""A list is also kept this many times as long as it took."""
+"""A list from the API server is cached for at least this multiple of the time that fetching it took."""
 _PROGRESS_S: Final = 0.2
 _ENDPOINTS: Final = "endpointslices"
 
 
 @dataclass(slots=True)
 class _Question:
-    """One thing that is asked again and again. Times are monotonic seconds; `done` is unset while it is being asked."""
+    """The latest run of a repeated request. Times are monotonic seconds, and `done` is set when it finishes."""
 
     began: float
     done: anyio.Event
@@ -97,7 +103,7 @@ class _Question:
 
 
 class Collector:
-    """Takes one snapshot after the other. `pods` are the speakers' Pods as last listed, and `reporters` the reporter's."""
+    """Takes repeated snapshots of a cluster. `pods` and `reporters` are the last listed speaker and reporter Pods."""
 
     def __init__(self, where: Where, client: ApiClient, tasks: TaskGroup, wait_s: float = WAIT_S) -> None:
         self._wait_s = wait_s
@@ -113,10 +119,10 @@ class Collector:
         self._unread: dict[str, str] = {}
         self._speakers: dict[str, Speaker] = {}
         self._replicas: dict[str, Controller | Reporter] = {}
-        """Both by the name of the Pod."""
+        """The controllers and reporters, keyed by Pod name like `_speakers`."""
         self._down: set[str] = set()
         self._endpoints: tuple[EndpointFacts, ...] = ()
-        """Those on the nodes in `_down`."""
+        """The Services' ready endpoints on the nodes in `_down`."""
         self._endpoints_listed = ""
         self._one_heard = anyio.Event()
         self._table: SpeakerStatus | None = None
@@ -124,7 +130,7 @@ class Collector:
         self._asked = self._swept = -math.inf
         self._teller = self._table_answered = ""
         self._no_table: set[str] = set()
-        """The nodes whose speakers have failed to give the table, since one last did."""
+        """The nodes whose speakers failed to return the address table since the last successful fetch."""
         self._listed_nodes: list[PlacedNode] = []
         self._nodes: tuple[NodeFacts, ...] = ()
         self._services: tuple[ServiceFacts, ...] = ()
@@ -137,7 +143,7 @@ class Collector:
         self._config_namespace = ""
 
     async def snapshot(self, progress: Progress = no_progress) -> Snapshot:
-        """The cluster as of now. What cannot be had is said in the snapshot, and nothing is raised.
+        """Return the cluster's current state. Errors are recorded in the snapshot, and are not raised.
 
         Only the first snapshot takes long enough to report `progress`.
         """
@@ -161,7 +167,7 @@ class Collector:
         if self._failure:
             return
         if is_large(len(self._speakers)):
-            # Beside so many requests, a list could miss its deadline.
+            # Finish the lists first, because they could time out while competing with requests to all speakers.
             await _all(lists)
             await self._ask_many(progress)
         else:
@@ -177,7 +183,10 @@ class Collector:
             await _all(self._ask_pods())
 
     async def _ask_many(self, progress: Progress) -> None:
-        """Ask all Pods, and then for the table. One more list of Pods serves for all that were silent."""
+        """Query all Pods of a large cluster, and then fetch the address table.
+
+        If any Pods did not respond, the Pod list is refreshed once for all of them.
+        """
         asked = waiting = self._ask_pods()
         while waiting := [done for done in waiting if not done.is_set()]:
             progress(f"asking the Pods: {len(asked) - len(waiting)} of {len(asked)}")
@@ -189,7 +198,7 @@ class Collector:
         await _all([*self._ask_table(), *self._ask_endpoints(), *relisted])
 
     async def _ask_few(self) -> None:
-        """Ask all Pods, and for the table while the silent ones are still awaited."""
+        """Query all Pods of a small cluster, and fetch the address table without waiting for unresponsive ones."""
         asked = self._ask_pods()
         async with anyio.create_task_group() as choice:
 
@@ -226,7 +235,10 @@ class Collector:
         )
 
     def _start(self, name: str, ask: Callable[[], Awaitable[None]], again_s: float) -> anyio.Event:
-        """Ask, unless the question is open or younger than `again_s`. The event is set once it is not open."""
+        """Start the request `name`, unless it is in flight or began less than `again_s` ago.
+
+        Returns the completion event of the new or previous request.
+        """
         now, before = anyio.current_time(), self._questions.get(name)
         if before is not None and (not before.done.is_set() or now < before.began + again_s):
             return before.done
@@ -252,7 +264,8 @@ class Collector:
                 self._unread[kind] = (
                     str(error) or f"{self.client.shown}: no list within {self._where.timeout_s:g} s"
                 )
-            # The first snapshot lists the Pods twice if one is silent. Its first list is fresh enough to say why.
+            # If the first snapshot has listed the Pods once, a failed refresh is not fatal: the first list is recent
+            # enough.
             self._failure = "" if self._first and self.pods else self._unread.get("pods", "")
 
         before = self._questions.get(f"/{kind}")
@@ -289,7 +302,7 @@ class Collector:
         }
 
     async def _list_daemon_sets(self, speakers: list[pods.RunningPod]) -> list[Workload]:
-        """Those of the speakers. A Pod's name is its DaemonSet's, with a suffix."""
+        """List the speakers' DaemonSets, identified by their label or by the prefix of the Pods' names."""
         try:
             found, _ = await self.client.list(Ref("DaemonSet", self._where.namespace).path, Workload)
         except ClusterError as error:
@@ -322,7 +335,7 @@ class Collector:
         self._services_listed = began
 
     def _compare(self) -> list[anyio.Event]:
-        """Compare each new list of Services with the leader's, and with each new leader's."""
+        """Start comparing the listed Services with the leading controller's cache, if the list or the leader is new."""
         pod = self._assembled().leader_pod()
         if pod is None or not self._services_listed or (pod.name, self._services_listed) == self._compared:
             return []
@@ -350,7 +363,10 @@ class Collector:
         return [self._start("/comparison", run, 0.0)]
 
     def _ask_endpoints(self) -> list[anyio.Event]:
-        """List the EndpointSlices only while a node is down, since they are many. The event is set once they are read."""
+        """Start listing the EndpointSlices if a node is down, and return the events to await.
+
+        They are not listed otherwise, because there are many.
+        """
         down = down_nodes(self._assembled())
         if not down:
             self._down, self._endpoints = down, ()
@@ -365,14 +381,14 @@ class Collector:
             found, _ = await self.client.list(Ref("EndpointSlice").path, PodSlice, limit=1000)
             await self._questions["/services"].done.wait()
         finally:
-            # After a failure, the former endpoints would keep an error alive that Kubernetes has long ended.
+            # Replace the endpoints even if the list failed. Stale ones would keep reporting an error that is long over.
             self._endpoints = objects.endpoint_facts(found, {each.key for each in self._services}, down)
             self._endpoints_listed = began
 
     # Speakers, controllers and reporters
 
     def _ask_pods(self) -> list[anyio.Event]:
-        """Ask those that are due. The events are of the new questions to those that are not known to be silent."""
+        """Start the status requests that are due. Return their events, except for Pods that did not respond last time."""
         waited = []
         for name in self._due():
             speaker = self._speakers[name]
@@ -388,7 +404,7 @@ class Collector:
         return waited
 
     def _due(self) -> list[str]:
-        """The speakers to ask now: all after a change, else those that have waited longest."""
+        """Return the speaker Pods to poll now: all after a change, and else the least recently polled."""
         for name, speaker in self._speakers.items():
             if not _runs(speaker.pod):
                 self._speakers[name] = Speaker(node=speaker.node, pod=speaker.pod)
@@ -413,7 +429,7 @@ class Collector:
         return name in self._questions and not self._questions[name].done.is_set()
 
     async def _ask_speaker(self, pod: PodFacts) -> None:
-        # A speaker of an earlier version knows no views. For a Service that does not exist, it leaves all addresses out.
+        # Older speakers ignore `view`. Naming a nonexistent Service makes them omit all addresses, which is cheaper.
         only = {} if self._is_small() else {"service": NO_SERVICE}
         answer = await self._fanout.get(self._path(pod), SpeakerStatus, self._wait_s, view=BRIEF, **only)
         await self._check_pods(answer, self._speakers.get(pod.name))
@@ -440,14 +456,14 @@ class Collector:
             )
 
     async def _check_pods(self, answer: object, before: Speaker | Controller | Reporter | None) -> None:
-        """List the Pods again when one falls silent, also at its first question. If an update has ended it, that is no fault."""
+        """Refresh the Pod list when a Pod first fails to respond, because an update may simply have deleted it."""
         if self._first and is_large(len(self._speakers)):
-            return  # `_ask_many` lists them once.
+            return  # `_ask_many` refreshes the Pod list once for all unresponsive Pods.
         if isinstance(answer, Silence) and before is not None and not before.silence:
             await self._list("pods", self._list_pods, 0.0).wait()
 
     def _ask_table(self) -> list[anyio.Event]:
-        """Ask the best speaker for the table, if that is due. The event is that of a new question."""
+        """Start fetching the address table from the best speaker if it is due, and return the events to await."""
         chosen = self._best()
         if chosen is None or self._is_open(name := f"/table/{chosen.node}"):
             return []
@@ -455,12 +471,12 @@ class Collector:
         return [self._start(name, partial(self._fetch_table, chosen), self._table_kept_s(name))]
 
     def _table_kept_s(self, name: str) -> float:
-        """A large table is kept for longer, but not beyond a change."""
+        """Return how long to cache the address table: longer for a large one, and 0 after a reported change."""
         if self._table is None or name not in self._questions:
             return 0.0
         kept_s = len(self._table.addresses) / ROWS_PER_S
         if not self._table.view:
-            # An earlier version ranks all nodes for each address.
+            # For an older speaker the table costs more, because it ranks all nodes for each address.
             return kept_s * len(self._speakers)
         return kept_s if self._questions[name].began >= self._swept else 0.0
 
@@ -483,7 +499,7 @@ class Collector:
 
 
 def _runs(pod: PodFacts | None) -> bool:
-    """Whether there is a process that could have a status."""
+    """Return whether the Pod runs a vipring process that could serve /status."""
     return pod is not None and pod.phase == "Running" and not pod.metallb
 
 
@@ -498,7 +514,7 @@ def _now() -> str:
 
 @contextlib.asynccontextmanager
 async def collector(where: Where, wait_s: float = WAIT_S) -> AsyncIterator[Collector]:
-    """A collector for a located installation. Raises SourceError for credentials that cannot be used."""
+    """Open a Collector for the cluster and namespace in `where`. Raises SourceError for unusable credentials."""
     try:
         client = where.client()
     except ClusterError as error:
@@ -508,7 +524,7 @@ async def collector(where: Where, wait_s: float = WAIT_S) -> AsyncIterator[Colle
         try:
             yield Collector(where, client, tasks, wait_s)
         except (Exception, SystemExit, KeyboardInterrupt) as error:  # noqa: BLE001
-            # It is raised below, where the task group cannot wrap it.
+            # Re-raise the error outside the task group, which would wrap it in an ExceptionGroup.
             raised = error
         tasks.cancel_scope.cancel()
     if raised is not None:
@@ -516,12 +532,12 @@ async def collector(where: Where, wait_s: float = WAIT_S) -> AsyncIterator[Colle
 
 
 def failed(why: str) -> Snapshot:
-    """The snapshot of a cluster that could not even be looked for."""
+    """Return an empty snapshot that only records why the cluster could not be queried."""
     return Snapshot(taken=_now(), failure=why)
 
 
 def one_speaker(where: Where) -> Snapshot:
-    """What the speaker at `where.url` knows, for when the API server is out of reach. Raises nothing."""
+    """Take a snapshot from the speaker at `where.url` alone, without the API server. Errors go into `failure`."""
     from cluster.api.client import without_password
 
     known = Snapshot(source=without_password(where.url or ""), namespace=where.namespace, by_url=True)
@@ -547,7 +563,10 @@ def collect(where: Where, wait_s: float = WAIT_S) -> Snapshot:
 
 
 def answers(snapshot: Snapshot, where: Where) -> tuple[dict[str, SpeakerStatus], dict[str, str]]:
-    """By node, the statuses of the speakers that `where` names, and why the others gave none. Raises SourceError if none did."""
+    """Return the statuses of the speakers that `where` selects, and the errors of those that did not respond.
+
+    Both are keyed by node. Raises SourceError if no speaker responded.
+    """
     named = [each for each in snapshot.speakers if where.url or where.node in (None, each.node)]
     heard = {each.node: each.status for each in named if each.status is not None}
     if not heard:

@@ -1,8 +1,8 @@
-"""Compares the API server's Services with the leading controller's. A shell.
+"""Compares the API server's Services with the leading controller's cache.
 
-The two cannot be read at one moment, and a controller hears of a change a little later. So a difference counts only if
-it is still the same after each of these reads: the API server, a pause, the controller, and the API server again. The Service has
-then not changed since a pause before the controller's answer, and the controller's entry is as old.
+The two cannot be read atomically, and the controller's watch lags a little. A difference therefore counts only if it
+persists through this sequence: read the API server, pause, read the controller, read the API server again. The
+controller has then had the whole pause to catch up with an unchanged Service.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from cluster.services.inventory import Inventory, entry
 from vipring.health.snapshot import Comparison, Difference, ServiceFacts
 
 PAUSES_S: Final = (0.2, 1.0, 1.0, 1.0, 1.0)
-"""The pause, in parts after which the controller is asked. It serves the same answer for a second."""
+"""The pauses between queries while the controller gets time to catch up. It caches its response for a second."""
 
 
 async def compare(
@@ -25,7 +25,11 @@ async def compare(
     list_services: Callable[[], Awaitable[Sequence[ServiceFacts]]],
     ask_controller: Callable[[], Awaitable[Inventory]],
 ) -> Comparison:
-    """`services` is a list of any age. Nothing is read again once no difference is left. Raises what the two readers raise."""
+    """Return the persistent differences between the API server's Services and the controller's.
+
+    `services` is an initial list, which may be stale. Rereading stops once no difference remains. Exceptions from the
+    two callbacks propagate.
+    """
     known = await ask_controller()
     lasting = differences(services, known)
     if lasting:
@@ -46,7 +50,7 @@ async def compare(
 
 
 def differences(services: Sequence[ServiceFacts], known: Inventory) -> set[Difference]:
-    """The Services that only one side has, or that differ. None if the controller does not tell its Services. Pure."""
+    """Return the Services on which API server and controller differ. Empty if the controller does not report its own."""
     if (theirs := known.load_balancers) is None:
         return set()
     listed = {each.key: entry(each.uid, each.addresses) for each in services}

@@ -1,6 +1,6 @@
-"""The little that a snapshot keeps of Kubernetes' objects. Pure.
+"""Reduces Kubernetes objects to the fields that a snapshot keeps. Pure.
 
-Annotations, arguments and variables stay out, because they can hold secrets.
+Annotations, arguments and environment variables are omitted, because they can contain secrets.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from vipring.kube.scheduling import PlacedNode
 
 
 def pod_facts(pod: RunningPod, *, speaker: bool) -> PodFacts:
-    """A Pod of a speaker, or else of a controller or reporter."""
+    """Extract the fields that a snapshot keeps of a speaker's, controller's or reporter's Pod."""
     ours = next((each for each in pod.spec.containers if each.role), None)
     container = ours or speaker_of(pod) or next(iter(pod.spec.containers), None)
     status = pod.status_of(container.name if container is not None else "")
@@ -60,14 +60,14 @@ def pod_facts(pod: RunningPod, *, speaker: bool) -> PodFacts:
 
 
 def _meant_for(pod: RunningPod) -> str:
-    """The node of a DaemonSet's Pod that is not scheduled. Its affinity names it, or else the Pod's name has to do."""
+    """Return the target node of an unscheduled DaemonSet Pod from its affinity, falling back to the Pod's name."""
     required = pod.spec.affinity.node_affinity.required_during_scheduling_ignored_during_execution
     fields = (each for term in required.node_selector_terms for each in term.match_fields)
     return next((name for each in fields if each.operator == "In" for name in each.values), pod.metadata.name)
 
 
 def node_facts(node: PlacedNode, daemon_sets: Sequence[Workload] = ()) -> NodeFacts:
-    """A Node, and what keeps the speakers of these DaemonSets away from it."""
+    """Extract the fields that a snapshot keeps of a Node, including why `daemon_sets` would not run a Pod on it."""
     placements = [spec for each in daemon_sets if (spec := each.spec.template.spec).selects(node)]
     taints = min((each.obstacles(node) for each in placements), key=len, default=[])
     ready = next((each.status for each in node.status.conditions if each.type == "Ready"), "")
@@ -83,7 +83,7 @@ def node_facts(node: PlacedNode, daemon_sets: Sequence[Workload] = ()) -> NodeFa
 
 
 def service_facts(service: DetailedService) -> ServiceFacts:
-    """A Service."""
+    """Extract the fields that a snapshot keeps of a Service."""
     key = sharing_key(service).encode(errors="surrogatepass")
     return ServiceFacts(
         key=service.metadata.key,
@@ -112,7 +112,7 @@ def service_facts(service: DetailedService) -> ServiceFacts:
 def endpoint_facts(
     slices: Iterable[PodSlice], services: Collection[str], nodes: Collection[str]
 ) -> tuple[EndpointFacts, ...]:
-    """Of these Services, the ones that have ready endpoints on these nodes."""
+    """Summarise the ready endpoints of each of `services` that has at least one on `nodes`."""
     ready: dict[str, set[tuple[str, str]]] = {}
     for one in slices:
         if (key := one.service_key) is not None and key in services:
@@ -129,7 +129,7 @@ def endpoint_facts(
 
 
 def daemon_set_facts(daemons: Workload) -> DaemonSetFacts:
-    """A DaemonSet."""
+    """Extract the fields that a snapshot keeps of a DaemonSet."""
     status = daemons.status
     return DaemonSetFacts(
         name=daemons.metadata.name,
@@ -142,7 +142,10 @@ def daemon_set_facts(daemons: Workload) -> DaemonSetFacts:
 
 
 def _max_unavailable(daemons: Workload) -> int:
-    """Kubernetes rounds a percentage up. With maxSurge the limit is 0, and one new Pod that is not ready stops the update."""
+    """Return how many unready Pods stop a DaemonSet's rolling update, or 0 for other update strategies.
+
+    Kubernetes rounds a percentage up. With maxSurge, maxUnavailable is 0 and the result is 1.
+    """
     strategy = daemons.spec.update_strategy
     if strategy.type != "RollingUpdate":
         return 0

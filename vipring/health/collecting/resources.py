@@ -19,7 +19,10 @@ if TYPE_CHECKING:
 
 
 async def read_resources(client: ApiClient, speaker: RunningPod) -> tuple[ResourceFacts, ...]:
-    """For this speaker's installation. A namespace with other speakers belongs to another one. Raises ClusterError."""
+    """Read the configuration objects of the speaker's installation, and return those with likely mistakes.
+
+    Namespaces with their own speakers are other installations, and are skipped. Raises ClusterError.
+    """
     namespace, config_map = speaker.config_map
     kinds = [kind.name for kind in (POOL, L2_ADVERTISEMENT, BGP_ADVERTISEMENT, PEER)]
     listed = [
@@ -35,7 +38,7 @@ async def read_resources(client: ApiClient, speaker: RunningPod) -> tuple[Resour
 
 
 def mistaken(listed: Sequence[tuple[str, Resource]], namespace: str) -> tuple[ResourceFacts, ...]:
-    """The facts of those objects that a check may report. Each is given with its kind. Pure."""
+    """Return the objects with misspelt keys, unknown pools or the wrong namespace, from (kind, object) pairs."""
     pools = {each.metadata.key for kind, each in listed if kind == POOL.name}
     found = (_facts(kind, each, namespace, pools) for kind, each in listed)
     return tuple(each for each in found if each.near_misses or each.unknown_pools or not each.is_read)

@@ -1,1 +1,1 @@
-"""The sentences that findings, commands and the page share. Pure."""
+"""Message texts that findings, commands and the web page share. Pure."""

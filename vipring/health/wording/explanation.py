@@ -1,4 +1,4 @@
-"""The sentences of `vipring explain` on owners, claims and routes. The page shows them too. Pure."""
+"""The messages about address ownership and routes that `vipring explain` and the web page show. Pure."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _SENTENCES: Final = {reason.value: reason.sentence for reason in Reason}
 
 
 def owner_lines(vip: VipStatus, status: SpeakerStatus, known: Announcement) -> Iterator[str]:
-    """What the owner of a layer 2 address does. `vip` is from `status`."""
+    """Yield lines that describe whether a layer 2 address's owner announces it. `vip` is an entry of `status`."""
     if known.announcing is None and vip.owner in metallb_nodes(status):
         yield f"the owner runs {_METALLB}"
     elif vip.owner is not None:
@@ -36,7 +36,7 @@ def owner_lines(vip: VipStatus, status: SpeakerStatus, known: Announcement) -> I
 
 
 def ranking(vip: VipStatus) -> Iterator[tuple[str, str, str]]:
-    """Each node's rank, name and reason. An excluded node has the rank "-"."""
+    """Yield (rank, node, reason) for each node in the address's election. Excluded nodes have the rank "-"."""
     for rank, node in enumerate(vip.ranking, start=1):
         yield str(rank), node, "owner: ranks first" if node == vip.owner else Reason.NOT_OWNER.sentence
     for node, reason in vip.excluded.items():
@@ -52,12 +52,12 @@ def without_route(route: RouteStatus, known: Routing | None, foreign: Collection
 
 
 def why(reason: str) -> str:
-    """A reason for excluding a node, with its meaning. A later speaker may report one that is unknown here."""
+    """Append the explanation to a node's exclusion code. Unknown codes from newer speakers are returned unchanged."""
     return f"{reason}: {_SENTENCES[reason]}" if reason in _SENTENCES else reason
 
 
 def _announcement(known: Announcement) -> str:
-    """One sentence on what the owner of an address does."""
+    """Describe in one sentence whether the owner announces an address, and if not, why."""
     if known.announcing is None:
         return f"whether it announces only its own speaker knows, which was not heard (--node {known.owner})"
     if known.announcing:
@@ -66,7 +66,7 @@ def _announcement(known: Announcement) -> str:
             return on
         if known.claim.state != "announcing":
             return f"{on}; {_claim(known.claim)}"
-        # Clients go wherever the last answer came from.
+        # Mention an address conflict, because clients use the MAC of whichever ARP or NDP reply came last.
         other = f"; MAC {known.claim.mac} says that it has the address too" if known.claim.mac else ""
         return on + _since(known.claim) + other
     if known.reason == INTERFACE_MISSING:
@@ -97,7 +97,7 @@ _WHY_HELD: Final = {
 
 
 def _claim(claim: ClaimStatus) -> str:
-    """One sentence on a claim, with the moment since when it stands so."""
+    """Describe a node's ownership state for an address in one sentence, with the time when the state began."""
     asking = "asking the segment who answers for it"
     stranger = (
         f"answered by MAC {claim.mac}" if claim.mac else "the speaker's log names its MAC (foreignAnswer)"
@@ -115,12 +115,12 @@ def _claim(claim: ClaimStatus) -> str:
 
 
 def _since(claim: ClaimStatus) -> str:
-    """The end of a sentence on a claim: since when it is in its state."""
+    """Return ", since TIME UTC" for the claim's current state, or "" if the time is unknown."""
     return f", since {clock(claim.since)} UTC" if claim.since else ""
 
 
 def clock(ts: str) -> str:
-    """Date and milliseconds of an RFC 3339 moment, in UTC; nanoseconds are for machines."""
+    """Format an RFC 3339 timestamp as UTC date and time with milliseconds. Invalid text is returned unchanged."""
     nanoseconds = moment(ts)
     if nanoseconds is None:
         return ts

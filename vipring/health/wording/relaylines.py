@@ -1,4 +1,4 @@
-"""What `vipring explain` and the page say about the relay and spreading. Pure."""
+"""The messages about the relay and spreading that `vipring explain` and the web page show. Pure."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _PARTS: Final[dict[str, str]] = {
 
 
 def spread_lines(spread: Mapping[str, Sequence[SpreadStatus]]) -> Iterator[str]:
-    """The shares of each address, once for all announcing nodes that agree on them."""
+    """Yield lines with the nodes' traffic shares for each address. Announcing nodes that agree share a line."""
     nodes: dict[tuple[str, str, str], list[str]] = {}
     for node, found in sorted(spread.items()):
         for each in found:
@@ -30,7 +30,10 @@ def spread_lines(spread: Mapping[str, Sequence[SpreadStatus]]) -> Iterator[str]:
 
 
 def unknown_groups(status: SpeakerStatus | None) -> set[str]:
-    """The addresses whose relay groups a speaker may not know. In a large cluster, it does not probe other owners' groups."""
+    """Return the addresses for which this speaker's list of relay nodes (relay group) may be incomplete.
+
+    In a large cluster, a speaker probes only the relay groups of addresses that it announces.
+    """
     if status is None or not is_large(status.ring.alive):
         return set()
     own = {each.address for each in status.vips if each.owner == status.node}
@@ -41,9 +44,10 @@ def unknown_groups(status: SpeakerStatus | None) -> set[str]:
 def relay_lines(
     relays: Mapping[str, RelayStatus], viewer: str, unknown: Container[str] = ()
 ) -> Iterator[str]:
-    """One Service's relay as the speaker on `viewer` sees it, and the connections of any node in maintenance.
+    """Yield lines on the relay's state for one Service, as the speaker on `viewer` reports it.
 
-    The groups of the addresses in `unknown` are left out.
+    Relay groups are omitted for the addresses in `unknown`. Nodes in maintenance get a line with their number of open
+    connections.
     """
     if viewer in relays:
         yield from _view(viewer, relays[viewer], unknown)
@@ -53,7 +57,7 @@ def relay_lines(
 
 
 def state_line(relay: RelayStatus) -> str:
-    """The state with its reason. If a part is off, the state of each part instead."""
+    """Describe the relay's state and its reason. If any relay feature is off, describe each feature instead."""
     if all(each.on for each in relay.parts.values()):
         return ": ".join(filter(None, (relay.state, relay.reason)))
     alike: dict[str, list[str]] = {}
@@ -63,12 +67,15 @@ def state_line(relay: RelayStatus) -> str:
 
 
 def part_line(part: RelayPartStatus) -> str:
-    """Whether a part works, and why not."""
+    """Return "on" or "off, because REASON" for one feature of the relay."""
     return "on" if part.on else f"off, because {part.reason}"
 
 
 def resets_line(relay: RelayStatus) -> str:
-    """Whether the resets work, and what limits them. Empty without --reset-connections, unless there is a limit."""
+    """Describe whether the relay can reset connections to dead nodes, and any limitations.
+
+    The text is empty without --reset-connections, unless there is a limitation.
+    """
     if relay.resets is not None and not relay.resets.on:
         return part_line(relay.resets)
     if relay.reset_limits:

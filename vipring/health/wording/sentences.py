@@ -13,7 +13,7 @@ WITHOUT_RING: Final = "nobody takes over the layer 2 addresses of a node that di
 
 
 def why_not_ready(status: SpeakerStatus) -> str:
-    """Why a speaker is not ready. One of an earlier version does not say it in its status."""
+    """Return why a speaker is not ready, or a pointer to /readyz for older speakers that do not report it."""
     return status.not_ready or "its page /readyz says why"
 
 
@@ -26,7 +26,7 @@ def lost_everywhere(status: SpeakerStatus) -> list[str]:
 
 
 def refusal(config: ConfigStatus) -> str:
-    """What a refused configuration means on a node, and what is wrong with it."""
+    """Describe the effect of a rejected configuration on a node, followed by the error."""
     if not config.loaded:
         effect = "nothing is announced from there"
     elif config.bgp_only:

@@ -1,4 +1,4 @@
-"""The nodes' subnets, and what findings and `plan` say of an address in them that only BGP announces. Pure."""
+"""Finds the nodes' subnets, and words the warning about BGP-only addresses inside them. Pure."""
 
 from __future__ import annotations
 
@@ -25,12 +25,15 @@ def subnets_of(statuses: Iterable[SpeakerStatus]) -> list[Network]:
 
 
 def question(version: int) -> str:
-    """The protocol by which hosts ask for an address of this IP version."""
+    """Return the name of the address resolution protocol for an IP version: ARP or NDP."""
     return "ARP" if version == 4 else "NDP"
 
 
 def without_layer2(what: str, subnet: Network, source: str, *, assumed: bool = False) -> tuple[str, str]:
-    """Cause and remedy for an address or a pool (`what`). `source` is the kind of configuration."""
+    """Return cause and remedy for an address or pool (`what`) that is in the nodes' subnet but uses only BGP.
+
+    `source` is the kind of configuration, and `assumed` means that the prefix length is a guess.
+    """
     cure = "add an L2Advertisement" if source == "resources" else "give the pool protocol: layer2"
     return (
         f"{what} is advertised by BGP alone, but lies in the nodes' subnet {subnet}"

@@ -10,11 +10,11 @@ from vipring.health.catalog import Finding, Severity, finding
 from vipring.health.snapshot import PodFacts
 
 WAIT: Final = "wait with `vipring status --wait`"
-"""The remedy for what passes by itself."""
+"""The remedy text for transient states."""
 
 
 def grouped(pairs: Iterable[tuple[str, str]]) -> list[tuple[str, list[str]]]:
-    """Each cause once, with the names that it came with. The most common one is first."""
+    """Group (cause, name) pairs by cause, with the largest group first."""
     names: dict[str, list[str]] = {}
     for cause, name in pairs:
         names.setdefault(cause, []).append(name)
@@ -22,22 +22,25 @@ def grouped(pairs: Iterable[tuple[str, str]]) -> list[tuple[str, list[str]]]:
 
 
 def plural(noun: str, count: int) -> str:
-    """The noun for so many."""
+    """Return the noun in the plural, unless `count` is 1."""
     return noun if count == 1 else noun + ("es" if noun.endswith("s") else "s")
 
 
 def counted(count: int, noun: str) -> str:
-    """Such as `1 node` or `2 addresses`."""
+    """Format a count with its noun, such as `1 node` or `2 addresses`."""
     return f"{count} {plural(noun, count)}"
 
 
 def named(noun: str, names: Sequence[str]) -> str:
-    """Such as `node n1` or `nodes n1, n2, n3 and 4 more`."""
+    """Format a noun with a short list of names, such as `node n1` or `nodes n1, n2, n3 and 4 more`."""
     return f"{plural(noun, len(names))} {few(names)}"
 
 
 def pod_commands(namespace: str, pod: PodFacts | None, *, crashed: bool = True) -> str:
-    """Where to read on about a Pod. Unless it may have `crashed`, its restarts are those of earlier boots."""
+    """Suggest the kubectl command for investigating a Pod.
+
+    With `crashed` false, restarts are attributed to earlier reboots, so `logs --previous` is not suggested.
+    """
     if pod is None:
         return "read the speaker's log"
     where = f"-n {namespace} {pod.name}"
