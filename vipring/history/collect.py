@@ -1,4 +1,4 @@
-"""Fetches the speakers' journals through the API server, and later only what is new; also the reporter's reports. A shell."""
+"""Fetches the speakers' event journals incrementally, and the reporter's reports, through the API server."""
 
 from __future__ import annotations
 
@@ -26,21 +26,27 @@ if TYPE_CHECKING:
     from cluster.api.client import ApiClient
 
 WITNESSES: Final = 5
-"""All speakers witness the same, so only the longest-running ones are asked for that."""
+"""How many speakers are queried for their observations of other nodes.
+
+All speakers observe the same events, so only the longest-running ones are used.
+"""
 RUNS_KEPT: Final = 10
-"""Journals of one node that a long-running reader keeps."""
+"""How many journals the collector keeps per node. Each restart of a speaker begins a new journal."""
 MAX_PAGES: Final = 20
-"""Answers of one speaker in one poll. A full journal takes six."""
+"""The most journal pages fetched from one speaker in one poll. A full journal has six."""
 PRECISE_S: Final = 0.005
-"""A new speaker whose clock is less certain than this is asked up to CLOCK_TRIES times more, except in a large cluster."""
+"""The target precision of a new speaker's clock offset. Small clusters get up to CLOCK_TRIES requests to reach it."""
 CLOCK_TRIES: Final = 4
 SILENT_WAIT_S: Final = 0.25
 PATIENT_EVERY: Final = 5
-"""A speaker that was silent gets the whole wait in one of so many polls, and SILENT_WAIT_S in the others."""
+"""An unresponsive speaker gets the full timeout only on every Nth poll, and SILENT_WAIT_S on the others."""
 
 
 class Collector:
-    """Keeps what speakers have told, also after they have died. `revision` increases when a merge would differ."""
+    """Accumulates the speakers' journals, and keeps them after a speaker dies.
+
+    `revision` increases whenever the merged timeline would change.
+    """
 
     def __init__(self, where: Where, wait_s: float = WAIT_S) -> None:
         self.revision = 0
@@ -52,7 +58,7 @@ class Collector:
         self._polls = 0
 
     def journals(self) -> Journals:
-        """Everything so far."""
+        """Return all journals and reports collected so far."""
         runs = tuple(run for node in sorted(self._runs) for run in self._runs[node])
         return Journals(
             now=time.monotonic(),
@@ -69,7 +75,7 @@ class Collector:
         reporters: Iterable[RunningPod] = (),
         progress: Progress = no_progress,
     ) -> None:
-        """Ask each of these speakers and reporters for what is new. One that fails becomes a problem, and raises nothing."""
+        """Fetch new entries from these speakers and reporters. Failures are recorded, and are not raised."""
         self._polls += 1
         listed = {pod.metadata.name: pod for pod in reporters if pod.status.phase == "Running"}
         for name in self._replicas.keys() - listed.keys():
@@ -126,7 +132,11 @@ class Collector:
         )
 
     def _worth_asking_again(self, nodes: list[str], witnesses: set[str]) -> list[str]:
-        """Of many speakers, only those whose clocks date the moves, and those whose first answer was unusually slow."""
+        """Choose the nodes whose clock offsets are measured again.
+
+        A short list is returned whole. Of a long one, only speakers that supply the times of address moves, or whose
+        first response was unusually slow, are kept.
+        """
         if not is_large(len(nodes)):
             return nodes
         runs = {node: self._runs[node][-1] for node in nodes}
@@ -142,9 +152,10 @@ class Collector:
         return set(sorted(answering, key=lambda node: self._runs[node][-1].started)[:WITNESSES])
 
     async def _set_clock(self, client: ApiClient, pod: RunningPod, *, witness: bool) -> None:
-        """The first round trip includes new connections, so later ones are usually much shorter.
+        """Query a speaker again to measure its clock offset more precisely.
 
-        They also bring what has happened during the wait for a silent speaker.
+        The first round trip includes connection setup, so later ones are usually much shorter. They also fetch the
+        events that occurred while the poll waited for unresponsive speakers.
         """
         node = pod.spec.node_name
         for again in range(CLOCK_TRIES if len(self._runs) <= AT_ONCE else 1):
@@ -170,13 +181,13 @@ class Collector:
                 return
 
     def _add(self, node: str, page: JournalPage, sent: float, received: float) -> bool:
-        """Keep an answer. Returns whether there is more to fetch."""
+        """Store a journal page, and return whether there is more to fetch."""
         runs = self._runs.setdefault(node, [])
         if not runs or runs[-1].instance != page.instance:
             runs[:] = [*runs[1 - RUNS_KEPT :], first_run(page, sent, received)]
             self.revision += 1
             if len(runs) > 1:
-                # The request had the numbers of the former journal.
+                # The speaker has restarted, and the request used the old journal's offsets. Fetch again from the start.
                 return True
         parts = [part for part in (page.claims, page.local, page.sightings, page.members) if part is not None]
         self.revision += any(part.entries for part in parts) or page.joined != runs[-1].joined
@@ -199,7 +210,7 @@ def _params(run: Run | None, *, witness: bool) -> dict[str, str]:
 
 
 def _problem(silence: Silence, pod: RunningPod) -> Problem:
-    # The API server's own 404 quotes the name of a Pod that is gone.
+    # A 404 that quotes the Pod's name is the API server's, for a deleted Pod. Any other means no /journal endpoint.
     if silence.status == 404 and f'"{pod.metadata.name}"' not in silence.why:
         whose = "MetalLB's" if pod.runs_metallb else "older"
         return Problem("noJournal", f"its speaker is {whose}, and keeps no journal")

@@ -1,4 +1,4 @@
-"""Finds the ring's verdict that led to a report or to resets, and the moves that followed from it. Pure."""
+"""Links a reporter's report or connection resets to the node's failure declaration and address moves. Pure."""
 
 from __future__ import annotations
 
@@ -9,20 +9,20 @@ from speaker.journal.causes import Cause
 from vipring.history.model import MemberEvent, Move
 
 APART_S: Final = 1.0
-"""Two clocks, or two replicas, may date one event this far apart."""
+"""The tolerance between timestamps of one event that come from different clocks or reporter replicas."""
 BACK: Final = frozenset({"joined", "started"})
-"""The events that end a death."""
+"""The membership events that show that a dead node has returned."""
 
 
 class Death(NamedTuple):
-    """The time of the verdict, and the group of its moves. Each is None if none is on record."""
+    """When a node was declared dead, and the group number of the resulting address moves. None means unrecorded."""
 
     declared_at: float | None = None
     group: int | None = None
 
 
 def death_before(node: str, at: float, members: Iterable[MemberEvent], moves: Iterable[Move]) -> Death:
-    """The death of a node that still held at this time."""
+    """Find the failure declaration of `node` that was in effect at time `at`. Without one, the fields are None."""
     declared: float | None = None
     for each in members:
         if each.node == node and each.event == "dead" and each.at <= at + APART_S:

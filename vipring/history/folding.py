@@ -1,4 +1,4 @@
-"""Which events and moves only follow from an interruption, and need no line of their own. Pure."""
+"""Finds the events and moves that a node's pause or link loss caused, so that the timeline can merge them. Pure."""
 
 from __future__ import annotations
 
@@ -11,12 +11,15 @@ from vipring.history.interruptions import EDGE_S
 from vipring.history.model import Interruption, MemberEvent, Move, Silence, Timeline
 
 LATE_S: Final = 1.5
-"""A verdict on a node may come so long after its return."""
+"""How long after a node's return it may still be declared dead because of its absence."""
 RECOVERY_S: Final = 10.0
-"""For so long, nodes that have returned spread their suspicions, and wait for the usual hold-down of their links."""
+"""The recovery time after an interruption, in which nodes gossip stale suspicions and their links are held down."""
 
 _UNDONE: Final = {"dead": ("joined", RECOVERY_S), "limited": ("restored", 60.0 + RECOVERY_S)}
-"""The event that undoes another, and how long after the interruption. A flapping link is held down for up to 60 s."""
+"""Maps an event to the event that reverses it, and to how long after the interruption that may happen.
+
+A flapping link is held down for up to 60 s.
+"""
 _OF_LINKS: Final = frozenset(
     {
         Cause.NODE_DEAD,
@@ -30,14 +33,17 @@ _OF_LINKS: Final = frozenset(
 
 
 class Consequences(NamedTuple):
-    """`moves` is empty unless all nodes lost their links. Where other nodes took over, the moves keep their lines."""
+    """The membership events and address moves that are merged into an interruption's timeline line.
+
+    `moves` is empty unless all nodes lost their links. Takeovers by other nodes keep their own lines.
+    """
 
     events: set[MemberEvent]
     moves: list[Move]
 
 
 def consequences(interruption: Interruption, timeline: Timeline) -> Consequences:
-    """What the interruption's line stands for. A node that dies or restarts during the recovery keeps its lines."""
+    """Return the events and moves that an interruption caused, excluding real deaths and restarts during recovery."""
     start, end = interruption.at - EDGE_S, interruption.ended_at or inf
     following = (each.at - EDGE_S for each in timeline.interruptions if each.at > end)
     recovered = min([end + RECOVERY_S, *following])
@@ -56,7 +62,7 @@ def consequences(interruption: Interruption, timeline: Timeline) -> Consequences
 def _events(
     interruption: Interruption, later: Sequence[MemberEvent], recovered: float
 ) -> Iterator[MemberEvent]:
-    """The verdicts and lost links that were undone, and the events that undid them."""
+    """Yield the interruption's temporary failure declarations and link losses, and the events that reversed them."""
     end = interruption.ended_at or inf
     until = recovered if interruption.all_nodes else end + LATE_S
     for index, event in enumerate(later):

@@ -32,12 +32,15 @@ from vipring.tables import FEW, conclude, footnote, say, some
 Event = TypeVar("Event", MemberEvent, SessionEvent)
 
 CLOCK_OFF_S: Final = 1.0
-"""A speaker's wall clock is mentioned when it differs by more, since its log then has other times."""
+"""The clock skew above which the timeline warns that a speaker's log shows different times."""
 UNCERTAIN_S: Final = 0.05
 UNCERTAIN_MOVE_S: Final = 0.25
-"""Less than this is usually a slow connection, which gets one note instead of a remark on each line."""
+"""The time uncertainty above which a move's line mentions it.
+
+Less is usually due to a slow connection, which gets one note for the whole timeline.
+"""
 STAGGERED_S: Final = 1.0
-"""An interruption gets a range of lengths if its nodes return further apart."""
+"""If an interruption's nodes return more than this far apart, its duration is shown as a range."""
 SERIES_S: Final = 120.0
 """In a large cluster, routine events of one kind share a line until they pause for longer than this."""
 
@@ -116,10 +119,13 @@ _STYLES: Final = {"outage": "red", "interruption": "bold", "gap": "yellow", "mem
 
 
 class Incident(NamedTuple):
-    """One line. `kind` is move, outage (a move with time without an owner), interruption, member, report, resets, session or gap.
+    """One line of the printed timeline.
 
-    `waits` has a line for each step that made a move slow. `nodes` are the line's subject.
-    `routine` is what they did, if every node does that in a rolling update. Such lines can be combined into one, which lasts `until`.
+    `kind` is move, outage (a move with time without an owner), interruption, member, report, resets, session or gap.
+    `waits` has a line for each step that made a move slow. `nodes` are the nodes concerned.
+
+    `routine` describes the event if it is normal in a rolling update. Lines with equal `routine` can be combined into
+    one, whose `until` is the time of the last.
     """
 
     at: float
@@ -134,9 +140,10 @@ class Incident(NamedTuple):
 
 
 def incidents(timeline: Timeline, *, everything: bool = False) -> list[Incident]:
-    """The moves by group, interruptions, the events of members and sessions, reports, resets, and unwitnessed periods, in order.
+    """Convert a timeline into its printed lines, in chronological order.
 
-    In a large cluster, each series of routine events is one incident, unless `everything` is wanted.
+    They cover groups of moves, interruptions, member and session events, reports, resets and periods without records.
+    In a large cluster, each series of routine events is one line, unless `everything` is true.
     """
     folded = {each: consequences(each, timeline) for each in timeline.interruptions}
     told = {each for events, moves in folded.values() for each in (*events, *moves)}
@@ -144,7 +151,7 @@ def incidents(timeline: Timeline, *, everything: bool = False) -> list[Incident]
     for move in timeline.moves:
         if move not in told:
             groups.setdefault(move.group, []).append(move)
-    # A suspicion ends in a refutation or a death, which has its own line.
+    # Skip "suspect" events: each ends in a refutation or a death, which has its own line.
     members = [each for each in timeline.members if each.event != "suspect" and each not in told]
     found = [
         *(_of_interruption(each, moves, len(timeline.speakers)) for each, (_, moves) in folded.items()),
@@ -165,7 +172,7 @@ def incidents(timeline: Timeline, *, everything: bool = False) -> list[Incident]
 
 
 def _combined(routine: Iterable[Incident]) -> Iterator[Incident]:
-    """One incident for each series of more than a few."""
+    """Combine each series of more than FEW equal routine incidents into one. Shorter series are yielded unchanged."""
     found: list[list[Incident]] = []
     for each in sorted(routine, key=lambda each: (each.routine, each.at)):
         if not found or found[-1][-1].routine != each.routine or each.at - found[-1][-1].at > SERIES_S:
@@ -184,7 +191,7 @@ def _combined(routine: Iterable[Incident]) -> Iterator[Incident]:
 
 
 def _alike(events: Iterable[Event], key: Callable[[Event], tuple[str, ...]]) -> list[list[Event]]:
-    """Events that differ only in the node, and follow each other closely."""
+    """Group events of different nodes that have the same `key` and occur within one second."""
     found: list[list[Event]] = []
     last: dict[tuple[str, ...], list[Event]] = {}
     for event in events:
@@ -201,7 +208,7 @@ def _of_interruption(interruption: Interruption, moves: Sequence[Move], speakers
     words = {"its": "their", "s": "s"} if len(nodes) > 1 else {"its": "its", "s": ""}
     what, why = (each.format_map(words) for each in _SILENCES[interruption.kind])
     subject = f"{_nodes(nodes)}: {what}"
-    # Of two nodes, the one that keeps its link may hear nobody either.
+    # Require more than two nodes: with only two, one lost link isolates both.
     if interruption.all_nodes and len(nodes) == speakers > 2:
         subject = f"all {len(nodes)} nodes lost their links"
     length = _roughly(interruption.seconds)
@@ -225,7 +232,7 @@ def _of_interruption(interruption: Interruption, moves: Sequence[Move], speakers
 
 
 def _addresses_after(start: float, moves: Sequence[Move]) -> Iterator[str]:
-    """What became of the addresses in a loss of all links."""
+    """Yield phrases on when and where the addresses were announced again after all nodes lost their links."""
     before = {move.address: move.previous for move in reversed(moves)}
     last = {move.address: move for move in moves}.values()
     if back := [move for move in last if move.owner is not None]:
@@ -272,7 +279,7 @@ def _of_report(report: DeathReport) -> Incident:
             end += ", so the marks were removed"
         if report.ended_at is not None:
             end = f"after {_seconds(report.ended_at - report.at)} {end}"
-    # The ring's verdict always comes first, though two clocks may say otherwise.
+    # A report always follows the failure declaration, even if clock skew suggests otherwise.
     at = max(report.at, report.declared_dead_at or report.at)
     steps = ("declared dead", report.declared_dead_at), ("reported", at), ("first mark", report.marked_at)
     (first, began), *later = ((name, moment) for name, moment in steps if moment is not None)
@@ -354,7 +361,7 @@ def _phases(move: Move) -> str:
 
 
 def _two_owners(timeline: Timeline) -> Iterator[Incident]:
-    """The periods in which several nodes answered, as after a partition."""
+    """Yield incidents for the periods in which several nodes announced one address, as after a partition."""
     periods = sorted(
         (period.start, period.end, period.owners, each.address)
         for each in timeline.addresses
@@ -395,7 +402,7 @@ def show(
     past: bool = False,
     everything: bool = False,
 ) -> None:
-    """Print the incidents under their date, in the local time zone unless another is given. `past`: it ends before now."""
+    """Print the timeline, grouped by date, in `zone` or local time. `past` means that its period ends before now."""
     day, lines = "", incidents(timeline, everything=everything)
     if is_large(len(timeline.speakers)) and (faults := "; ".join(_faults(timeline))):
         say(console, f"In this period: {faults}.", "bold red")
@@ -424,9 +431,9 @@ def show(
 
 
 def _faults(timeline: Timeline) -> Iterator[str]:
-    """The first line for a large cluster, where a fault is easily missed among the other lines."""
+    """Yield the phrases of the fault summary that heads a large cluster's timeline, where faults are easily missed."""
     interrupted = [node for each in timeline.interruptions for node in each.nodes]
-    # A witness that is cut off takes healthy nodes for dead.
+    # Skip deaths that an interruption explains: an isolated speaker declares healthy nodes dead.
     explained = {event for each in timeline.interruptions for event in consequences(each, timeline).events}
     if dead := [each.node for each in timeline.members if each.event == "dead" and each not in explained]:
         yield f"{_nodes(dead)} declared dead"

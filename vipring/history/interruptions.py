@@ -1,6 +1,7 @@
-"""Finds the periods in which nodes were paused or cut off, and did not restart. Pure; times are those of sources.py.
+"""Finds the periods in which nodes were paused or disconnected without restarting. Pure.
 
-The ring takes such a node for dead, and a node that is cut off takes the others for dead. Its own journal shows what happened.
+The ring declares such a node dead, and a disconnected node declares the others dead. The node's own journal shows what
+really happened. Times are Unix seconds on the collecting machine's clock.
 """
 
 from __future__ import annotations
@@ -17,17 +18,26 @@ from vipring.history.model import Interruption, Silence
 from vipring.history.sources import NOTICED_S, Source, Span, deaf, limited, stalls
 
 TOGETHER_S: Final = 3.0
-"""Silences that begin within this time are one interruption. A link that keeps its carrier counts as lost after up to 2.8 s."""
+"""Node outages that begin within this time count as one interruption.
+
+Detecting a failed link that keeps its carrier takes up to 2.8 s.
+"""
 EDGE_S: Final = 0.5
-"""An entry that is this close to either end of a silence may belong outside it."""
+"""The tolerance at either end of a node's outage: a journal entry this close may really be outside it."""
 SHORTEST_S: Final = 1.0
-"""Without a verdict, a shorter loss of all links is left out. A few lost probes look the same."""
+"""A loss of all links that is shorter than this is ignored, unless a node was declared dead.
+
+It cannot be distinguished from a few lost probes.
+"""
 
 _OF_WITHDRAWAL: Final = {"linkDown": Silence.NO_CARRIER, "linkNotProven": Silence.CUT_OFF}
 
 
 class _Absence(NamedTuple):
-    """The silence of one node. `end` is infinite while it lasts. Without a `kind`, it has lost a link in an unknown way."""
+    """A period in which one node was paused or disconnected.
+
+    `end` is infinite while it lasts. `kind` is None for a link loss of unknown type.
+    """
 
     start: float
     end: float
@@ -44,7 +54,7 @@ class _Verdict(NamedTuple):
 def interruptions(
     sources: Sequence[Source], gone: Mapping[str, Sequence[Departure]], now: float
 ) -> list[Interruption]:
-    """The interruptions in order. `gone` has each node's departures."""
+    """Return the nodes' pauses and disconnections in time order. `gone` has each node's deaths and graceful leaves."""
     record = _Record(sources, gone)
     own = record.own_absences()
     found = [
@@ -56,7 +66,7 @@ def interruptions(
 
 
 def _together(absences: Iterable[_Absence]) -> list[list[_Absence]]:
-    """Groups whose absences begin at about the same time, and all overlap."""
+    """Group the absences that begin within TOGETHER_S and all overlap."""
     groups: list[list[_Absence]] = []
     for absence in sorted(absences, key=lambda each: each.start):
         last = groups[-1] if groups else []
@@ -68,16 +78,16 @@ def _together(absences: Iterable[_Absence]) -> list[list[_Absence]]:
 
 
 class _Record:
-    """What the journals say of the contact between nodes."""
+    """An index of the journals: when nodes were in contact, and when they declared each other dead."""
 
     def __init__(self, sources: Sequence[Source], gone: Mapping[str, Sequence[Departure]]) -> None:
         self._sources = sources
         self._gone = gone
         self._runs: defaultdict[str, list[Source]] = defaultdict(list)
         self._verdicts: defaultdict[str, list[_Verdict]] = defaultdict(list)
-        """Under the dead node, and under the witness."""
+        """The failure declarations, each indexed under both the dead node and the node that recorded it."""
         self._contacts: defaultdict[str, list[float]] = defaultdict(list)
-        """When a node heard another, or was heard."""
+        """For each node, the sorted times at which it observed another node, or was observed by one."""
         self._kernel_answers: defaultdict[str, list[float]] = defaultdict(list)
         for source in sources:
             self._add(source)
@@ -104,13 +114,14 @@ class _Record:
     # Each node's absences
 
     def own_absences(self) -> list[_Absence]:
-        """Those that a node's own journal shows. A node's absences do not overlap."""
+        """Return the pauses and link losses that nodes recorded about themselves. Those of one node do not overlap."""
         signs = [(source, [*_deafness(source), *_withdrawals(source)]) for source in self._sources]
         unplugged = [each.start for _, own in signs for each in own if each.kind is Silence.NO_CARRIER]
         found = []
         for source, own in signs:
             node, reached = source.run.node, -inf
-            # A node without addresses only records that it may own none. That has other causes too.
+            # A node without addresses records a link loss only as "limited", which has other causes too. Count it only
+            # if it coincides with a carrier loss on any node, or with this node becoming unreachable.
             lost = [*unplugged, *map(_silent_since, self._deaths(node))]
             own.extend(
                 _Absence(*span, node, None)
@@ -126,7 +137,10 @@ class _Record:
         return found
 
     def _dated(self, sign: _Absence) -> _Absence:
-        """After a verdict a node stops probing, so only the next contact shows that its link is back."""
+        """Refine an absence's start and end from the node's contacts with other nodes.
+
+        A node stops probing after a failure declaration, so only the next contact shows that its link is back.
+        """
         contacts = self._contacts[sign.node]
         index = bisect_right(contacts, sign.start + EDGE_S)
         contact = contacts[index] if index < len(contacts) else inf
@@ -139,7 +153,10 @@ class _Record:
         return sign._replace(start=start, end=contact if judged else end)
 
     def unexplained_absences(self, own: Sequence[_Absence]) -> Iterator[_Absence]:
-        """Those of which only the others know. Most witnesses must agree, and one that was absent itself has no say."""
+        """Yield the absences that only other nodes recorded.
+
+        A majority of the observing speakers must agree. Observers that were absent themselves do not vote.
+        """
         for node in self._gone:
             for death in self._deaths(node):
                 span = Span(_silent_since(death), death.back)
@@ -155,7 +172,10 @@ class _Record:
     # Interruptions
 
     def interruption(self, group: Sequence[_Absence], now: float) -> Interruption | None:
-        """None unless all nodes have lost their links, or the ring has declared one of these nodes dead."""
+        """Build an interruption from simultaneous absences.
+
+        Returns None unless all nodes lost their links, or the ring declared one of the absent nodes dead.
+        """
         kind = _kind(group)
         common = Span(max(each.start for each in group), min(each.end for each in group))
         others = self._runs.keys() - {each.node for each in group}
@@ -187,13 +207,13 @@ class _Record:
         )
 
     def _was_missed(self, absence: _Absence) -> bool:
-        """Whether the ring has given up the node. If its kernel still answered, only its speaker was silent."""
+        """Return whether the node was declared dead during the absence, and its kernel did not respond either."""
         span = Span(absence.start, absence.end)
         answered = any(span.start - NOTICED_S < at < span.end for at in self._kernel_answers[absence.node])
         return bool(self._verdicts_on(absence.node, span)) and not answered
 
     def _taken_for_dead(self, nodes: set[str], span: Span) -> set[str]:
-        """The other nodes that only these have declared dead, and that ran all the time."""
+        """Return the other nodes that ran throughout `span`, and that only `nodes` declared dead."""
         verdicts = (each for node in nodes for each in self._verdicts[node] if _within(each, span))
         return {
             other
@@ -211,7 +231,7 @@ class _Record:
         return [each for each in self._verdicts[node] if each.node == node and _within(each, span)]
 
     def _running(self, node: str, span: Span) -> Source | None:
-        """The node's speaker, if one process ran throughout."""
+        """Return the journal of the node's speaker process that ran throughout `span`, or None."""
         runs = self._runs.get(node, ())
         return next((each for each in runs if _contains(each.covers(each.run.local), span)), None)
 
@@ -224,18 +244,18 @@ class _Record:
 
 
 def _deafness(source: Source) -> list[_Absence]:
-    """The periods in which a node's responder did not run, or got no answer from any host."""
+    """Return the periods in which a node's ARP/NDP responder was paused, or got no reply from any host."""
     run, stalled = source.run, [each.start for each in stalls(source)]
     written = [source.started + each.at for log in (run.members, run.claims) for each in log.entries]
     found: list[_Absence] = []
     for start, heard in deaf(source):
         end = heard - DEAF_S
         if run.joined is None or start < source.started + run.joined:
-            # A speaker records no stall that began before it joined.
+            # A speaker records no stalls before it joins the ring, so such a period cannot be classified.
             continue
         stall = next((at for at in stalled if start <= at < min(heard, start + NOTICED_S)), None)
         if stall is None:
-            # On a busy node, the next probe may come too late to prolong the period.
+            # Merge periods that nearly touch: on a busy node, a late probe can split one disconnection in two.
             goes_on = bool(found) and found[-1].kind is Silence.CUT_OFF and start < found[-1].end + NOTICED_S
             found.append(_Absence(found.pop().start if goes_on else start, end, run.node, Silence.CUT_OFF))
         elif end < inf and not any(stall + EDGE_S < at < end - EDGE_S for at in written):
@@ -258,7 +278,7 @@ def _withdrawals(source: Source) -> Iterator[_Absence]:
 
 
 def _kind(group: Iterable[_Absence]) -> Silence:
-    """Nodes that have lost their links in different ways count as cut off."""
+    """Return the common kind of a group of absences, or CUT_OFF if their kinds differ or are unknown."""
     kinds = {each.kind for each in group if each.kind is not None}
     return kinds.pop() if len(kinds) == 1 else Silence.CUT_OFF
 
@@ -273,7 +293,7 @@ def _has_stalled(source: Source, span: Span) -> bool:
 
 
 def _within(verdict: _Verdict, span: Span) -> bool:
-    """A verdict may come just after the return."""
+    """Return whether a failure declaration falls in `span`, or up to EDGE_S after the node's return."""
     return span.start <= verdict.at <= span.end + EDGE_S
 
 

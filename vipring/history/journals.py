@@ -1,6 +1,7 @@
-"""The journals that were collected, and how an answer of /journal adds to them. Pure; round-trips through JSON.
+"""Local copies of the speakers' event journals, and how a response from /journal extends them. Pure.
 
-Times are monotonic seconds of the machine that asked, except where a docstring says "since the speaker started".
+The data round-trips through JSON. Times are monotonic seconds of the collecting machine, unless they are documented as
+"since the speaker started".
 """
 
 from __future__ import annotations
@@ -18,11 +19,14 @@ T = TypeVar("T")
 DRIFT: Final = 100e-6
 """How much two monotonic clocks may differ in speed."""
 MAX_ENTRIES: Final = 50_000
-"""A reader that runs for days fetches a log anew when it has this many entries. A speaker keeps far fewer."""
+"""The size at which the local copy of a log is fetched afresh, to bound memory. A speaker keeps far fewer entries."""
 
 
 class Copy(msgspec.Struct, Generic[T], frozen=True):
-    """One log, complete from `since` to `until` (seconds since the speaker started). `next` is the entry to ask for."""
+    """The local copy of one of a speaker's event logs. `next` is the number of the next entry to fetch.
+
+    It is complete from `since` to `until`, in seconds since the speaker started.
+    """
 
     entries: tuple[T, ...] = ()
     since: float = 0.0
@@ -69,9 +73,10 @@ class Problem(msgspec.Struct, frozen=True):
 
 
 class Replica(msgspec.Struct, frozen=True, kw_only=True):
-    """The reports of one reporter Pod. Its clock showed `now` (RFC 3339) between `sent` and `received`.
+    """The node death reports fetched from one reporter Pod.
 
-    `problem` says why they are missing or outdated.
+    The Pod's clock showed `now` (RFC 3339) between `sent` and `received`. `problem` explains why the reports are
+    missing or stale.
     """
 
     pod: str
@@ -84,9 +89,10 @@ class Replica(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Journals(msgspec.Struct, frozen=True, kw_only=True):
-    """What the speakers and reporters have told. `now` and `wall` (seconds since 1970) are the same moment.
+    """All journals and reports collected from speakers and reporters.
 
-    `runs` are ordered by node and start. `problems` is by node.
+    `now` (monotonic) and `wall` (Unix time) are the same moment. `runs` are ordered by node and start. `problems` is
+    keyed by node.
     """
 
     now: float = 0.0
@@ -97,7 +103,7 @@ class Journals(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def first_run(page: JournalPage, sent: float, received: float) -> Run:
-    """The empty journal of a process that has answered for the first time, between these two times."""
+    """Create an empty journal for a speaker process from its first response and that request's times."""
     return Run(
         node=page.node,
         instance=page.instance,
@@ -108,12 +114,15 @@ def first_run(page: JournalPage, sent: float, received: float) -> Run:
 
 
 def extended(run: Run, page: JournalPage, sent: float, received: float) -> Run:
-    """A journal with one more answer. Each answer bounds the speaker's start, so the quickest one counts."""
+    """Return the journal with `page` appended.
+
+    Each round trip also narrows the bounds on the speaker's start time, so the fastest one sets the precision.
+    """
     slack = DRIFT * abs(page.now - run.answered)
     earliest = max(run.earliest - slack, sent - page.now)
     latest = min(run.latest + slack, received - page.now)
     if earliest > latest:
-        # One of the clocks stopped, as on a laptop that was asleep.
+        # The bounds contradict each other, so a clock has stopped, as on a suspended laptop. Start over.
         earliest, latest = sent - page.now, received - page.now
     return replace(
         run,
@@ -131,7 +140,7 @@ def extended(run: Run, page: JournalPage, sent: float, received: float) -> Run:
 
 
 def wanted(copy: Copy[T]) -> int:
-    """The number of the entry to ask for."""
+    """Return the number of the next log entry to fetch, or 0 to start over once the copy has MAX_ENTRIES."""
     return copy.next if len(copy.entries) < MAX_ENTRIES else 0
 
 

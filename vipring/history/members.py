@@ -1,4 +1,4 @@
-"""Merges what the speakers saw of members and BGP sessions. Pure; times are those of sources.py."""
+"""Merges the speakers' membership and BGP session events. Pure; times are Unix seconds on the local clock."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ from vipring.history.sources import Source, deaf
 from vipring.times import NEWS_S
 
 SUSPICION_S: Final = 60.0
-"""A suspicion or a last sign of life explains a death for this long."""
+"""A suspicion or last heartbeat reply is linked to a member's death only if it is at most this much older."""
 BACKLOG_S: Final = 0.5
-"""A watcher that hears again may take this long to read the packets that were queued meanwhile. A margin."""
+"""The margin for a monitoring peer to read its queued packets after a stall or disconnection."""
 
 
 class Departure(NamedTuple):
@@ -31,7 +31,7 @@ class Departure(NamedTuple):
 
 
 def member_events(sources: Iterable[Source]) -> list[MemberEvent]:
-    """The events in order. The reports of several witnesses become one event."""
+    """Return the membership events in time order, merging several speakers' records of the same event."""
     events: list[MemberEvent] = []
     reports: list[tuple[float, str, NodeEntry]] = []
     for run, started, *_ in sources:
@@ -56,7 +56,7 @@ def member_events(sources: Iterable[Source]) -> list[MemberEvent]:
 
 
 def news(run: Run) -> Iterator[NodeEntry]:
-    """A witness's reports. A speaker that has just joined sees the others join, which is no event of theirs."""
+    """Yield the membership events that a speaker observed, except the "joined" events caused by its own join."""
     known: set[str] = set()
     for entry in run.members.entries:
         if entry.event != "joined" or entry.name in known or entry.at > (run.joined or 0.0) + NEWS_S:
@@ -65,14 +65,18 @@ def news(run: Run) -> Iterator[NodeEntry]:
 
 
 def departures(sources: Iterable[Source], events: Iterable[MemberEvent]) -> dict[str, list[Departure]]:
-    """Each node's departures in order. Of its watchers' last signs of life, the latest counts."""
+    """Return each node's deaths and graceful leaves in time order.
+
+    `heard` is the latest sign of life that any monitoring peer recorded.
+    """
     signs: dict[str, list[tuple[float, float]]] = {}
     for source in sources:
         spans = deaf(source)
         for entry in source.run.local.entries:
             if entry.event == "lastHeard":
                 at = source.started + entry.at
-                # A watcher that is deaf before the verdict may have missed a later sign, or read this one late.
+                # Distrust a sign of life if the monitor stopped receiving before the failure declaration. It may have
+                # missed a later sign, or read this one late.
                 valid_until = min((span.start for span in spans if span.end + BACKLOG_S > at), default=inf)
                 signs.setdefault(entry.name, []).append((at, valid_until))
     found: dict[str, list[Departure]] = {}
@@ -95,7 +99,7 @@ def departures(sources: Iterable[Source], events: Iterable[MemberEvent]) -> dict
 
 
 def _just_gone(earlier: list[Departure], at: float) -> bool:
-    """Whether a report concerns the last departure. A member may be reported as left just after its death."""
+    """Return whether an event at `at` duplicates the last departure, as "left" just after "dead" does."""
     return bool(earlier) and earlier[-1].back == inf and at - earlier[-1].at < NEWS_S
 
 

@@ -22,8 +22,10 @@ from vipring.history.tenures import evidence, tenures
 from vipring.history.waits import Waits
 
 GROUP_S: Final = 5.0
-"""Moves with the same cause belong together while no longer pause lies between them.
-A lower value splits one slow takeover. A higher one merges separate incidents."""
+"""The longest pause between address moves with the same cause that still keeps them in one group.
+
+A lower value splits one slow takeover. A higher one merges separate incidents.
+"""
 
 
 def merge(journals: Journals, since: float) -> Timeline:
@@ -81,7 +83,10 @@ def _order(address: str) -> tuple[int, int]:
 
 
 def _grouped(moves: Iterable[Move]) -> tuple[Move, ...]:
-    """Number the groups. A cause's words name the node at its root, so equal words mean the same incident."""
+    """Give the moves of each incident a common `group` number.
+
+    The cause's description is part of the key, because it names the node that caused the move.
+    """
     found = []
     count = 0
     groups: dict[tuple[str, bool, float], tuple[int, float, set[str]]] = {}

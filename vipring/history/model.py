@@ -1,4 +1,4 @@
-"""The document of `vipring timeline --json`. Times are seconds since 1970 by the clock of the machine that asked."""
+"""The output of `vipring timeline --json`. Times are Unix seconds on the clock of the collecting machine."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ class Period(msgspec.Struct, frozen=True):
 
 
 class AddressHistory(msgspec.Struct, frozen=True):
-    """The periods of one address, in order. There is none while no Service has the address."""
+    """The ownership periods of one address, in order. Times in which no Service had the address are omitted."""
 
     address: str
     services: tuple[str, ...]
@@ -66,8 +66,8 @@ class AddressHistory(msgspec.Struct, frozen=True):
 class MemberEvent(msgspec.Struct, frozen=True, kw_only=True):
     """A change of a ring member, at the time when the first speaker saw it.
 
-    `event` is started, joined, suspect, alive, dead, left, stalled, limited (it lost a link, its configuration or its service proxy) or
-    restored. `seen_by` counts the witnesses that reported it; only a few speakers are asked.
+    `event` is started, joined, suspect, alive, dead, left, stalled, limited (it lost a link, its configuration or its
+    service proxy) or restored. `seen_by` counts the speakers that recorded it, among the few that are queried.
     """
 
     at: float
@@ -88,11 +88,12 @@ class SessionEvent(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DeathReport(msgspec.Struct, frozen=True, kw_only=True):
-    """The reporter found `node` dead `at`. `reporters` are the Pods that tell of it.
+    """The reporter's record that it found `node` dead at time `at`, merged from the Pods in `reporters`.
 
-    `marked` Pods got a mark, the first at `marked_at`. `spared` counts the node's other ready endpoints by
-    `reporter.status.Spared`. `ending` is a `reporter.status.Ending`, unknown if no replica tells, or None while the
-    report holds. `declared_dead_at` is the ring's verdict, and `group` that of the moves which it caused.
+    `marked` Pods were marked not ready, the first at `marked_at`. `spared` counts the node's other ready endpoints by
+    `reporter.status.Spared`. `ending` is a `reporter.status.Ending`, "unknown" if no replica recorded one, or None
+    while the report is active. `declared_dead_at` is when the ring declared the node dead, and `group` identifies the
+    resulting address moves.
     """
 
     at: float
@@ -108,11 +109,11 @@ class DeathReport(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DeathResets(msgspec.Struct, frozen=True, kw_only=True):
-    """From `at` on, the speakers on the nodes in `speakers` ended connections that led to or through the dead `node`.
+    """The connections to or through the dead `node` that the `speakers` reset, starting at time `at`.
 
-    `connections` sums them by target: apiServer, markedPod, loadBalancer or throughNode. A target without any is absent.
-    The clients of `unanswered` of them never answered, so only their conntrack entries were deleted.
-    `declared_dead_at` and `group` are those of a `DeathReport`.
+    `connections` counts them by target (apiServer, markedPod, loadBalancer or throughNode), omitting zeros.
+    `unanswered` counts connections whose clients never replied, so that only their conntrack entries were deleted.
+    `declared_dead_at` and `group` are as in `DeathReport`.
     """
 
     at: float
@@ -125,23 +126,23 @@ class DeathResets(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Silence(StrEnum):
-    """What the journals show of an interruption."""
+    """Why a node was temporarily unreachable, as far as the journals show."""
 
     PAUSED = "paused"
     """The node's speaker did not run."""
     NO_CARRIER = "noCarrier"
     CUT_OFF = "cutOff"
-    """Its speaker ran, but no other host answered it."""
+    """The node's speaker ran, but no other host answered it."""
     UNREACHABLE = "unreachable"
-    """Only the others have noticed it."""
+    """Other nodes could not reach the node, but its own journal shows no cause."""
 
 
 class Interruption(msgspec.Struct, frozen=True, kw_only=True):
-    """From `at` on, `nodes` were silent for `seconds`, and their speakers did not restart. `kind` is a `Silence`.
+    """A period of `seconds`, starting at `at`, in which `nodes` were unreachable without a speaker restart.
 
-    `all_nodes`: every node whose journal covers that time has lost its link. The first node was back at `first_back_at`,
-    and the last at `ended_at`. Each is None until then. `declared_dead_at` is the ring's first verdict on any of them.
-    `taken_for_dead` are the other nodes, on which only these have passed a verdict.
+    `kind` is a `Silence`. `all_nodes` means that every node whose journal covers that time lost its link. The first
+    node returned at `first_back_at`, and the last at `ended_at`. Each is None until then. `declared_dead_at` is when
+    the ring first declared one of them dead. `taken_for_dead` are other nodes that only `nodes` declared dead.
     """
 
     at: float
@@ -168,10 +169,10 @@ class Gap(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Witness(msgspec.Struct, frozen=True, kw_only=True):
-    """One speaker or reporter as a source. `problem` says why its journal is missing or outdated.
+    """A speaker or reporter that supplies timeline data. `problem` explains why its data is missing or stale.
 
-    `clock_offset_s` is its wall clock minus that of the machine that asked. A wrong clock does not harm the timeline.
-    `uncertainty_s` follows from the shortest round trip: the speaker's times may be off by that much.
+    `clock_offset_s` is its wall clock minus the collecting machine's, which the timeline corrects for. `uncertainty_s`
+    is the possible error of its times, derived from the shortest round trip.
     """
 
     node: str

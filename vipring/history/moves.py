@@ -1,4 +1,7 @@
-"""One address's moves and periods, from its tenures. Pure; times are those of sources.py."""
+"""Derives one address's owner changes from its tenures, the periods in which a node announced it. Pure.
+
+Times are Unix seconds on the collecting machine's clock.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ TAKEOVER_S: Final = 1.5
 """An address whose owner is gone is reported as unannounced after this long. Until then a takeover is under way."""
 
 DISAGREE_S: Final = 30.0
-"""How long speakers may differ on who is dead, when only memberlist's timers decide."""
+"""How long speakers may disagree on which node is dead, if only memberlist's slower failure detection applies."""
 
 _HANDED_OVER: Final = frozenset(Cause) - {
     Cause.NODE_DEAD,
@@ -27,11 +30,11 @@ _HANDED_OVER: Final = frozenset(Cause) - {
     Cause.ASSIGNED,
     Cause.UNKNOWN,
 }
-"""After these causes, an owner answers until its successor has announced."""
+"""The causes of a graceful handover, in which the old owner answers until its successor has announced."""
 
 
 class _End(NamedTuple):
-    """When a tenure ended; infinite if it lasts. Unless it is `known`, it may have ended earlier."""
+    """When a node stopped announcing an address, or infinity if it still does. Unless `known`, `at` is an upper bound."""
 
     at: float
     known: bool = True
@@ -40,7 +43,11 @@ class _End(NamedTuple):
 
 
 class History:
-    """`gone` has each node's departures, `covered` the periods of its own journal, and `blind` those without a witness."""
+    """Reconstructs the owner changes and ownership periods of one address.
+
+    `gone` has each node's deaths and graceful leaves, and `covered` the periods that its own journal covers. `blind`
+    are the periods that no speaker observed.
+    """
 
     def __init__(
         self,
@@ -64,7 +71,10 @@ class History:
         self._ends = [self._end(*pair) for pair in zip(self._tenures, self._next, strict=True)]
 
     def _implied(self, tenures: list[Tenure]) -> list[Tenure]:
-        """The former owner that the first report names. It had the address for as long as somebody was watching."""
+        """Infer an ownership period for the previous owner that the address's first journal entry names, if any.
+
+        The period is assumed to begin when the speakers began to observe the network.
+        """
         first = tenures[0].report if tenures else None
         if self._vacancies and (not tenures or self._vacancies[0].at < tenures[0].start):
             first = self._vacancies[0]
@@ -72,12 +82,12 @@ class History:
             return []
         own = any(span.start < first.at < span.end for span in self._covered.get(first.entry.previous, ()))
         if own and first.entry.cause not in (Cause.NODE_DEAD, Cause.SPEAKER_LEFT):
-            # It was elected, but its own journal shows that it never announced.
+            # The previous owner was elected, but its own journal shows that it never announced.
             return []
         start = max((span.end for span in self._blind if span.end <= first.at), default=first.at)
         return [Tenure(first.entry.previous, start, None, start)]
 
-    # When tenures end
+    # The ends of ownership periods
 
     def _end(self, tenure: Tenure, after: Tenure | None) -> _End:
         successor = after.report if after is not None else None
@@ -100,7 +110,7 @@ class History:
             return _End(limit, True, departure)
         if departure is not None:
             return _End(min(departure.at, limit), departure.event == "left", departure)
-        # A later journal of its node does not have the address, so its speaker has restarted.
+        # If a later journal of the node lacks the address, the ownership ended by the time of that speaker's restart.
         later = (span.start for span in self._covered.get(tenure.node, ()) if span.start > tenure.confirmed)
         return _End(min([limit, *later]), known=False)
 
@@ -112,8 +122,12 @@ class History:
         return next((each for each in released if start < each.at < end), None)
 
     def _departure(self, tenure: Tenure, limit: float) -> Departure | None:
-        """The owner's last departure within its tenure. One from which it came back before the end is a false one."""
-        # The last copy of a lost journal shows that the owner kept the address, although its ring was cut.
+        """Return the death or graceful leave that ended an ownership period, or None.
+
+        A departure is ignored as a false positive if the owner returned well before `limit`.
+        """
+        # If the owner's journal is no longer available, its last copy still proves ownership up to `confirmed`.
+        # Departures that ended before then were only ring partitions.
         kept_until = -inf if tenure.reason or tenure.confirmed == inf else tenure.confirmed
         during = [
             each
@@ -125,7 +139,7 @@ class History:
     # Results
 
     def moves(self, now: float) -> Iterator[Move]:
-        """The moves in order."""
+        """Yield the address's owner changes in time order, including those that left it without an owner."""
         for index, tenure in enumerate(self._tenures):
             if tenure.report is not None:
                 yield self._arrival(index, tenure.report)
@@ -139,11 +153,12 @@ class History:
         if index and self._release(self._tenures[index - 1].start, at) is None:
             before, end = self._tenures[index - 1], self._ends[index - 1]
             previous, phases = before.node, _phases(before, end)
-            # An owner that is cut off believes that it still answers.
+            # A disconnected owner's journal wrongly shows it as still announcing, so its end time is unreliable.
             unheard = end.at > at and end.silent is None and not _handed_over(before, report, end.departure)
             if end.known and not (unheard and entry.reason):
                 vacant = min(at, end.at, end.silent or inf)
-                # Another node may have had the address while nobody was a witness.
+                # The time without an owner is unknown if it overlaps an unobserved period, when another node may have
+                # announced.
                 if not any(max(span.start, vacant) < min(span.end, at) for span in self._blind):
                     ownerless = at - vacant
             if self._follows_unwitnessed(index, report):
@@ -166,36 +181,41 @@ class History:
         )
 
     def _follows_unwitnessed(self, index: int, report: TimedEntry) -> bool:
-        """Whether the former owner that a report names had the address without a witness."""
+        """Return whether the previous owner named in `report` owned the address without any journal recording it."""
         entry, at, before = report.entry, self._tenures[index].start, self._tenures[index - 1]
         if entry.previous in (None, before.node):
             return False
-        # A leaving speaker lets go for whoever asks, also just after another has taken the address.
+        # "toldTo" means that the previous owner handed over. That proves ownership only after TAKEOVER_S, because a
+        # leaving speaker yields to any prober, even just after another node has taken the address.
         if entry.reason == "toldTo" and at - before.start > TAKEOVER_S:
             return True
         if at - before.start < REPEATED_S or entry.previous in (
             entry.node,
             self._tenures[max(0, index - 2)].node,
         ):
-            # The reporter's election has missed the last move.
+            # The speaker that wrote this entry missed the last move, so its `previous` is stale.
             return False
         return any(before.confirmed < span.end and span.start < at for span in self._blind)
 
     def _earliest(self, before: Tenure, report: TimedEntry) -> float:
-        """When a move may have been, if its witness may have missed the first frame and heard a repetition."""
+        """Return the earliest possible time of a move, or infinity if the recorded time is reliable.
+
+        An observing speaker may have missed the first gratuitous ARP, and recorded a repetition.
+        """
         entry, at = report.entry, report.at
         if entry.reason:
             return inf
-        # An owner that is cut off believes that it still answers, so its own word excludes only earlier periods.
+        # The former owner's journal rules out only unobserved periods that ended before `confirmed`, because a
+        # disconnected owner still records itself as announcing.
         after = min(at, before.confirmed) if entry.cause == Cause.UNKNOWN else at
-        # The former owner's announcement came first, unless nobody heard it or the frames may have crossed.
+        # The move cannot precede the former owner's start, unless that is unrecorded or their frames may have crossed.
         ordered = before.report is not None and at - before.start >= SAME_S
         floor = before.start if ordered else min(before.start, at - REPEATED_S)
         starts = (span.start for span in self._blind if max(after, floor) < span.end and span.start < at)
         return max(min(starts, default=inf), floor)
 
     def _cause(self, report: TimedEntry, previous: str | None, phases: list[Phase]) -> str:
-        """The new owner's cause, or a witness's where that does not fit the former owner."""
+        """Return a move's cause from `report`, or from an observer's entry if it is unknown or does not match `previous`."""
         node = report.entry.node
         same = (
             each.entry
@@ -210,7 +230,7 @@ class History:
         return Cause.NODE_DEAD if any(each.name == "lastHeard" for each in phases) else Cause.UNKNOWN
 
     def _loss(self, index: int, now: float) -> Move | None:
-        """The move to no node, if the address was released or is left without an owner."""
+        """Return a move with no new owner if the address was released or orphaned after ownership period `index`."""
         tenure, end, after = self._tenures[index], self._ends[index], self._next[index]
         vacancy = self._vacancy(tenure.start, after.start if after is not None else inf)
         if end.at == inf or (after is not None and (vacancy is None or after.start <= end.at)):
@@ -231,7 +251,7 @@ class History:
         )
 
     def periods(self, period: Span) -> tuple[Period, ...]:
-        """Who answered, within a period."""
+        """Split `period` into the intervals in which the address had the same owners."""
         if not self._tenures:
             return ()
         times = [each.start for each in self._tenures] + [each.at for each in self._ends]
@@ -252,14 +272,17 @@ class History:
         return tuple(each for each in found if each.start < each.end)
 
     def _exists(self, begun: int, at: float) -> bool:
-        """Whether a Service has the address at a time by which so many tenures have begun."""
+        """Return whether a Service had the address at time `at`. `begun` counts the ownership periods started by then."""
         if begun:
             return self._release(self._tenures[begun - 1].start, at) is None
         first = self._tenures[0].report
         return first is None or first.entry.cause != Cause.ASSIGNED
 
     def _owners(self, active: list[int], at: float) -> tuple[str, ...] | None:
-        """While nobody watches, only an owner's own journal counts."""
+        """Return the address's owners at time `at`, or None if unknown.
+
+        In a period that no speaker observed, only ownership that is confirmed beyond `at` counts.
+        """
         blind = any(span.start < at < span.end for span in self._blind)
         tenures = (self._tenures[index] for index in active)
         owners = {each.node for each in tenures if not blind or at < each.confirmed}
@@ -267,20 +290,20 @@ class History:
 
 
 def _from_cut_off(vacancy: TimedEntry, gone: Mapping[str, Sequence[Departure]]) -> bool:
-    """Whether a witness blames a death while its own ring is cut. It then takes all others for dead."""
+    """Return whether an "owner died" entry comes from an isolated speaker, which considers all others dead."""
     own = gone.get(vacancy.source.run.node, ())
     cut_off = any(each.event == "dead" and each.at - DISAGREE_S < vacancy.at < each.back for each in own)
     return cut_off and vacancy.entry.cause == Cause.NODE_DEAD
 
 
 def _gone_since(departure: Departure) -> float:
-    """When a member may have stopped answering. Without a last sign of life, that was before anybody noticed."""
+    """Estimate when a member stopped responding: at its last sign of life, or shortly before anyone noticed."""
     ahead_s = NOTICED_S if departure.event == "dead" else SAME_S
     return departure.heard or min(departure.suspected or inf, departure.at) - ahead_s
 
 
 def _silent(tenure: Tenure, report: TimedEntry | None, departure: Departure | None) -> float | None:
-    """When the owner last answered, if `report` says that it died, or no report follows its death."""
+    """Return when a dead owner last responded, or None if that is unknown or it did not lose the address by dying."""
     if report is not None and report.entry.silent is not None:
         return max(tenure.start, report.source.started + report.entry.silent)
     if departure is None or departure.heard is None:
@@ -293,10 +316,11 @@ def _silent(tenure: Tenure, report: TimedEntry | None, departure: Departure | No
 def _handed_over(tenure: Tenure, successor: TimedEntry, departure: Departure | None) -> bool:
     entry = successor.entry
     if entry.reason:
-        # The successor's own word. A leaving speaker's responder may have ended before it was asked.
+        # The successor wrote this entry, so require its confirmation of a handover ("toldTo"). A leaving speaker's
+        # responder may have exited before it was probed.
         return entry.reason == "toldTo"
     died = departure is not None and departure.event == "dead"
-    # A witness's cause says nothing about an owner that its election has missed.
+    # Trust an observer's cause only if the observer knew this node as the previous owner.
     return not died and entry.previous == tenure.node != entry.node and entry.cause in _HANDED_OVER
 
 

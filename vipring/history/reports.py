@@ -1,4 +1,4 @@
-"""Keeps what the reporter's replicas have told, and merges it into one report for each death. Pure."""
+"""Accumulates the reporter replicas' records of node deaths, and merges them into one per death. Pure."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from vipring.history.journals import Journals, Replica
 from vipring.history.model import DeathReport, MemberEvent, Move, Witness
 
 UNKNOWN: Final = "unknown"
-"""The ending of a report whose replica has restarted, or no longer answers."""
+"""The `ending` of a death report whose reporter replica has restarted or no longer responds."""
 KEPT: Final = 1000
-"""Reports of one replica that a long-running reader keeps."""
+"""The most death reports that are kept per reporter replica."""
 CACHED_S: Final = 1.0
-"""An answer of /status may be this old."""
+"""How long a reporter may cache its response to /status."""
 _SPARED: Final[dict[str, str]] = {
     Spared.OPTED_OUT: "opted out by a label",
     Spared.NO_REPLICA_SET: "of no ReplicaSet",
@@ -29,12 +29,12 @@ _SPARED: Final[dict[str, str]] = {
 
 
 def spared_in_words(spared: Mapping[str, int]) -> str:
-    """Such as `2 with a volume, 1 of no ReplicaSet`."""
+    """Format the counts of Pods that the reporter did not mark, such as `2 with a volume, 1 of no ReplicaSet`."""
     return ", ".join(f"{count} {_SPARED.get(code, code)}" for code, count in sorted(spared.items()))
 
 
 def answered(before: Replica, status: ReporterStatus, sent: float, received: float) -> Replica:
-    """A replica with a new answer. Reports that it has forgotten are kept."""
+    """Update a reporter replica's record from a new status, keeping older reports that the status no longer lists."""
     first = min((_seconds(each.at) for each in status.reports), default=inf)
     forgotten = (each for each in _closed(before) if _seconds(each.at) < first - APART_S)
     reports = (*forgotten, *status.reports)[-KEPT:]
@@ -42,7 +42,7 @@ def answered(before: Replica, status: ReporterStatus, sent: float, received: flo
 
 
 def _closed(replica: Replica) -> list[ReportStatus]:
-    """Its reports, of which none is known to hold after its last answer."""
+    """Return the replica's reports, with open ones ended as UNKNOWN at the time of its last response."""
     return [
         each if each.ending else replace(each, ending=UNKNOWN, ended_at=replica.now)
         for each in replica.reports
@@ -50,7 +50,7 @@ def _closed(replica: Replica) -> list[ReportStatus]:
 
 
 def _seconds(text: str) -> float:
-    """An RFC 3339 time in seconds since 1970; infinite if it is none."""
+    """Convert an RFC 3339 time to Unix seconds, or to infinity if it is invalid."""
     try:
         moment = datetime.fromisoformat(text)
     except ValueError:
@@ -59,9 +59,9 @@ def _seconds(text: str) -> float:
 
 
 def reporter_witnesses(journals: Journals, speakers: Iterable[Witness]) -> tuple[Witness, ...]:
-    """Each replica as a source, in the order of `journals.reporters`.
+    """Estimate each reporter replica's clock offset, in the order of `journals.reporters`.
 
-    A replica has its node's clock. The speaker there has measured that more often, so its result counts if it fits.
+    The offset of the speaker on the same node was measured more often, so it is used if it is consistent.
     """
     of_speakers = {each.node: each.clock_offset_s for each in speakers}
     found = []
@@ -80,7 +80,7 @@ def reporter_witnesses(journals: Journals, speakers: Iterable[Witness]) -> tuple
 def reports(
     journals: Journals, clocks: Sequence[Witness], members: Sequence[MemberEvent], moves: Sequence[Move]
 ) -> list[DeathReport]:
-    """One report for each death, in order. `clocks` are those of `reporter_witnesses`."""
+    """Merge the replicas' reports into one per node death, in time order. `clocks` is from `reporter_witnesses`."""
     told = [
         _on_our_clock(each, replica.pod, clock.clock_offset_s)
         for replica, clock in zip(journals.reporters, clocks, strict=True)
@@ -115,13 +115,19 @@ def _on_our_clock(report: ReportStatus, pod: str, offset_s: float) -> DeathRepor
 
 
 def _overlap(earlier: DeathReport, later: DeathReport) -> bool:
-    """A replica may report a node twice in quick succession, but it never reports one death twice."""
+    """Return whether two reports of a node overlap in time, and so describe the same death.
+
+    Reports from the same replica get no tolerance, because a replica never reports one death twice.
+    """
     slack_s = 0.0 if earlier.reporters == later.reporters else APART_S
     return earlier.ended_at is None or later.at < earlier.ended_at + slack_s
 
 
 def _merged(alike: Sequence[DeathReport]) -> DeathReport:
-    """Each replica counts the marks of both. The report holds until the last replica ends it."""
+    """Merge several replicas' reports of one death into one, which ends when the last replica ends it.
+
+    The counts are not summed, because each replica counts the Pods that any replica marked.
+    """
     fullest = max(alike, key=lambda each: (each.marked, sum(each.spared.values())))
     last = max(alike, key=lambda each: (each.ending != UNKNOWN, each.ended_at or inf))
     return replace(
@@ -135,6 +141,6 @@ def _merged(alike: Sequence[DeathReport]) -> DeathReport:
 
 
 def _with_death(report: DeathReport, members: Iterable[MemberEvent], moves: Iterable[Move]) -> DeathReport:
-    """Adds the ring's verdict that led to a report, and the group of the moves that followed from it."""
+    """Add the time of the ring's failure declaration, and the group of the resulting address moves, to a report."""
     death = death_before(report.node, report.at, members, moves)
     return replace(report, declared_dead_at=death.declared_at, group=death.group)

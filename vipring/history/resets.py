@@ -1,4 +1,4 @@
-"""Sums up the connections that the speakers have ended, once for each death. Pure; times are those of sources.py."""
+"""Totals the connections that speakers reset after each node death. Pure; times are Unix seconds."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from vipring.history.model import DeathResets, MemberEvent, Move
 from vipring.history.sources import Source
 
 SAME_DEATH_S: Final = 120.0
-"""A speaker resets connections for so long after its verdict. Later resets follow from another one."""
+"""How long a speaker keeps resetting connections after a node is declared dead. Later resets mean a new death."""
 _COUNT: Final = re.compile(r"([A-Za-z]+)=([0-9]{1,12})")
 _UNANSWERED: Final = re.compile(r"unanswered:([0-9]{1,12})")
 
 
 class _Summary(NamedTuple):
-    """One entry of one speaker."""
+    """The counts from one `connectionsReset` entry in a speaker's journal."""
 
     at: float
     node: str
@@ -30,7 +30,7 @@ class _Summary(NamedTuple):
 def resets(
     sources: Iterable[Source], members: Sequence[MemberEvent], moves: Sequence[Move]
 ) -> list[DeathResets]:
-    """The resets of each death, in order. A speaker may have several entries for one death."""
+    """Total the reset connections for each node death, in time order. A speaker may log several entries per death."""
     returns: dict[str, list[float]] = {}
     for event in members:
         if event.event in BACK:

@@ -1,6 +1,6 @@
-"""The journals on one clock: what each of them covers, and which periods none does. Pure.
+"""Aligns the speakers' journals to one clock, and finds the periods that they do not cover. Pure.
 
-Times are seconds since 1970 by the clock of the machine that asked.
+Times are Unix seconds on the collecting machine's clock.
 """
 
 from __future__ import annotations
@@ -18,22 +18,28 @@ from vipring.history.model import Gap, MemberEvent, Witness
 T = TypeVar("T")
 
 REPEATED_S: Final = 5.0
-"""For how long a new owner repeats its announcement. A witness that starts or returns cannot tell a move from that."""
+"""How long a new owner repeats its gratuitous ARP.
+
+A speaker that has just started or reconnected cannot distinguish these repetitions from a new move.
+"""
 PAUSE_S: Final = 1.25
-"""The longest pause between these repetitions, with some room for a late timer. Kept for programs that import it."""
+"""The longest pause between repeated gratuitous ARPs, with a margin for late timers. Kept for external importers."""
 NOTICED_S: Final = 1.0
 """A lost link is noticed within this time."""
 
 
 class Span(NamedTuple):
-    """A period."""
+    """A time interval, in Unix seconds."""
 
     start: float
     end: float
 
 
 class Source(NamedTuple):
-    """One speaker process. Add `started` to its entries' times. A `current` one answered the last request."""
+    """The journal of one speaker process, aligned to the common clock.
+
+    Entry times are relative to `started`. `current` means that the process responded to the last request.
+    """
 
     run: Run
     started: float
@@ -41,16 +47,16 @@ class Source(NamedTuple):
     current: bool
 
     def covers(self, copy: Copy[T], *, begins: float = 0.0) -> Span:
-        """The period for which one of its logs is complete. It has no end while the log is being read."""
+        """Return the period for which the log `copy` is complete. The end is infinite if the copy is up to date."""
         follows = self.current and copy.until == self.run.answered
         return Span(self.started + max(copy.since, begins), inf if follows else self.started + copy.until)
 
 
 def sources_of(journals: Journals) -> list[Source]:
-    """The processes, ordered by node and start.
+    """Align each speaker process's journal to the common clock. The result is ordered by node and start.
 
-    The round trips bound each start. Within these bounds a wall clock counts that agrees with most others, since NTP
-    is more precise than a slow connection.
+    Request round trips bound each process's start time. Within those bounds, its wall clock is used if it agrees with
+    most others, because NTP is more precise than a slow connection.
     """
     last = {run.node: run for run in journals.runs}
     ahead = journals.wall - journals.now
@@ -66,7 +72,7 @@ def sources_of(journals: Journals) -> list[Source]:
 
 
 def witnesses(journals: Journals, sources: Iterable[Source]) -> tuple[Witness, ...]:
-    """Each node's speaker as a source."""
+    """Return each speaker's start time, clock offset and any problem with its journal, sorted by node."""
     found = {node: Witness(node=node, problem=problem.text) for node, problem in journals.problems.items()}
     for run, started, uncertainty_s, _ in sources:
         found[run.node] = Witness(
@@ -80,7 +86,7 @@ def witnesses(journals: Journals, sources: Iterable[Source]) -> tuple[Witness, .
 
 
 def gaps(journals: Journals, sources: list[Source], events: Iterable[MemberEvent], period: Span) -> list[Gap]:
-    """The periods without each node's own journal, and among these the ones that no other speaker witnessed."""
+    """Return the periods missing from each node's journal, and (with `node` None) those that no speaker observed."""
     by_node: dict[str, list[Source]] = {node: [] for node in journals.problems}
     for source in sources:
         by_node.setdefault(source.run.node, []).append(source)
@@ -93,7 +99,7 @@ def gaps(journals: Journals, sources: list[Source], events: Iterable[MemberEvent
             own.append(Gap(start=start, end=end, node=node, reason=reason))
     watching = [each for each in sources if each.run.joined is not None and each.run.sightings.until]
     cut_off = _cut_off(events)
-    # A speaker does not witness itself, so its own log must be complete too.
+    # A speaker's `sightings` log omits its own announcements, so its `claims` log must cover the period too.
     watched = [
         span
         for each in watching
@@ -116,20 +122,21 @@ def gaps(journals: Journals, sources: list[Source], events: Iterable[MemberEvent
 
 
 def deaf(source: Source) -> list[Span]:
-    """The periods in which a witness says that it may have missed frames."""
+    """Return the periods in which a speaker recorded that it may have missed ARP or NDP frames."""
     return _own_spans(source, source.run.local, "deaf", "hearing")
 
 
 def stalls(source: Source) -> list[Span]:
-    """The periods from each stall of a responder until it hears frames again."""
+    """Return the periods from each stall of the ARP/NDP responder until it received frames again."""
     starts = [source.started + entry.at for entry in source.run.local.entries if entry.event == "stalled"]
     return [Span(at, end) for start, end in deaf(source) for at in starts if start <= at < end]
 
 
 def limited(source: Source) -> list[Span]:
-    """The periods in which a speaker does not trust a link. If that link fails again meanwhile, there is no entry.
+    """Return the periods between a speaker's own "limited" and "restored" events, as after a link failure.
 
-    Only witnesses are asked for `members`, and only speakers from 0.6.0 on have these entries in `local` too.
+    A further link failure within such a period is not logged. The `members` log is fetched only from a few speakers.
+    For the rest `local` is used, which has these events from 0.6.0 on.
     """
     run = source.run
     return _own_spans(source, run.members if run.members.until else run.local, "limited", "restored")
@@ -147,7 +154,7 @@ def _own_spans(source: Source, log: Copy[NodeEntry], begins: str, ends: str) -> 
 
 
 def _cut_off(events: Iterable[MemberEvent]) -> dict[str, list[Span]]:
-    """The periods in which a node was held dead or had lost a link."""
+    """Return, by node, the periods in which it was considered dead or had lost a link."""
     found: dict[str, list[Span]] = {}
     for event in events:
         spans = found.setdefault(event.node, [])

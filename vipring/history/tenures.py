@@ -1,4 +1,7 @@
-"""Who announced each address from when: by the owner's own journal, else by the witnesses. Pure; times as in sources.py."""
+"""Determines which node announced each address when, from the owner's journal or other speakers' records. Pure.
+
+Times are Unix seconds on the collecting machine's clock.
+"""
 
 from __future__ import annotations
 
@@ -14,19 +17,22 @@ from vipring.history.members import Departure
 from vipring.history.sources import Source, Span, stalls
 
 SAME_S: Final = 0.25
-"""Reports that are this close concern the same moment."""
+"""Journal entries that are less than this far apart count as simultaneous."""
 CONTESTED_S: Final = 0.35
-"""Moves of one address that are closer together are contested. A new owner's third frame is due after 0.3 s, so a
-shorter time would take a former owner's crossing frame for a return."""
+"""Moves of one address that are less than this far apart count as a contest between nodes.
+
+A new owner sends its third gratuitous ARP after 0.3 s. With a lower value, a former owner's late frame would look like
+a move back.
+"""
 ANSWERED_S: Final = CONTESTED_S
-"""Kept for programs that import it."""
+"""An alias of CONTESTED_S, kept for external importers."""
 
 _ANSWER_S: Final = 0.002
 _GAVE_WAY: Final = ("otherAnnounces", "takenOver")
 
 
 class TimedEntry(NamedTuple):
-    """An entry at its time on the common clock."""
+    """A journal entry about an address, with its time converted to the collecting machine's clock."""
 
     at: float
     entry: AddressEntry
@@ -35,10 +41,11 @@ class TimedEntry(NamedTuple):
 
 @dataclass(slots=True)
 class Tenure:
-    """`node` announced an address from `start` on. Without a `report` it did so before, too.
+    """A period in which `node` announced an address.
 
-    It still did at `confirmed`, which is infinite if it does now. With a `reason` it withdrew the address then.
-    It is `contested` if the announcer changed again within CONTESTED_S of its start.
+    `report` is the journal entry for `start`. If it is None, the period really began earlier. `confirmed` is the last
+    time at which the node is known to have announced, or infinity if it still does. If `reason` is set, it withdrew
+    the address then. `contested` means that the announcer changed again within CONTESTED_S of the start.
     """
 
     node: str
@@ -51,7 +58,7 @@ class Tenure:
 
 @dataclass(slots=True)
 class Evidence:
-    """All that the journals say of one address."""
+    """The records of one address from all speakers' journals."""
 
     services: set[str] = field(default_factory=set)
     own: list[Tenure] = field(default_factory=list)
@@ -90,7 +97,7 @@ def _add_own(found: Mapping[str, Evidence], source: Source) -> None:
                 found[entry.address].own.append(last[entry.address])
             tenure = last[entry.address]
             if entry.reason in _GAVE_WAY:
-                # A responder that stalls during a handover reports the withdrawal only when it runs again.
+                # Backdate the withdrawal to the start of a stall: a stalled responder logs it only after it resumes.
                 at = next((start for start, end in stalled if tenure.start < start < at < end), at)
             tenure.confirmed, tenure.reason = max(at, tenure.start), entry.reason
     for address, services in run.held.items():
@@ -105,9 +112,10 @@ def tenures(
     gone: Mapping[str, Sequence[Departure]],
     blind: Sequence[Span],
 ) -> list[Tenure]:
-    """One address's tenures in order. `covered` has the periods of each node's own journal, `blind` those of none.
+    """Return the ownership periods of one address in time order.
 
-    A tenure is split where its owner wins against a second owner, so each tenure begins with an announcement.
+    `covered` has the periods that each node's own journal covers, and `blind` those that no speaker observed. A period
+    is split where its owner wins against a second owner, so that each begins with a gratuitous ARP.
     """
     contests = [each for each in _contests(known) if any(_repetitions(each))]
     ignored = {id(each) for contest in contests for each in _repetitions(contest)}
@@ -126,35 +134,39 @@ def tenures(
                 each.at for each in known.vacancies
             ]
             if step.entry.elected is not None:
-                # It was elected anew, so another node may have had the address while nobody was watching.
+                # The node was elected again, so another node may have owned the address during an unobserved period.
                 breaks += (span.start for span in blind)
             _add_sighted(found, step, breaks)
             if not _is_elected(step, known):
-                # An owner that hears a second one, and neither elects it nor gives way, announces again.
+                # If the observer owns the address, and neither elects the rival nor yields, it sends gratuitous ARP
+                # again.
                 _reclaim(found, step.source.run.node, at + _ANSWER_S, step.source)
         elif kind == 0:
             _add_reported(found, step)
         elif found and found[-1].node == step.node and found[-1].report is not None:
-            # It gave way to an earlier owner, unless another announcement follows at once.
+            # The latest owner yielded. The address returns to an earlier owner, unless another node announces at once.
             starts = [(each.node, each.start) for each in known.own]
             starts += ((each.entry.node, each.at) for each in sightings)
             if not any(node != step.node and 0 <= start - at < SAME_S for node, start in starts):
                 _reclaim(found, None, at, found[-1].report.source)
     first = found[0].report if found else None
     if first is not None and first.entry.cause == Cause.UNKNOWN and not first.entry.reason:
-        # A witness that has just started hears the repetitions of an earlier announcement.
+        # This is no move: a speaker that had just started saw repetitions of an earlier gratuitous ARP.
         found[0].report = None
     for one, other in pairwise(found):
         if one.report is not None and other.start - one.start < CONTESTED_S:
             one.contested = other.contested = True
     for tenure in found:
-        # Its rival's announcement may have been left out.
+        # Also mark periods that begin during a contest, since the rival's frames may have been dropped as repetitions.
         tenure.contested |= any(each[1].at <= tenure.start <= each[-1].at for each in contests)
     return found
 
 
 def _contests(known: Evidence) -> Iterator[list[TimedEntry]]:
-    """The series in which the announcer changes again within CONTESTED_S, each after the announcement before it."""
+    """Yield each run of announcements in which the announcing node changes repeatedly within CONTESTED_S.
+
+    Each run includes the announcement before its first change.
+    """
     own = (each.report for each in known.own if each.report is not None)
     heard = sorted([*own, *known.sightings], key=lambda each: each.at)
     series: list[list[int]] = []
@@ -167,7 +179,10 @@ def _contests(known: Evidence) -> Iterator[list[TimedEntry]]:
 
 
 def _repetitions(contest: Sequence[TimedEntry]) -> Iterator[TimedEntry]:
-    """The announcements of a contest that are no moves: all but each new node's first, and the very last."""
+    """Yield the announcements of competing nodes that do not count as moves.
+
+    Only each node's first announcement, and the last one overall, count.
+    """
     nodes = {contest[0].entry.node}
     for each in contest[1:-1]:
         if each.entry.node in nodes:
@@ -176,14 +191,17 @@ def _repetitions(contest: Sequence[TimedEntry]) -> Iterator[TimedEntry]:
 
 
 def _is_elected(sighting: TimedEntry, known: Evidence) -> bool:
-    """Whether a witness has elected the node that it hears. Only the first of its frames says so."""
+    """Return whether the observing speaker had itself elected the node whose gratuitous ARP it recorded.
+
+    Only the entry for the first frame records the election, so recent entries are searched too.
+    """
     node, source = sighting.entry.node, sighting.source
     same = (each for each in known.sightings if each.source is source and each.entry.node == node)
     return any(each.entry.elected is not None and 0 <= sighting.at - each.at < CONTESTED_S for each in same)
 
 
 def _add_reported(found: list[Tenure], tenure: Tenure) -> None:
-    """Add a tenure from its owner's journal. A witness may have reported its start already."""
+    """Add an ownership period from the owner's journal, merging it with an observer's record of the same one."""
     last = found[-1] if found else None
     if last is None or last.node != tenure.node or last.reason:
         found.append(tenure)
@@ -196,7 +214,10 @@ def _add_reported(found: list[Tenure], tenure: Tenure) -> None:
 
 
 def _add_sighted(found: list[Tenure], report: TimedEntry, breaks: Iterable[float]) -> None:
-    """Add an announcement that only witnesses report, unless it repeats the last one with no break between them."""
+    """Start an ownership period for an announcement that only other speakers recorded.
+
+    If the same node announced last, with no withdrawal or time in `breaks` since, its period is extended instead.
+    """
     at, node = report.at, report.entry.node
     last = found[-1] if found else None
     if last is not None and last.node == node:
@@ -213,7 +234,10 @@ def _add_sighted(found: list[Tenure], report: TimedEntry, breaks: Iterable[float
 def _reclaim(
     found: list[Tenure], node: str | None, at: float, source: Source, *, holds_s: float = SAME_S
 ) -> None:
-    """If an earlier owner (`node`, or any) does not let go within `holds_s`, hosts are back with it from `at` on."""
+    """Record that the address returned to an earlier owner at `at`, if that owner kept it for `holds_s` longer.
+
+    `node` selects the earlier owner. None accepts any.
+    """
     if not found or found[-1].node == node:
         return
     for tenure in reversed(found[:-1]):

@@ -1,4 +1,4 @@
-"""What a slow move waited for, from the codes in the journals. Pure; times are those of sources.py."""
+"""Explains slow address moves from the reason codes in the journals. Pure; times are Unix seconds."""
 
 from __future__ import annotations
 
@@ -13,34 +13,37 @@ from vipring.history.sources import Source, Span
 from vipring.history.tenures import SAME_S
 
 SLOW_S: Final = 1.0
-"""A move that takes longer than this is explained. It is the upper bound in docs/figures/failover.md."""
+"""The timeline explains the delay of moves that take longer than this, the upper bound in docs/figures/failover.md."""
 USUAL_S: Final = {"detection": 0.75, "election": 0.25, "claim": 0.4}
-"""A step is named if it takes longer than this."""
+"""The normal maximum duration of each failover step. The timeline reports steps that take longer."""
 CONFIRMED_S: Final = 0.5
 """How soon a second member usually confirms a suspicion."""
 LAST_HEARD_S: Final = 5.0
-"""How far the watchers of one dead member may differ on its last sign of life."""
+"""How far the monitoring peers' times for a dead member's last sign of life may differ."""
 
 _OF_NODES: Final = OF_PREVIOUS | {Cause.SPEAKER_JOINED, Cause.LINK_RESTORED, Cause.UNKNOWN}
-"""After other causes, the time until the election was the user's, such as that for which a Service had no endpoint."""
+"""The causes of a move for which the time until the election counts as a delay.
+
+With other causes that time is outside vipring's control, as when a Service had no endpoint.
+"""
 
 
 class _Reason(NamedTuple):
-    """A code, and when it applied."""
+    """The reason code for a delay, and the period in which it applied."""
 
     code: str
     span: Span
 
 
 class Waits:
-    """The journals' reasons for delays. Speakers before 0.3.0 record only stalls."""
+    """Explains slow address moves from the delay reasons in the journals. Speakers before 0.3.0 record only stalls."""
 
     def __init__(self, sources: Iterable[Source], interruptions: Iterable[Interruption] = ()) -> None:
         self._of_watchers: defaultdict[str, list[_Reason]] = defaultdict(list)
-        """By the dead node."""
+        """The monitoring peers' reasons for slow failure detection, keyed by the dead node."""
         self._of_speakers: defaultdict[str, list[_Reason]] = defaultdict(list)
         self._of_claims: defaultdict[tuple[str, str], list[_Reason]] = defaultdict(list)
-        """By node and address."""
+        """The reasons why an elected owner waited before announcing, keyed by (node, address)."""
         for source in sources:
             self._add(source)
         for each in interruptions:
@@ -105,7 +108,10 @@ def _during(reasons: Iterable[_Reason], span: Span) -> list[str]:
 
 
 def _steps(move: Move) -> Iterator[tuple[str, Span]]:
-    """The steps whose times are known. One may end before it starts, as when an owner answers after its election."""
+    """Yield the detection, election and claim steps of a move with their periods, where known.
+
+    A period can be negative, as when the old owner still answered after the election.
+    """
     at = {each.name: each.at for each in move.phases if each.at <= move.at}
     vacant = move.at - move.ownerless_s if move.ownerless_s else inf
     if "declaredDead" in at and move.cause == Cause.NODE_DEAD:
@@ -114,5 +120,5 @@ def _steps(move: Move) -> Iterator[tuple[str, Span]]:
         vacant = max(vacant, dead)
     if "elected" in at and move.cause in _OF_NODES:
         yield "election", Span(vacant, at["elected"])
-    # A node that resumes needs no election. Otherwise an unknown election leaves the claim's start unknown.
+    # Without an election time, the claim step's start is known only if the same node resumed, which needs no election.
     yield "claim", Span(at.get("elected", vacant if move.previous == move.owner else inf), move.at)
