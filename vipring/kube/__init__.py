@@ -1,1 +1,1 @@
-"""The only reader of an installation: finds it, reads its Pods and objects, asks its processes, and hides secrets."""
+"""The commands' access to an installation: locates it, reads its objects and statuses, and redacts secrets."""

@@ -37,10 +37,10 @@ class _ModedStatus(Object, frozen=True):
 
 
 class DetailedService(Service, frozen=True):
-    """A v1 Service with the fields that no resident process needs."""
+    """A v1 Service with extra fields that only the command line needs."""
 
     spec: _RangedSpec = _RangedSpec()
-    status: _ModedStatus = _ModedStatus()  # type: ignore[assignment]  # it is frozen
+    status: _ModedStatus = _ModedStatus()  # type: ignore[assignment]  # safe override: frozen
 
 
 class _PodEndpoint(Endpoint, frozen=True):
@@ -50,7 +50,7 @@ class _PodEndpoint(Endpoint, frozen=True):
 class PodSlice(EndpointSlice, frozen=True):
     """An EndpointSlice with the Pod of each endpoint."""
 
-    endpoints: list[_PodEndpoint] | None = None  # type: ignore[assignment]  # it is frozen
+    endpoints: list[_PodEndpoint] | None = None  # type: ignore[assignment]  # safe override: frozen
 
 
 class _TemplateSpec(Placement, frozen=True):
@@ -114,7 +114,7 @@ class _IngressSpec(Object, frozen=True):
 
 
 class Ingress(Object, frozen=True):
-    """An Ingress, as far as it names Services."""
+    """An Ingress, reduced to the fields that refer to Services."""
 
     metadata: _Reference = _Reference()
     spec: _IngressSpec = _IngressSpec()

@@ -26,14 +26,14 @@ T = TypeVar("T")
 FORMAT: Final = "vipring-bundle"
 VERSION: Final = 1
 MOST_BYTES: Final = 192 * 2**20
-"""Of the unpacked file."""
+"""The maximum size of a support bundle after decompression."""
 MOST_MEMORY: Final = 380 * 2**20
-"""For the unpacked file and the parts that are decoded. The interpreter needs about 70 MiB more."""
+"""The memory limit for a decompressed bundle and its decoded parts. The interpreter needs about 70 MiB more."""
 LARGE: Final = "VIPRING_LARGE_BUNDLE"
-"""This variable lifts the limit on memory, and allows _LARGE_BYTES, as releases before 0.3.0 did."""
+"""The environment variable that lifts the memory limit and allows bundles up to _LARGE_BYTES, as before 0.3.0."""
 _LARGE_BYTES: Final = 512 * 2**20
 _COST: Final = {b"{": 1000, b"[": 200, b",": 60}
-"""Bytes of memory for an object, an array and a value, with room for what is computed from them."""
+"""The estimated bytes of memory per decoded JSON object, array and value, including data derived from them."""
 _CHUNK: Final = 2**20
 _WIDE: Final = re.compile(rb"\\u(?!00)")
 _ALLOWED: Final = "allowed: a file of `vipring doctor --bundle`"
@@ -46,14 +46,14 @@ class BundleError(Exception):
 
 
 class Header(msgspec.Struct, frozen=True, kw_only=True):
-    """What tells a bundle from another file."""
+    """The fields that identify a file as a support bundle, and its format version."""
 
     format: str = ""
     version: int = 0
 
 
 def write(path: Path, bundle: Header) -> None:
-    """Save a bundle. A new file is for the user alone. Raises BundleError."""
+    """Save a support bundle. A new file gets mode 0600. Raises BundleError."""
     data = gzip.compress(msgspec.json.encode(bundle), compresslevel=6)
     try:
         with open(path, "wb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
@@ -75,7 +75,7 @@ def read(path: Path, model: type[T]) -> T:
         raise BundleError(f"{path}: it is no such bundle; {_ALLOWED}") from None
     except OSError as error:
         raise BundleError(f"{path}: {error.strerror}") from None
-    # Both are Structs, which mypy loses in a tuple of two classes.
+    # `Header` and `model` are both Struct classes, but mypy cannot infer that from the tuple.
     wanted = {each.name for kind in (Header, model) for each in msgspec.structs.fields(kind)}  # type: ignore[arg-type]
     undecoded = msgspec.defstruct("Parts", [(name, msgspec.Raw, msgspec.Raw()) for name in wanted])
     try:
@@ -93,7 +93,7 @@ def read(path: Path, model: type[T]) -> T:
 
 
 def _unpacked(path: Path) -> bytearray:
-    """The file's JSON in UTF-8."""
+    """Read a bundle, decompress it if needed, and return its JSON as UTF-8."""
     with nullcontext(sys.stdin.buffer) if str(path) == "-" else path.open("rb") as file:
         stream = _Peeked(file)
         if stream.start.startswith(_GZIP):
@@ -125,7 +125,8 @@ class _Peeked(io.BytesIO):
 
 def _memory(json: bytes) -> int:
     """An estimate of the bytes that this JSON takes when it is decoded."""
-    # A mark before a backslash is inside a string, as in a log's line. One wide character widens its whole string.
+    # Punctuation before a backslash is inside a string, such as a JSON log line, so it is not counted. One non-ASCII
+    # character can make Python store its whole string with up to four bytes per character.
     marks = sum(cost * (json.count(mark) - json.count(mark + b"\\")) for mark, cost in _COST.items())
     return marks + len(json) * (2 if json.isascii() and not _WIDE.search(json) else 5)
 
@@ -155,9 +156,9 @@ def _decoded(path: Path, data: bytearray, model: type[T], header: Header) -> T:
 
 @contextmanager
 def evaluating(path: Path) -> Iterator[None]:
-    """Around code that computes with a bundle's values. Raises BundleError if they have the right types, but do not fit.
+    """Convert exceptions from processing a bundle's well-typed but inconsistent data into BundleError.
 
-    No schema can say that an index exists or a sum is a date, so the computation itself is the check.
+    A schema cannot check that an index exists or that a sum is a valid date, so the processing is the check.
     """
     try:
         yield
@@ -170,7 +171,7 @@ def evaluating(path: Path) -> Iterator[None]:
         TypeError,
         ValueError,
     ) as error:
-        # The C library reports a time beyond its range as EOVERFLOW. Other such errors are not about the file.
+        # Of OSErrors, only EOVERFLOW points to the bundle: the C library uses it for a time that is out of range.
         if isinstance(error, OSError) and error.errno != errno.EOVERFLOW:
             raise
         why = shown(f"{type(error).__name__}: {error}")

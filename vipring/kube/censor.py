@@ -28,7 +28,7 @@ _PASSWORD: Final = re.compile(
 )
 _FLAG: Final = re.compile(r"-[\w.-]+=")
 _ORDINARY: Final = re.compile(r".{0,5}|[a-z]{6,12}|[A-Z][a-z]{5,11}|[0-9]{6,7}")
-"""What a log may well contain by chance."""
+"""Matches secrets so short or word-like that a log could contain the same text by chance."""
 _TOKEN: Final = re.compile(r"eyJ[\w-]+\.[\w-]+\.[\w-]*")
 """A JSON Web Token, such as a service account's."""
 
@@ -64,7 +64,10 @@ def reduced(tree: Tree) -> Tree:
 
 
 def _configuration(text: str) -> object:
-    """Without comments. In one that is refused, a password may stand anywhere, such as under a misspelt key."""
+    """Parse a ConfigMap's configuration, which drops its comments.
+
+    An invalid one is replaced by a placeholder, because a password could be anywhere, such as under a misspelt key.
+    """
     try:
         parse_config(text)
         return yaml.load(text, Loader=yaml.BaseLoader)  # noqa: S506 - this loader makes only strings
@@ -83,7 +86,10 @@ def _secrets_within(value: object) -> set[str]:
 
 
 def _container(tree: Tree) -> Tree:
-    """Of other programs' arguments and variables, nobody knows which are secret."""
+    """Return a container's spec without secrets.
+
+    Containers of other programs lose all arguments and variable values, because any of them could be secret.
+    """
     whole = msgspec.convert(tree, LimitedContainer)
     words = [*whole.command, *whole.args]
     ours = bool(whole.role)
@@ -130,7 +136,7 @@ class Censor:
 
 
 def names_in(value: Any) -> Iterator[str]:
-    """The strings of JSON data that are no sentences: names, addresses and states."""
+    """Yield all string values without spaces from JSON data, such as names, addresses and states."""
     if isinstance(value, str) and " " not in value:
         yield value
     elif isinstance(value, dict | list | tuple):

@@ -36,24 +36,28 @@ ASK_S: Final = 3.0
 """How long one pod may take to answer through the API server before the next one is asked.
 With a higher value, a pod on a dead node delays the command for longer."""
 MOST_ASKED: Final = 10
-"""Pods asked so at most. They are far apart in the order of their nodes' names: those of a rack may have died together."""
+"""The most speaker Pods that are tried in turn for one status.
+
+They are picked far apart in node name order, because a whole rack may have failed.
+"""
 NO_SERVICE: Final = "/"
-"""No Service has this name: a status that is asked for it has no addresses, which are many to work out."""
+"""An impossible Service name. Filtering /status by it spares the speaker from computing all addresses."""
 FORBIDDEN: Final = frozenset({401, 403})
 _ADVICE: Final = re.compile(r"`(?:(kubectl)(?= [^` ]+ )|(vipring)(?= (?!migrate`)))([^`]*)`")
-"""A command to type. A bare `kubectl apply` or `vipring migrate` only mentions one."""
+"""Matches a suggested command in backticks, but not a bare mention such as `kubectl apply` or `vipring migrate`."""
 
 
 class SourceError(Exception):
-    """The status cannot be had; the text is one line for the user."""
+    """Data could not be fetched from the cluster or a speaker. The message is one line for the user."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Where:
-    """Which speaker to ask. `url` wins; otherwise the API server is asked for the speaker of `node`, or any.
+    """The cluster and speaker that a command queries.
 
-    `timeout_s` bounds the answer of `url`, `ask_s` that of each pod behind the API server. `port` is for pods that name
-    none. With `service_account`, a command inside a Pod prefers that to ~/.kube/config.
+    `url` takes precedence. Otherwise the speaker on `node`, or any speaker, is reached through the API server.
+    `timeout_s` is the timeout for `url`, and `ask_s` for each proxied Pod. `port` is the default for Pods without
+    --port. With `service_account`, a command inside a Pod prefers the Pod's credentials to ~/.kube/config.
     """
 
     url: str | None = None
@@ -88,12 +92,15 @@ class Where:
 
     @property
     def flags(self) -> list[str]:
-        """What leads kubectl and vipring to the same cluster."""
+        """The --kubeconfig and --context arguments that select this cluster, for kubectl or vipring."""
         given = (("--kubeconfig", self.kubeconfig), ("--context", self.context))
         return [word for flag, value in given if value for word in (flag, value)]
 
     def advice(self, text: str) -> str:
-        """The text with each command in backticks aimed at this cluster. Those of kubectl name their namespace themselves."""
+        """Add this cluster's --kubeconfig and --context to each command in backticks in `text`.
+
+        vipring commands also get -n if needed. kubectl commands must already include their namespace.
+        """
 
         def aimed(found: re.Match[str]) -> str:
             own = found[2] and self.namespace != NAMESPACE and " -n " not in found[3]
@@ -106,9 +113,10 @@ class Where:
 def fetch_status(
     where: Where, *, service: str | None = None, tell: Callable[[str], None] = lambda _: None, view: str = ""
 ) -> SpeakerStatus:
-    """The status of one speaker, with the diagnosis of `service` ("namespace/name") if given. Raises SourceError.
+    """Fetch one speaker's status, with the diagnosis of `service` (namespace/name) if given. Raises SourceError.
 
-    `tell` hears a line about each speaker that did not answer, before the next one is asked. `view` asks for a short form.
+    `tell` is called with a message for each unresponsive speaker before the next is tried. `view` selects a short form
+    of the status.
     """
     if where.url:
         return _from_url(where, where.url, service, view)
@@ -122,7 +130,7 @@ def fetch_status(
 def survey(
     where: Where, service: str, nodes: Collection[str], tell: Callable[[str], None]
 ) -> dict[str, SpeakerStatus]:
-    """Ask the speakers on `nodes` side by side; the statuses of those that answer. Raises SourceError if none does."""
+    """Query the speakers on `nodes` concurrently, and return the statuses by node. Raises SourceError if all fail."""
 
     async def every(client: ApiClient) -> dict[str, SpeakerStatus]:
         fanout, pods = Fanout(client), await speakers(client, where.namespace)
@@ -182,7 +190,10 @@ def proxied(where: Where, pod: str, port: int | None, path: str = STATUS) -> str
 
 
 def _candidates(where: Where, pods: list[RunningPod]) -> list[RunningPod]:
-    """The pods to ask, in this order: a hung or dead speaker is not ready after a while, but still listed as running."""
+    """Return the running speaker Pods to try, ready ones first. Raises SourceError if there are none.
+
+    A hung or dead speaker becomes unready after a while, but its phase stays Running.
+    """
     running = [pod for pod in pods if pod.status.phase == "Running"]
     if where.node is not None:
         running = [pod for pod in running if pod.spec.node_name == where.node]
@@ -202,7 +213,7 @@ def _candidates(where: Where, pods: list[RunningPod]) -> list[RunningPod]:
 
 
 def _by_speaker(error: ApiError) -> bool:
-    """Whether the speaker refuses to show its status to the API server, and not the API server to pass on the question."""
+    """Return whether the speaker itself denied the request, rather than the API server's proxy."""
     return error.reason == NOT_SHOWN
 
 
@@ -228,11 +239,11 @@ async def ask(
             tell(f"{name} does not answer: nothing within {where.ask_s:g} s")
         except ApiError as error:
             if _by_speaker(error):
-                # The one on the API server's own machine answers it always.
+                # Try the next speaker. The one on the API server's own node always accepts its requests.
                 refusal = f"{name}: {error.message}"
                 continue
             if error.status in FORBIDDEN:
-                # The API server would say the same of every other pod.
+                # The user lacks permission, so the API server would deny the requests to all other Pods too.
                 raise
             tell(f"{name} does not answer: {error}")
         except ClusterError as error:
@@ -245,19 +256,19 @@ async def ask(
 
 
 def _why_silent(where: Where, pods: list[RunningPod]) -> str:
-    """The end of a sentence, where these speakers cannot have a status."""
+    """Return a hint to append to the error if all these Pods run MetalLB, which has no /status. Otherwise ""."""
     if not all(pod.runs_metallb for pod in pods):
         return ""
     return where.advice(f": that is MetalLB, which `vipring migrate -n {where.namespace}` replaces")
 
 
 async def if_there(answer: Awaitable[T]) -> T | None:
-    """None where the object or its kind does not exist. Raises any other ClusterError."""
+    """Await an API request, and return None for HTTP 404. Any other ClusterError propagates."""
     return await _unless(404, answer)
 
 
 async def if_allowed(answer: Awaitable[T]) -> T | None:
-    """None where the user lacks the right. Raises any other ClusterError."""
+    """Await an API request, and return None for HTTP 403. Any other ClusterError propagates."""
     return await _unless(403, answer)
 
 
@@ -277,7 +288,7 @@ async def listed(client: ApiClient, ref: Ref, model: type[T], *, limit: int = 25
 
 
 async def load_balancers(client: ApiClient, model: type[S], reduce: Callable[[S], T]) -> list[T]:
-    """What `reduce` makes of each Service of type LoadBalancer. Nothing else is held. Raises ClusterError."""
+    """List the LoadBalancer Services, keeping only `reduce(service)` of each in memory. Raises ClusterError."""
 
     def read(raw: msgspec.Raw) -> T | None:
         service = msgspec.json.decode(raw, type=model)
@@ -289,6 +300,6 @@ async def load_balancers(client: ApiClient, model: type[S], reduce: Callable[[S]
 
 
 async def visible(client: ApiClient, ref: Ref, model: type[T], *, limit: int = 250) -> list[T]:
-    """The same for all namespaces, or only for that of `ref` if the user may not see more."""
+    """List the objects of `ref`'s kind in all namespaces, or only in `ref`'s namespace if that is forbidden."""
     found = await if_allowed(listed(client, Ref(ref.kind), model, limit=limit))
     return await listed(client, ref, model, limit=limit) if found is None else found

@@ -1,6 +1,6 @@
-"""The codes of /status, also for releases before 0.3.0, which have only sentences. No other module reads a sentence. Pure.
+"""Reads the reason codes of /status, deriving them from message texts for releases before 0.3.0. Pure.
 
-The texts here are those of the releases, so they never change.
+No other module parses those messages. The texts here match published releases, so they must not change.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def unready(status: SpeakerStatus) -> str:
 
 
 def unready_by_text(text: str) -> str:
-    """The same from /readyz, for a speaker whose /status lacks even the sentence."""
+    """Derive the `Unready` code from a message of /status or /readyz. Empty if the message is unknown."""
     return next((code for beginning, code in _UNREADY.items() if text.startswith(beginning)), "")
 
 
@@ -54,7 +54,7 @@ def router(session: PeerStatus) -> str:
 
 
 def bfd_fault(session: PeerStatus) -> str:
-    """What BFD has to do with the session's error, as a `BfdFault`. Empty for nothing."""
+    """Return BFD's part in a BGP session's error as a `BfdFault`, or "" if BFD is not involved."""
     if session.router:
         return session.bfd_fault
     if session.error.startswith("BFD:"):
@@ -63,7 +63,7 @@ def bfd_fault(session: PeerStatus) -> str:
 
 
 def is_refused(config: speaker.ConfigStatus | controller.ConfigStatus) -> bool:
-    """Whether the configuration's error is about its content, and not that there is none."""
+    """Return whether the configuration was rejected as invalid, as opposed to being valid or missing."""
     missing = config.error == "the ConfigMap is missing" if config.missing is None else config.missing
     return bool(config.error) and not missing
 

@@ -1,4 +1,4 @@
-"""Names for the shell's completion. A cluster that refuses or is slow gives none, and no message."""
+"""Supplies names for shell completion. API errors and timeouts silently yield no names."""
 
 from __future__ import annotations
 
@@ -19,23 +19,23 @@ from vipring.manifests import NAMESPACE
 WAIT_S: Final = 2.0
 
 Options = Mapping[str, Any]
-"""What was typed so far, by the names of a command's parameters."""
+"""The option values typed so far, keyed by parameter name."""
 
 
 def contexts(options: Options) -> list[str]:
-    """Those of the kubeconfig."""
+    """Return the names of the kubeconfig's contexts."""
     with contextlib.suppress(ClusterError):
         return context_names(kubeconfig_paths(options.get("kubeconfig"), os.environ))
     return []
 
 
 def namespaces(options: Options) -> list[str]:
-    """Those of the cluster."""
+    """Return the names of the cluster's namespaces."""
     return [each["metadata"]["name"] for each in _listed(options, "Namespace")]
 
 
 def nodes(options: Options) -> list[str]:
-    """Those of the cluster."""
+    """Return the names of the cluster's nodes."""
     return [each["metadata"]["name"] for each in _listed(options, "Node")]
 
 

@@ -1,4 +1,4 @@
-"""Asks many Pods through the API server, so that silent ones delay nothing for more than two seconds. A shell."""
+"""Queries many Pods concurrently through the API server. Unresponsive ones cost about two seconds in total."""
 
 from __future__ import annotations
 
@@ -20,22 +20,25 @@ T = TypeVar("T")
 K = TypeVar("K")
 
 AT_ONCE: Final = 20
-"""Pods asked side by side where all are."""
+"""The number of concurrent requests when all Pods are queried."""
 WAIT_S: Final = 1.5
 """How long a Pod may take to answer."""
 TURN_S: Final = 0.05
-"""After this long without any answer, an open request lets the next one start. All of 200 silent Pods have thus been asked after 0.5 s."""
+"""A pending request frees its concurrency slot after this time without a response from any Pod.
+
+Requests to 200 unresponsive Pods are therefore all sent within 0.5 s.
+"""
 SLOW: Final = 3.0
-"""A Pod also has this many times as long as a usual answer takes: a slow API server must not make Pods seem silent."""
+"""A Pod's timeout is at least this multiple of the median response time, to allow for a slow API server."""
 _STEP_S: Final = 0.1
 _USUAL_OF: Final = 9
-"""A usual answer is the median of the last so many."""
+"""The number of recent responses from which the median response time is computed."""
 
 
 async def side_by_side(
     work: Callable[[K], Awaitable[T]], keys: Iterable[K], at_once: float = math.inf
 ) -> dict[K, T]:
-    """The result of `work` for each key, in their order. At most `at_once` are at work together."""
+    """Run `work` for all keys, at most `at_once` concurrently, and return the results in the keys' order."""
     wanted, results, turns = dict.fromkeys(keys), dict[K, T](), anyio.CapacityLimiter(at_once)
 
     async def one(key: K) -> None:
@@ -56,9 +59,10 @@ class Silence(NamedTuple):
 
 
 class Fanout:
-    """Paces the requests of one client: 200 at once would take so long to open that healthy Pods seem silent.
+    """Limits the concurrent requests to Pods. Opening 200 connections at once would make healthy Pods time out.
 
-    `round_trip_s` is how long a small request to the API server takes, if the caller knows. A new connection needs several.
+    `round_trip_s` is the duration of a small API request, if the caller knows it. It extends the timeout, because a
+    new connection needs several round trips.
     """
 
     def __init__(self, client: ApiClient) -> None:
@@ -69,7 +73,7 @@ class Fanout:
         self._answers = 0
 
     async def get(self, path: str, model: type[T], wait_s: float = WAIT_S, /, **params: str) -> T | Silence:
-        """The answer to a path from `client.proxied`, or why there is none."""
+        """GET a Pod proxy path from `client.proxied`. Return the decoded response, or a `Silence` with the error."""
         answer, _ = await self.timed_get(path, model, wait_s, **params)
         return answer
 
@@ -96,7 +100,7 @@ class Fanout:
                 sent = time.monotonic()
                 tasks.start_soon(ask)
                 waited_s = await self._hold_turn(done)
-            # Steps are counted, so that time in which this process was busy does not count against the Pod.
+            # Count wait steps instead of elapsed time, so that a busy event loop does not use up the Pod's timeout.
             while not done.is_set() and waited_s < self._patience_s(wait_s):
                 with anyio.move_on_after(_STEP_S):
                     await done.wait()
@@ -105,9 +109,10 @@ class Fanout:
         return answer, sent
 
     async def _hold_turn(self, done: anyio.Event) -> float:
-        """Wait until the request is done, or its Pod seems silent. Returns the seconds waited.
+        """Keep a concurrency slot until the request is done or its Pod seems unreachable. Return the seconds waited.
 
-        While other answers arrive and are as slow, the API server or this process is busy. More connections would add to that.
+        While equally slow responses keep arriving, the API server or this process is the bottleneck, and more
+        connections would make that worse.
         """
         waited_s = 0.0
         while True:

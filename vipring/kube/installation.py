@@ -18,17 +18,17 @@ _SERVICE_KINDS: Final = ("svc", "service", "services")
 
 
 class Meanings(NamedTuple):
-    """The Services, as NAMESPACE/NAME, that a user's word may stand for. The first that exists is meant, and else `usual`."""
+    """The Services (NAMESPACE/NAME) that an argument may refer to. The first existing key wins, or else `usual`."""
 
     keys: tuple[str, ...]
     usual: str
 
 
 def locate(where: Where, namespace: str | None, *, assume: Callable[[str], None] | None = None) -> Where:
-    """`where` with the namespace that the user gave, or else with the one in which speakers of vipring or MetalLB run.
+    """Return `where` with the given namespace, or else with the one in which vipring's or MetalLB's speakers run.
 
-    A command that can work without speakers passes `assume`. It then gets the default namespace where none are found, and
-    `assume` hears a line if that is only a guess. Raises SourceError.
+    Commands that work without speakers pass `assume`, and get the default namespace if none is found. `assume` is
+    called with a warning if permissions prevented a full search. Raises SourceError.
     """
     if namespace or where.url:
         return replace(where, namespace=namespace or NAMESPACE)
@@ -53,7 +53,10 @@ def locate(where: Where, namespace: str | None, *, assume: Callable[[str], None]
 
 
 def meanings(text: str, namespaces: tuple[str, ...]) -> Meanings:
-    """Of NAME or svc/NAME in one of these namespaces, or of NAMESPACE/NAME. A namespace may be called svc."""
+    """Return the Services that `text` may refer to: NAMESPACE/NAME, or NAME or svc/NAME in one of `namespaces`.
+
+    svc/NAME is ambiguous, because a namespace may be called svc.
+    """
     first, slash, name = text.rpartition("/")
     if slash and first not in _SERVICE_KINDS:
         return Meanings((text,), text)
@@ -62,14 +65,14 @@ def meanings(text: str, namespaces: tuple[str, ...]) -> Meanings:
 
 
 def service_namespaces(namespace: str | None) -> tuple[str, ...]:
-    """Where to look for a Service after this -n, if no cluster tells whether the speakers run there."""
+    """Return the namespaces to search for a Service, given -n, without checking where the speakers run."""
     return ("default", NAMESPACE) if namespace == NAMESPACE else (namespace or "default", "default")
 
 
 def locate_beside(where: Where, namespace: str | None, text: str) -> tuple[Where, Meanings]:
-    """`locate` for a command about a Service, where -n is the Service's namespace unless speakers run in it.
+    """Locate the installation, and list the Services that `text` may refer to. Raises SourceError.
 
-    Raises SourceError.
+    `namespace` (-n) is taken as the Service's namespace, unless speakers run in it.
     """
     if not namespace or namespace == NAMESPACE or where.url:
         return locate(where, namespace), meanings(text, service_namespaces(namespace))
@@ -89,7 +92,7 @@ def locate_service(where: Where, namespace: str | None, text: str) -> tuple[Wher
         try:
             service = fetch_status(where, service=key).service
         except SourceError:
-            # The command asks again, and reports that in its own way.
+            # Ignore the error here. The calling command repeats the request, and reports its failure.
             break
         if service is not None and service.problem != "serviceNotFound":
             return where, key
@@ -109,5 +112,5 @@ async def _namespaces(client: ApiClient) -> tuple[list[str], bool]:
 
 
 async def _with_speakers(client: ApiClient, namespace: str) -> list[str] | None:
-    """None where the user may not look."""
+    """Return the namespaces with speakers, searching `namespace` or all if it is empty. None if access is denied."""
     return await if_allowed(speaker_namespaces(client, namespace))

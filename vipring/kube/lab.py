@@ -1,7 +1,7 @@
-"""Keeps the connections of `drill` and `doctor --connect` inside `vipring lab`.
+"""Prevents `drill` and `doctor --connect` from connecting to a `vipring lab` test cluster from outside it.
 
-A lab's addresses exist only in its network namespaces. From any other, connections to them follow the machine's
-default route. The lab therefore names its client in an extension of its kubeconfig (chaos/lab/kubeconfig.py).
+A lab's addresses exist only in its network namespaces. From anywhere else, connections would follow the machine's
+default route. The lab therefore records its client namespace in a kubeconfig extension (chaos/lab/kubeconfig.py).
 """
 
 from __future__ import annotations
@@ -27,7 +27,10 @@ EXTENSION: Final = "vipring.io/lab"
 
 
 class _Client(msgspec.Struct, frozen=True):
-    """`network` is what /proc/self/ns/net links to in the lab's client. `enter` stands before a command to run it there."""
+    """The network namespace from which a local test cluster's addresses are reachable.
+
+    `network` is the target of /proc/self/ns/net there. `enter` is the command prefix that runs a program in it.
+    """
 
     network: str
     enter: list[str]
@@ -52,13 +55,16 @@ class _Kubeconfig(msgspec.Struct, frozen=True):
 
 
 def refusal(where: Where) -> str | None:
-    """Why this process must not connect to the cluster's addresses, with the command that may. It sends nothing."""
+    """Return an error message if the cluster is a local lab and this process is outside its client namespace.
+
+    The message includes the command to use instead. No packet is sent.
+    """
     paths = kubeconfig_paths(where.kubeconfig, os.environ)
     labs = dict(lab for path in paths for lab in _labs(path))
     try:
         client = labs.get(kubeconfig_access(paths, where.context, os.environ).server) if labs else None
     except CredentialsError:
-        return None  # The command says so, when it reads the kubeconfig itself.
+        return None  # The calling command reports the error when it loads the kubeconfig.
     if client is None or client.network == _own_network():
         return None
     command = shlex.join([*client.enter, sys.executable, *sys.orig_argv[1:]])
@@ -69,7 +75,10 @@ def refusal(where: Where) -> str | None:
 
 
 def _labs(path: Path) -> Iterator[tuple[str, _Client]]:
-    """The labs of one kubeconfig, by their servers. A pipe is left alone, because it can be read only once."""
+    """Yield (server URL, client namespace) for each local test cluster in a kubeconfig.
+
+    A pipe is skipped, because it can be read only once.
+    """
     try:
         document = first_document(read_bytes(path)) if path.is_file() else None
         entries = msgspec.convert(document, _Kubeconfig).clusters
@@ -82,7 +91,7 @@ def _labs(path: Path) -> Iterator[tuple[str, _Client]]:
                 if each.name == EXTENSION:
                     yield cluster.server.rstrip("/"), msgspec.convert(each.extension, _Client)
         except msgspec.ValidationError:
-            continue  # No lab wrote this entry.
+            continue  # This kubeconfig entry was not written by `vipring lab`.
 
 
 def _own_network() -> str | None:

@@ -1,4 +1,4 @@
-"""Saved logs as text, whatever program has saved them."""
+"""Opens saved log files as text, detecting their encoding."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from typing import TextIO
 def opened(name: str) -> Iterator[TextIO]:
     """The text of a log file, - for standard input: UTF-8, or UTF-16 as Windows' PowerShell writes it. Raises OSError."""
     with sys.stdin.buffer if name == "-" else Path(name).open("rb") as data:
-        # Standard input need not be one that can be looked at without reading it.
+        # Wrap the stream, because standard input may not support peek().
         reader = io.BufferedReader(data)  # type: ignore[type-var]  # any stream of bytes will do
         wide = reader.peek(2).startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
         yield io.TextIOWrapper(reader, encoding="utf-16" if wide else "utf-8-sig", errors="replace")

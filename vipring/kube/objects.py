@@ -1,4 +1,4 @@
-"""Whole objects of any kind. A move writes them back, so it must keep the fields that it does not know. Pure."""
+"""Helpers for Kubernetes objects as plain dicts, which keep unknown fields when `migrate` writes them back. Pure."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ ROLES: Final = ("ClusterRole", "Role")
 BINDINGS: Final = ("ClusterRoleBinding", "RoleBinding")
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 REVISION: Final = "vipring.io/revision"
-"""A label of the Pods that a move makes. Its value changes with image and manifest."""
+"""A label on the Pods that `vipring migrate` creates. Its value changes with the image and the manifest."""
 STATUS_KINDS: Final = {LAYER2: L2_STATUS.name, BGP: BGP_STATUS.name}
 
 _VERSIONS: Final = {
@@ -39,7 +39,7 @@ _COUNTERS: Final = ("deployment.kubernetes.io/revision", "deprecated.daemonset.t
 
 
 class Ref(NamedTuple):
-    """Names an object, or without `name` all of a kind."""
+    """A reference to a Kubernetes object, or to all objects of a kind if `name` is empty."""
 
     kind: str
     namespace: str = ""
@@ -47,29 +47,29 @@ class Ref(NamedTuple):
 
     @property
     def api_version(self) -> str:
-        """Group and version."""
+        """The apiVersion of this kind, such as apps/v1."""
         return _VERSIONS[self.kind]
 
     @property
     def resource(self) -> str:
-        """Plural and group, as kubectl takes them."""
+        """The resource name as kubectl accepts it, such as daemonsets.apps."""
         plural = _PLURALS.get(self.kind, f"{self.kind.lower()}s")
         return f"{plural}.{self.api_version.rpartition('/')[0]}".rstrip(".")
 
     @property
     def collection(self) -> Ref:
-        """All of its kind in its namespace."""
+        """A reference to all objects of this kind in this namespace."""
         return Ref(self.kind, self.namespace)
 
     @property
     def path(self) -> str:
-        """Where the API server has it."""
+        """The URL path of the object or collection on the API server."""
         root = "api" if self.api_version == "v1" else "apis"
         within = f"namespaces/{self.namespace}/" if self.namespace else ""
         return f"/{root}/{self.api_version}/{within}{self.resource.partition('.')[0]}/{self.name}".rstrip("/")
 
     def typed(self, items: Iterable[Tree]) -> list[Tree]:
-        """The items of its list with the apiVersion and kind that the API server leaves out there."""
+        """Add apiVersion and kind to list items, from which the API server omits them."""
         return [{"apiVersion": self.api_version, "kind": self.kind, **item} for item in items]
 
     @override
@@ -81,12 +81,12 @@ Store = dict[Ref, Tree]
 
 
 def ref_of(tree: Tree) -> Ref:
-    """The name of an object."""
+    """Return the reference (kind, namespace and name) to an object."""
     return Ref(tree["kind"], tree["metadata"].get("namespace", ""), tree["metadata"]["name"])
 
 
 def stored(trees: Iterable[Tree]) -> Store:
-    """Objects by their names."""
+    """Index objects by kind, namespace and name."""
     return {ref_of(tree): tree for tree in trees}
 
 
@@ -96,7 +96,7 @@ def of_kind(store: Store, *kinds: str) -> Store:
 
 
 def at(tree: Tree, *keys: str) -> Tree:
-    """The mapping below these keys; empty where one is missing."""
+    """Return the nested dict at the path `keys`, or an empty dict if a key is missing."""
     for key in keys:
         tree = tree.get(key) or {}
     return tree
@@ -108,7 +108,7 @@ def labelled(tree: Tree, labels: Mapping[str, str]) -> bool:
 
 
 def bare(tree: Tree) -> Tree:
-    """A copy without what the cluster has written into it."""
+    """Return a copy of an object without status and other server-populated fields."""
     copy = deepcopy({key: value for key, value in tree.items() if key != "status"})
     for counter in _COUNTERS:
         at(copy, "metadata", "annotations").pop(counter, None)
@@ -128,7 +128,7 @@ def has_patch(live: object, patch: object) -> bool:
 
 
 def covers(live: object, wanted: object) -> bool:
-    """Whether `live` is `wanted` but for further fields, such as the API server's defaults."""
+    """Return whether `live` equals `wanted`, ignoring extra fields such as the API server's defaults."""
     if isinstance(live, dict) and isinstance(wanted, dict):
         return all(covers(live[key], value) if key in live else not value for key, value in wanted.items())
     if isinstance(live, list) and isinstance(wanted, list):
@@ -151,7 +151,7 @@ def webhooks(cluster: Store, namespace: str, group: str = GROUP) -> list[Ref]:
 
 
 def of_kubernetes(version: Tree) -> Iterator[str]:
-    """Why the API server with this /version cannot check the resources without a webhook."""
+    """Yield an error if this /version is older than Kubernetes 1.25, which the CRDs' validation rules need."""
     minor = str(version.get("minor")).rstrip("+")
     if minor.isdigit() and int(minor) < 25:
         yield f"this is Kubernetes 1.{minor}; vipring's CRDs need 1.25 or later"

@@ -1,4 +1,4 @@
-"""The Pods of speakers, controller and reporter under the labels of manifests and charts, with what the kubelet says of them."""
+"""Finds the Pods of speakers, controllers and reporters by their labels, and models their status."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ if TYPE_CHECKING:
 SPEAKER_LABELS: Final = "app=metallb,component=speaker"
 CONTROLLER_LABELS: Final = "app=metallb,component=controller"
 REPORTER_LABELS: Final = "app=metallb,component=reporter"
-"""Those of the manifests. vipring's chart and `vipring migrate` add them to a chart's own."""
+"""The Pod selectors of the plain manifests. vipring's chart and `vipring migrate` set these labels too."""
 _COMPONENT: Final = "app.kubernetes.io/component"
 _RELEASE: Final = ("app.kubernetes.io/name", "app.kubernetes.io/instance")
-"""The labels of MetalLB's and Bitnami's charts. The user chooses the values of the last two."""
+"""The label keys that identify a Helm release of MetalLB's or Bitnami's chart. The user chooses their values."""
 
 
 class Resources(Object, frozen=True):
@@ -38,7 +38,7 @@ class LimitedContainer(Container, frozen=True):
 class RunningSpec(PodSpec, frozen=True):
     """Pod.spec with the Pod's affinity and limits."""
 
-    containers: list[LimitedContainer] = []  # type: ignore[assignment]  # it is frozen
+    containers: list[LimitedContainer] = []  # type: ignore[assignment]  # safe override: frozen
     affinity: Affinity = Affinity()
 
 
@@ -79,7 +79,7 @@ class RunningStatus(PodStatus, frozen=True):
 
 
 class RunningPod(Pod, frozen=True):
-    """A v1 Pod, and how it fares."""
+    """A v1 Pod with its conditions and container statuses."""
 
     spec: RunningSpec = RunningSpec()
     status: RunningStatus = RunningStatus()
@@ -104,7 +104,7 @@ class RunningPod(Pod, frozen=True):
 
     @property
     def http_port(self) -> int | None:
-        """The --port of vipring's process, where it has one. With 0, it uses the default."""
+        """The --port of vipring's container, or None if it is unset or 0, which both mean the default port."""
         ports = (each.flags.get("port") or "" for each in self.spec.containers if each.role)
         return next((int(port) for port in ports if re.fullmatch("[0-9]{1,5}", port) and int(port)), None)
 
@@ -115,21 +115,21 @@ class RunningPod(Pod, frozen=True):
 
     @property
     def ready(self) -> bool:
-        """Whether Kubernetes holds it ready and wants it to live."""
+        """Whether the Pod is Ready and not terminating."""
         return self.metadata.deletion_timestamp is None and self.condition("Ready") == "True"
 
     @property
     def restarts(self) -> int:
-        """How often its containers were started again."""
+        """The total restart count of the Pod's containers."""
         return sum(container.restart_count for container in self.status.container_statuses or ())
 
     def condition(self, kind: str) -> str:
-        """True, False or Unknown; empty where the pod has no such condition."""
+        """Return the status of the Pod condition `kind`: True, False, Unknown, or "" if it is absent."""
         found = (each.status for each in self.status.conditions or () if each.type == kind)
         return next(found, "")
 
     def status_of(self, container: str) -> ContainerStatus:
-        """What the kubelet says of this container; empty where it says nothing."""
+        """Return the status of the named container, or an empty one if the kubelet reports none."""
         found = (each for each in self.status.container_statuses or () if each.name == container)
         return next(found, ContainerStatus())
 
@@ -139,7 +139,7 @@ class RunningPod(Pod, frozen=True):
         return state is not None and (state.waiting is not None or state.terminated is not None)
 
     def held_back(self, container: str) -> str:
-        """What Kubernetes says where it lets this container wait after a crash; else empty."""
+        """Return the container's CrashLoopBackOff message, or "" if it is not in that state."""
         waiting = self.status_of(container).waiting
         crashed = waiting.get("reason") == "CrashLoopBackOff"
         return str(waiting.get("message") or waiting["reason"]) if crashed else ""
@@ -154,7 +154,7 @@ def by_node(pods: Iterable[RunningPod]) -> dict[str, RunningPod]:
 async def speakers(client: ApiClient, namespace: str) -> list[RunningPod]:
     """The speakers' pods in a namespace, or in all for an empty one. Raises ClusterError."""
     found = await _listed(client, namespace, SPEAKER_LABELS)
-    # Other programs have a component of this name too.
+    # Other programs also use the component label "speaker", so require MetalLB's environment variable.
     found += [
         pod
         for pod in await _listed(client, namespace, f"{_COMPONENT}=speaker")
@@ -164,7 +164,10 @@ async def speakers(client: ApiClient, namespace: str) -> list[RunningPod]:
 
 
 async def speaker_namespaces(client: ApiClient, namespace: str) -> list[str]:
-    """The namespaces of `speakers`, sorted. For a single namespace, one Pod is usually enough. Raises ClusterError."""
+    """Return the sorted namespaces that have speaker Pods, searching `namespace` or all if it is empty.
+
+    For a single namespace, fetching one Pod is usually enough. Raises ClusterError.
+    """
     if namespace:
         page = await client.list_page(Ref("Pod", namespace).path, Pod, label_selector=SPEAKER_LABELS, limit=1)
         if page.items:
@@ -173,7 +176,10 @@ async def speaker_namespaces(client: ApiClient, namespace: str) -> list[str]:
 
 
 async def controllers(client: ApiClient, namespace: str, beside: Iterable[RunningPod]) -> list[RunningPod]:
-    """The controller's pods that belong to these speakers, and not to an ingress in the namespace. Raises ClusterError."""
+    """List the controller Pods that belong to the speakers in `beside`. Raises ClusterError.
+
+    Matching the Helm release excludes an ingress controller in the same namespace.
+    """
     found = await _listed(client, namespace, CONTROLLER_LABELS)
     for release in sorted({pod.release for pod in beside if pod.release}):
         found += await _listed(client, namespace, f"{release},{_COMPONENT}=controller")

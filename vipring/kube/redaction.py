@@ -22,7 +22,7 @@ _IN_TEXT: Final = re.compile(
 )
 _MAY_BE_FILE: Final = re.compile(r"(?<!secret.)(?<!api)(?<!api.)key$|credentials?$", re.IGNORECASE)
 _PATH: Final = re.compile(r"/[a-z._-]{3,}/[\w./-]+")
-"""Narrow, since a key in base64 can begin with a slash."""
+"""Matches a file path. The pattern is strict, because a base64 key can also begin with a slash."""
 _VARIABLE: Final = re.compile(r"\$\(([\w.-]+)\)")
 
 
@@ -32,7 +32,7 @@ def secrets_in(tree: Tree) -> set[str]:
 
 
 def redacted(text: str, secrets: Collection[str]) -> str:
-    """A message of the API server, which may quote an object, without these secrets."""
+    """Replace each of `secrets` in `text` by "(hidden)". API server messages, for example, may quote an object."""
     forms = {form for each in secrets for form in (each, each.strip(), json.dumps(each)[1:-1]) if form}
     for form in sorted(forms, key=len, reverse=True):
         text = text.replace(form, "(hidden)")
@@ -71,7 +71,7 @@ def _unless_path(name: str, value: str) -> str:
 
 
 def _resolved(secrets: Iterable[str], env: object) -> Iterator[str]:
-    """In a container `$(NAME)` is no secret, but the value of that variable is one."""
+    """Yield the secrets, following each `$(NAME)` reference to its value in the container's `env`."""
     variables = [each for each in env if isinstance(each, dict)] if isinstance(env, list) else []
     values = {str(each.get("name")): str(each.get("value") or "") for each in variables}
     left = list(secrets)

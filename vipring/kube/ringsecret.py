@@ -1,4 +1,4 @@
-"""A new Secret for the ring, as the chart's hook and `vipring manifests` make it."""
+"""Builds the Secret with the speakers' memberlist key, for the chart's hook and `vipring manifests`."""
 
 import base64
 import secrets
@@ -13,6 +13,6 @@ def random_key() -> str:
 
 
 def ring_secret(key: str, **metadata: str) -> Tree:
-    """The Secret with this key."""
+    """Return the manifest of a Secret that contains `key` as the memberlist key."""
     data = {SECRET_FILE: base64.b64encode(key.encode()).decode()}
     return {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data}

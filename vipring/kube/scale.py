@@ -1,4 +1,4 @@
-"""What the commands share for large clusters: the size from which they summarise, and their reports of progress. Pure."""
+"""The cluster size above which commands summarise their output, and the type of their progress callbacks. Pure."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ Progress: TypeAlias = Callable[[str], None]
 
 
 def no_progress(_step: str) -> None:
-    """The `Progress` of a caller that shows none."""
+    """Ignore a progress update. This is the default `Progress` callback."""
 
 
 def is_large(nodes: int) -> bool:
-    """Whether a cluster of so many nodes or speakers counts as large."""
+    """Return whether a cluster with this number of nodes or speakers counts as large."""
     return nodes > SMALL_NODES

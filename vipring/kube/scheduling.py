@@ -13,9 +13,9 @@ from cluster.objects import Node, NodeSpec, Object
 TOLERATED: Final = frozenset({"node-role.kubernetes.io/master", "node-role.kubernetes.io/control-plane"})
 """Keys of the taints that the manifest's speakers tolerate."""
 OF_KUBERNETES: Final = "node.kubernetes.io/"
-"""Taints begin so if Kubernetes sets them for a Node's condition."""
+"""The key prefix of the taints that Kubernetes sets for Node conditions."""
 _DOWN: Final = (f"{OF_KUBERNETES}not-ready", f"{OF_KUBERNETES}unreachable")
-"""Only these of them keep a DaemonSet from creating a Pod."""
+"""The only Node condition taints that keep a DaemonSet from creating a Pod."""
 OS_LABEL: Final = "kubernetes.io/os"
 
 
@@ -27,7 +27,7 @@ class Requirement(Object, frozen=True):
     values: tuple[str, ...] = ()
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        """Whether it holds. Gt and Lt never do here."""
+        """Return whether the labels satisfy this requirement. Gt and Lt are unsupported, and never match."""
         if self.operator not in ("In", "NotIn", "Exists", "DoesNotExist"):
             return False
         # mypy does not narrow a str to the four literals that were just checked.
@@ -73,7 +73,7 @@ class Toleration(Taint, frozen=True):
     operator: str = "Equal"
 
     def tolerates(self, taint: Taint) -> bool:
-        """An empty key or effect stands for all."""
+        """Return whether this toleration matches the taint. An empty key or effect matches any."""
         alike = self.key in ("", taint.key) and self.effect in ("", taint.effect)
         return alike and (self.operator == "Exists" or self.value == taint.value)
 
@@ -92,7 +92,7 @@ class Placement(Object, frozen=True):
     tolerations: list[Toleration] | None = None
 
     def selects(self, node: Node) -> bool:
-        """Whether the Node's labels and name fit."""
+        """Return whether the Node matches the node selector and the required node affinity."""
         labels, fields = node.metadata.labels, {"metadata.name": node.metadata.name}
         terms = self.affinity.node_affinity.required_during_scheduling_ignored_during_execution.node_selector_terms
         return self.node_selector.items() <= labels.items() and any(
@@ -122,13 +122,13 @@ _MANIFEST: Final = Placement(
 
 
 class PlacedNode(Node, frozen=True):
-    """A v1 Node with what decides on pods, which the resident processes have no use for."""
+    """A v1 Node with its taints, which only the command line needs."""
 
     spec: TaintedSpec = TaintedSpec()
 
     @property
     def hindrance(self) -> str | None:
-        """What keeps the manifest's speakers off this Node for good; None if it gets one."""
+        """Why the default manifest never runs a speaker on this Node (its OS or a taint), or None if it does."""
         system = self.metadata.labels.get(OS_LABEL, "linux")
         if system != "linux":
             return f"runs {system}"
