@@ -1,1 +1,1 @@
-"""`vipring explain`, `members` and `peers`: one subject each, in more detail than `status` has."""
+"""The commands `vipring explain`, `members` and `peers`, which each cover one topic of `status` in detail."""

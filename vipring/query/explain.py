@@ -59,10 +59,10 @@ _UNALLOCATED: Final = frozenset({"noIPAllocated", "ipNotAllowed", "noConfig", "n
 
 
 class ExplainDocument(msgspec.Struct, omit_defaults=True):
-    """What `vipring explain --json` prints. `announcements` (layer 2) and `bgp` are by address.
+    """The output of `vipring explain --json`. `announcements` (layer 2) and `bgp` are keyed by address.
 
-    `controller` is what hinders it to give an address, left out where the Service has one or the controller was not asked.
-    The `nodes` of `routes` are those known to announce. The exit status is 1 if there are `errors`.
+    `controller` explains why no address was allocated. It is omitted if the Service has one, or the controller was not
+    queried. `routes[].nodes` are the nodes known to announce. The exit status is 1 if there are `errors`.
     """
 
     node: str
@@ -72,14 +72,14 @@ class ExplainDocument(msgspec.Struct, omit_defaults=True):
     controller: str | None = None
     routes: list[RouteStatus] = []
     unused: str = ""
-    """Which of a ConfigMap and resources is not in force, where the cluster has both."""
+    """A message on which configuration is ignored, if the cluster has both a ConfigMap and metallb.io resources."""
     bgp: dict[str, Routing] = {}
     errors: list[str] = []
     remarks: list[str] = []
     relay: dict[str, RelayStatus] = {}
-    """By node, for each speaker that was asked."""
+    """The relay status of each queried speaker, keyed by node."""
     spread: dict[str, tuple[SpreadStatus, ...]] = {}
-    """The same, for a Service that asks for spreading."""
+    """How each queried speaker spreads the Service's connections, keyed by node. Empty without spreading."""
     findings: list[Finding] = []
 
 
@@ -141,7 +141,7 @@ def explain(
         for route, teller in samples:
             renderexplain.show_route(console, route, teller, bgp[route.address], metallb_nodes(status))
         renderexplain.explain(console, key, status, vips, layer2)
-        # The owner's view counts, because clients' packets arrive there.
+        # Show the relay status of the address's owner, because clients' packets arrive there.
         viewer = next((vip.owner for vip in vips if vip.owner in relays), None) or status.node
         unknown = unknown_groups(heard.get(viewer))
         for line in (*spread_lines(spread), *relay_lines(relays, viewer, unknown)) if vips or routes else ():
@@ -164,7 +164,7 @@ def explain(
         causes,
     )
     try:
-        # These findings would only repeat the errors, and advise to run this command.
+        # Omit findings that would only repeat the printed errors and suggest running `explain`.
         new = [each for each in causes if as_json or not found.errors or each.id not in _IN_DETAIL]
         report_with(new, document, show, where.advice, as_json=as_json)
     finally:
@@ -173,7 +173,7 @@ def explain(
 
 
 def _first_cause(key: str, found: list[Finding]) -> Finding | None:
-    """Why a Service lacks an address. A finding that names it counts before a general fault."""
+    """Return the finding that best explains why a Service has no address, preferring one that names the Service."""
     causes = [each for each in found if Subject.ALLOCATION in CATALOG[each.id].subject]
     general = (each for each in causes if each.severity != "note")
     return next((each for each in causes if key in each.services), None) or next(general, None)
@@ -189,7 +189,7 @@ def _without_finding(key: str, snapshot: Snapshot) -> str:
 
 
 def _service_at(where: Where, snapshot: Snapshot, address: str) -> str:
-    """The Service to explain for an address. Of several that share it, one that is unserved. Raises SourceError."""
+    """Return the Service that has an address, preferring an unserved one if it is shared. Raises SourceError."""
     table = snapshot.table or as_table(fetch_status(where, view=TABLE, tell=tell))
     rows = [row.services for row in table.addresses if row.address == address]
     unserved = [each.service for each in table.unserved if address in map(str, map(parse, each.addresses))]
@@ -207,7 +207,7 @@ def _service_at(where: Where, snapshot: Snapshot, address: str) -> str:
 def _announcers(
     where: Where, key: str, status: SpeakerStatus, vips: list[VipStatus], routes: list[RouteStatus]
 ) -> dict[str, SpeakerStatus]:
-    """By node, the statuses of the speakers that should announce and can be asked; only they know whether they do."""
+    """Fetch the statuses, by node, of the speakers that should announce the Service. Only they know if they do."""
     heard = {status.node: status}
     nodes = {vip.owner for vip in vips if vip.owner} | {node for route in routes for node in route.nodes}
     if where.url is None and (others := nodes - {status.node, *metallb_nodes(status)}):
@@ -221,7 +221,10 @@ def _announcers(
 def _example(
     route: RouteStatus, known: Routing, heard: dict[str, SpeakerStatus], asked: str
 ) -> tuple[RouteStatus, str]:
-    """The route as one node sends it, and that node: the one asked if it should announce, else preferably one that does."""
+    """Pick one node's view of a BGP route to display, and return the route and that node.
+
+    The queried node `asked` is used if it should advertise the route. Otherwise one that does is preferred.
+    """
     node = asked if asked in route.nodes else next(iter((*known.announcing, *known.failing)), asked)
     own = next((each for each in heard[node].routes if each.address == route.address), route)
     return msgspec.structs.replace(own, nodes=known.announcing), node

@@ -1,4 +1,4 @@
-"""What makes `explain` exit with 1, and what it says of each address. Causes and remedies are in `vipring.health`. Pure."""
+"""Produces the errors and warnings of `explain` for each address. `vipring.health` has causes and remedies. Pure."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from vipring.health.wording.sentences import missing
 
 
 class Findings(NamedTuple):
-    """Lines for the user. `remarks` are good to know, but no client is known to be affected."""
+    """The messages of `explain`. `remarks` are warnings about things that are not known to affect clients."""
 
     errors: list[str]
     remarks: list[str]
 
     def add(self, line: str, *, error: bool) -> None:
-        """Add a line of either kind."""
+        """Append `line` to the errors if `error` is true, and else to the warnings."""
         (self.errors if error else self.remarks).append(line)
 
 
@@ -33,9 +33,10 @@ def of_service(
     *,
     all_asked: bool,
 ) -> Findings:
-    """Whether clients reach a Service. `status` is that of the speaker asked first, `heard` has all by node.
+    """Return errors and warnings on whether clients can reach the Service `key`.
 
-    `all_asked`: the speakers that are not in `heard` did not answer.
+    `status` is from the first queried speaker, and `heard` has all statuses by node. `all_asked` means that announcing
+    speakers missing from `heard` were queried but did not respond.
     """
     diagnosis = status.service or ServiceDiagnosis(key)
     found = Findings([], [f"{key}: {note}" for note in diagnosis.notes])
@@ -53,7 +54,10 @@ def of_service(
 
 
 def _by_layer2(found: Findings, address: str, known: Announcement, *, presumed_dead: bool) -> None:
-    """An owner that is not heard counts as announcing while a ring would replace it if it died."""
+    """Add a message to `found` unless the owner confirms that it announces a layer 2 address.
+
+    An unresponsive owner is an error only if `presumed_dead`, because an enabled ring would replace a dead one.
+    """
     if known.owner is None:
         found.errors.append(f"{address} has no owner on layer 2")
     elif known.announcing is False:
@@ -73,9 +77,10 @@ def _by_bgp(
     *,
     alone: bool,
 ) -> None:
-    """One node is enough for clients. `alone`: layer 2 does not announce the address too.
+    """Add messages on an address's missing BGP routes to `found`. They are only warnings if any node advertises it.
 
-    `foreign` nodes run MetalLB's speaker, which cannot be asked. They count as announcing.
+    `alone` means that the address is not announced on layer 2 too. `foreign` nodes run MetalLB's speaker, which cannot
+    be queried, and are assumed to advertise.
     """
     if unasked := [node for node in known.unknown if node in foreign]:
         found.remarks.append(
@@ -89,7 +94,8 @@ def _by_bgp(
     elif known.unknown and not known.peers:
         found.remarks.append(f"{address}: whether a router has its route is unknown")
     else:
-        # Beside layer 2, BGP counts only where it is meant to work: many clusters have an advertisement and no peer.
+        # If layer 2 announces the address too, only a session that is down is an error. Many clusters have a
+        # BGPAdvertisement without any peer.
         down = any(peer.state != ESTABLISHED for node in known.failing for peer in heard[node].peers)
         unheard = f" from {few(known.failing)}; the other nodes were not heard" if known.unknown else ""
         found.add(f"no router has a route to {address}{unheard}", error=alone or down)
@@ -98,7 +104,7 @@ def _by_bgp(
 def _unserved(
     diagnosis: ServiceDiagnosis, status: SpeakerStatus, announced: Collection[str]
 ) -> Iterator[str]:
-    """What affects clients of a Service though one of its addresses may be announced."""
+    """Yield errors for a partly served Service: an unannounced address, or a shared one without ready endpoints."""
     key, known = diagnosis.service, set(map(parse, announced))
     if others := [text for text in diagnosis.addresses if parse(text) not in known]:
         yield f"{key}: its status shows {few(others)}, which no speaker announces"

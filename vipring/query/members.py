@@ -1,4 +1,4 @@
-"""`vipring members`: the ring as one speaker sees it, or as the speakers' logs tell it."""
+"""`vipring members`: shows ring membership from one speaker's status, or reconstructs it from logs."""
 
 from __future__ import annotations
 

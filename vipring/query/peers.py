@@ -86,7 +86,7 @@ def peers(
 def _lacks(
     statuses: list[SpeakerStatus], unanswered: Collection[str], table: SpeakerStatus | None
 ) -> Iterator[tuple[str, bool]]:
-    """The sessions and routes that the table lacks, each with whether it makes the exit status 1."""
+    """Yield (message, is an error) for BGP sessions and routes that are missing or unknown."""
     sessions = [peer for status in statuses for peer in status.peers]
     refusing = [each for each in statuses if each.config.error]
     if refusing and (
@@ -111,7 +111,7 @@ def _without_peer(where: Where, table: SpeakerStatus) -> str | None:
     """A Service with an address that needs BGP and has no peer. Raises SourceError."""
     rows, unserved = [row for row in table.addresses if row.routed and not row.owner], table.unserved
     if not table.view:
-        # An earlier release tells only of the Service that it is asked for. One of each IP version has to do.
+        # Older speakers diagnose only one Service per request, so sample one Service for each IP version.
         keys = {":" in row.address: key for row in rows for key in row.services}.values()
         said = (fetch_status(replace(where, node=table.node), service=key).service for key in keys)
         unserved = tuple(filter(None, said))
@@ -125,7 +125,7 @@ def _without_peer(where: Where, table: SpeakerStatus) -> str | None:
 
 
 def show_peers(console: Console, statuses: list[SpeakerStatus], now: datetime) -> None:
-    """One line a session."""
+    """Print a table with one row for each BGP session."""
     if not any(status.peers for status in statuses):
         names = [status.node for status in statuses]
         refused = any(status.config.error for status in statuses)

@@ -21,7 +21,7 @@ def explain(
     vips: list[VipStatus],
     announcements: Mapping[str, Announcement],
 ) -> None:
-    """The layer 2 addresses of one Service: their owner and what it does, and every node with its reason."""
+    """Print each layer 2 address of a Service, with its owner's state and each node's rank or reason for exclusion."""
     for vip in vips:
         if service in vip.services:
             _vip(console, vip, status, announcements[vip.address])
@@ -69,7 +69,7 @@ def _vip(console: Console, vip: VipStatus, status: SpeakerStatus, known: Announc
 
 
 def excluded(console: Console, nodes: Mapping[str, str]) -> None:
-    """Why these nodes do not announce an address."""
+    """Print a table of the nodes that do not announce an address, with their reasons."""
     rows = table("  NODE", "WHY NOT")
     for node, reason in nodes.items():
         add_row(rows, f"  {node}", why(reason))

@@ -17,7 +17,7 @@ from vipring.tables import FEW, add_row, age, footnote, more, print_table, say, 
 from vipring.times import NEWS_S, moment
 
 _OUTSIDERS: Final = 10
-"""Speakers outside the ring that are named: it may be all of them, where the one asked is cut off."""
+"""The most unreachable peers that are listed by name. An isolated speaker may report every other node."""
 _EVERYTHING = {"0.0.0.0/0": "any IPv4 segment", "::/0": "any IPv6 segment"}
 _COLOURS = {"alive": "green", "suspect": "yellow", "dead": "red", "left": "dim"}
 
@@ -28,7 +28,7 @@ def state(word: str) -> Text:
 
 
 def members(console: Console, status: SpeakerStatus, now: datetime) -> None:
-    """The ring as one speaker sees it."""
+    """Print the table of ring members as one speaker sees them."""
     if not status.ring.enabled:
         say(console, f"speaker {status.node}: the ring is off; every known node counts as running a speaker")
         return
@@ -57,7 +57,7 @@ def members(console: Console, status: SpeakerStatus, now: datetime) -> None:
 
 
 def _lost(console: Console, status: SpeakerStatus) -> None:
-    """The segments that nodes have lost, a line each however many nodes these are."""
+    """Print one line for each network segment to which some nodes have no working link."""
     nodes: dict[str, list[str]] = {}
     for member in status.ring.members:
         for prefix in member.lost:
@@ -71,7 +71,7 @@ def _lost(console: Console, status: SpeakerStatus) -> None:
 
 
 def outsiders(console: Console, status: SpeakerStatus, now: datetime) -> None:
-    """Speakers that run, and that the one asked cannot talk to."""
+    """Print the running speakers that the queried speaker cannot communicate with."""
     for one in status.ring.outsiders[:_OUTSIDERS]:
         since = f", for {age(one.since, now)}" if one.since else ""
         say(
@@ -83,7 +83,7 @@ def outsiders(console: Console, status: SpeakerStatus, now: datetime) -> None:
 
 
 def timeline(console: Console, told: Timeline) -> None:
-    """Every member's life: who saw each phase when, and who held another state although the news must have been there."""
+    """Print each member's state history, with the speakers that logged each state and those that disagreed."""
     rows = table("MEMBER", "STATE", "INCARNATION", "FROM", "UNTIL", "SEEN BY", "DISAGREE")
     marked = False
     for name, phases in told.members.items():
@@ -107,7 +107,7 @@ def timeline(console: Console, told: Timeline) -> None:
 
 
 def held(console: Console, ts: str, views: Mapping[str, Mapping[str, Sighting]]) -> None:
-    """What each observer held of each member at a moment, and since when."""
+    """Print each member's state at time `ts` according to each observing speaker, with the time it was logged."""
     rows = table("MEMBER", "STATE", "SEEN BY")
     marked = False
     for name, view in sorted(views.items()):
@@ -116,7 +116,7 @@ def held(console: Console, ts: str, views: Mapping[str, Mapping[str, Sighting]])
             by_state.setdefault(seen.state, {})[observer] = seen.ts
         sizes = sorted((len(observers) for observers in by_state.values()), reverse=True)
         for word, observers in sorted(by_state.items()):
-            # The most of them need no mark, but where as many hold another state nobody can say who is right.
+            # Mark minority views as disagreeing. If the largest groups tie, mark all views.
             differs = len(observers) < sizes[0] or sizes[:2].count(sizes[0]) > 1
             marked = marked or differs
             add_row(rows, name, state(word), ("! " if differs else "") + _moments(observers))
@@ -127,7 +127,7 @@ def held(console: Console, ts: str, views: Mapping[str, Mapping[str, Sighting]])
 
 
 def _seen_by(phase: Phase) -> str:
-    """How many saw a phase, the first and the last of those that were in time, and the latest of the others."""
+    """Format the SEEN BY cell: how many speakers logged a state and when, listing late ones separately."""
     late = {who: ts for who, ts in phase.seen_by.items() if who in phase.disagreeing}
     in_time = {who: ts for who, ts in phase.seen_by.items() if who not in late}
     if not late:
@@ -136,7 +136,7 @@ def _seen_by(phase: Phase) -> str:
 
 
 def _moments(seen: Mapping[str, str], *, of: int | None = None) -> str:
-    """A count, and a few observers with their times: all, or the first and the last of many."""
+    """Format the number of observers and their times. Of more than FEW, only the first and last are named."""
     ordered = _by_time(seen)
     if len(ordered) <= FEW:
         told = ", ".join(f"{who} {_time(ts)}" for who, ts in ordered)
@@ -153,7 +153,7 @@ def _latest(late: Mapping[str, str]) -> str:
 
 
 def _disagree(phase: Phase) -> str:
-    """The mark: how many held another state, and a few of them."""
+    """Format the DISAGREE cell: how many speakers saw a different state, with a few examples."""
     if not phase.disagreeing:
         return "-"
     held = [f"{who} {word}" for who, word in phase.disagreeing.items()]
@@ -171,5 +171,5 @@ def _observers(names: Sequence[str]) -> str:
 
 
 def _time(ts: str) -> str:
-    """The time of day of a moment, where the line has the date already."""
+    """Format a timestamp as the time of day, for lines that already show the date."""
     return clock(ts).rpartition(" ")[2]

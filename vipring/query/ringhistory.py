@@ -1,7 +1,7 @@
-"""Who was alive when, seen by whom: rebuilt from the JSON log lines of one or many speakers. Pure.
+"""Reconstructs each speaker's view of ring membership over time from JSON log lines. Pure.
 
-A line counts when it is a JSON object with `ts` and one of the membership events. Text before the first
-brace is taken as the name of the source (`kubectl logs --prefix` writes one). Docker's files hold such a line as the `log` of another.
+A line counts if it is a JSON object with `ts` and a membership event. Text before the first brace names the source, as
+with `kubectl logs --prefix`. Lines nested in the `log` field of Docker's log files are read too.
 """
 
 from __future__ import annotations
@@ -47,10 +47,10 @@ class Sighting(msgspec.Struct, frozen=True):
 
 
 class Phase(msgspec.Struct):
-    """A stretch of one member's life. `start` is when the first observer saw it, `end` when the next phase began.
+    """A period in which a member had one state, from its first observation until the next phase began.
 
-    `seen_by` is observer -> when it saw the phase; `disagreeing` is observer -> the other state it still held NEWS_S
-    after the start. Phases that were over by then have none.
+    `seen_by` maps each observing speaker to when it logged the state. `disagreeing` maps speakers to the different
+    state that they still saw NEWS_S after the start. It is empty for shorter phases.
     """
 
     state: str
@@ -62,9 +62,9 @@ class Phase(msgspec.Struct):
 
 
 class Timeline(msgspec.Struct):
-    """Everything that the lines tell. `skipped` counts lines that looked like JSON and could not be read.
+    """The membership history reconstructed from logs. `skipped` counts unreadable lines that looked like JSON.
 
-    `breaks` is observer -> when its speaker started or ended: what it held before is forgotten there.
+    `breaks` maps each observing speaker to its startup and shutdown times, at which its view is reset.
     """
 
     observers: list[str]
@@ -88,7 +88,7 @@ class _Line(msgspec.Struct):
 
 @dataclass(slots=True)
 class _Reader:
-    """`last` is observer -> its last line of any kind, in nanoseconds."""
+    """Parses log lines into membership events. `last` has the time of each speaker's latest line, in nanoseconds."""
 
     sightings: list[Sighting] = field(default_factory=list)
     last: dict[str, int] = field(default_factory=dict)
@@ -129,7 +129,7 @@ class _Reader:
 
 
 def rebuild(sources: Iterable[tuple[str, Iterable[str]]]) -> Timeline:
-    """The timeline of (name of source, lines) pairs; never raises for what the lines hold."""
+    """Build the membership history from (source name, log lines) pairs. Malformed lines never raise."""
     reader = _Reader()
     for source, lines in sources:
         for text in lines:
@@ -153,9 +153,9 @@ def rebuild(sources: Iterable[tuple[str, Iterable[str]]]) -> Timeline:
 
 
 def at(timeline: Timeline, ts: str) -> dict[str, dict[str, Sighting]]:
-    """What each observer held of each member at a moment: member -> observer -> the line that says so.
+    """Return all speakers' views at time `ts`, as member -> observing speaker -> its latest log event.
 
-    Raises ValueError when `ts` is no moment.
+    Raises ValueError if `ts` is not a valid timestamp.
     """
     limit = _moment(ts)
     views = _Views(timeline.sightings, timeline.breaks)
@@ -164,7 +164,7 @@ def at(timeline: Timeline, ts: str) -> dict[str, dict[str, Sighting]]:
 
 
 class _Views:
-    """What each observer held of each member, and when, by its own lines."""
+    """An index of logged events, for looking up any speaker's view of a member at a given time."""
 
     def __init__(self, sightings: Sequence[Sighting], breaks: Mapping[str, Sequence[str]]) -> None:
         self._told: dict[str, dict[str, tuple[list[int], list[Sighting]]]] = {}
@@ -176,7 +176,7 @@ class _Views:
         self._breaks = {who: [_moment(ts) for ts in moments] for who, moments in breaks.items()}
 
     def all_held(self, member: str, now: int) -> dict[str, Sighting]:
-        """Observer -> its last line about the member up to `now`, unless its speaker has started anew since."""
+        """Map each speaker to its last event about `member` up to `now`, unless it has stopped or restarted since."""
         held: dict[str, Sighting] = {}
         for observer, (moments, lines) in self._told.get(member, {}).items():
             index = bisect_right(moments, now) - 1
@@ -189,15 +189,15 @@ class _Views:
         return held
 
     def gone(self, observer: str, now: int) -> bool:
-        """Whether most of those that know the observer hold it dead or left."""
+        """Return whether most speakers that know `observer` see it as dead or left at `now`."""
         states = [seen.state for seen in self.all_held(observer, now).values()]
         return 2 * sum(state in _GONE for state in states) > len(states)
 
 
 def _disagreeing(member: str, phase: Phase, views: _Views, last: Mapping[str, int]) -> dict[str, str]:
-    """Who held another state than the phase's once the news of it had had the time to spread.
+    """Return the speakers that still saw another state NEWS_S after the phase began, each with that state.
 
-    The log of an observer that has died ends with what it held, which is no disagreement.
+    Dead speakers are excluded, because their logs simply end with an outdated view.
     """
     now = _moment(phase.start) + int(NEWS_S * NS_PER_S)
     if phase.end is not None and _moment(phase.end) <= now:
@@ -210,10 +210,10 @@ def _disagreeing(member: str, phase: Phase, views: _Views, last: Mapping[str, in
 
 
 def _add(phases: list[Phase], seen: Sighting) -> None:
-    """Append to a member's life: late observers of a known phase join it, everything else begins the next one.
+    """Add a logged event to a member's state history, either to a matching phase or as a new phase.
 
-    An observer that lags behind (it reports what others have seen pass) belongs to the latest phase of that
-    state and incarnation which it has not reported yet.
+    A lagging speaker's event joins the latest phase with the same state and incarnation, unless that phase is over and
+    the speaker has already reported it.
     """
     for phase in reversed(phases):
         if phase.state == seen.state and phase.incarnation == seen.incarnation:
@@ -227,7 +227,7 @@ def _add(phases: list[Phase], seen: Sighting) -> None:
 
 
 def _moment(ts: str) -> int:
-    """As `moment`, of text that is one. Raises ValueError."""
+    """Convert an RFC 3339 timestamp to nanoseconds since the epoch. Raises ValueError if it is invalid."""
     found = moment(ts)
     if found is None:
         raise ValueError(f"{ts!r} is no moment; allowed: {MOMENTS_ALLOWED}")
