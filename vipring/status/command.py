@@ -29,7 +29,7 @@ EXAMPLES: Final = examples(
 
 
 app = typer.Typer(cls=Group, add_completion=False, rich_markup_mode=None, pretty_exceptions_enable=False)
-"""A command line with only this command."""
+"""A typer app with only `status`, which starts faster because it does not import the other commands."""
 app.callback()(escape_output)
 
 

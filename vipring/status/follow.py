@@ -1,4 +1,4 @@
-"""Runs `vipring status`: once, until all is well, or until Ctrl-C. A shell."""
+"""Runs `vipring status`: once, until the cluster is healthy (--wait), or until Ctrl-C (--watch)."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ AGAIN_S: Final = 1.0
 def once(
     where: Where, namespace: str | None, wait_s: float | None, *, as_json: bool, everything: bool
 ) -> int:
-    """Print the first overview, or the first within `wait_s` in which all is well and settled. Returns the exit status."""
+    """Print the status once, after waiting up to `wait_s` for a healthy, settled cluster. Return the exit status."""
     deadline, told, exit_status = time.monotonic() + (wait_s or 0.0), "", 2
 
     def take(located: Where, known: Overview) -> bool:
@@ -56,7 +56,7 @@ def once(
 
 
 def watch(where: Where, namespace: str | None, *, as_json: bool, everything: bool) -> None:
-    """Keep a terminal up to date. Into a pipe, print an overview whenever more than its times has changed."""
+    """Redraw the status until Ctrl-C. For a pipe or JSON, print it only when more than timing fields has changed."""
     last: Overview | None = None
 
     def take(located: Where, known: Overview) -> bool:
@@ -82,7 +82,10 @@ def watch(where: Where, namespace: str | None, *, as_json: bool, everything: boo
 
 
 async def _follow(where: Where, namespace: str | None, take: Callable[[Where, Overview], bool]) -> None:
-    """Pass one overview after the other to `take`, until that returns True. Speakers are searched until there are some."""
+    """Poll the cluster and pass each overview to `take`, until it returns True.
+
+    The search for the speakers' namespace is repeated while no speakers are found.
+    """
     while True:
         try:
             located = await anyio.to_thread.run_sync(lambda: locate(where, namespace, assume=tell))

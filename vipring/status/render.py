@@ -1,4 +1,4 @@
-"""What `vipring status` prints for people."""
+"""The human-readable output of `vipring status`."""
 
 from __future__ import annotations
 
@@ -17,15 +17,15 @@ from vipring.kube.scale import is_large
 
 T = TypeVar("T")
 MOST: Final = 10
-"""The rows of a table, or the findings, that are shown without --all. Those with trouble come first then."""
+"""The most findings, and rows per table, that are shown without --all. Truncated tables list problems first."""
 _PLANNED: Final = frozenset({"starting", "maintenance", "metallb", "moving", "notAsked"})
-"""The states that are no fault. In a large cluster, an update must not push a dead node out of the table."""
+"""States that are not faults. Large clusters list them after faults, so that an update cannot hide a dead node."""
 
 
 def show(
     console: Console, known: Overview, advice: Callable[[str], str], *, everything: bool = False
 ) -> None:
-    """The verdict, the findings, and the tables. In a large cluster, a long table only counts its healthy rows."""
+    """Print the health summary, findings and tables. In a large cluster, long tables only count their healthy rows."""
     most = None if everything else MOST
     summarise = is_large(len(known.speakers)) and not everything
     show_verdict(console, known.verdict, known.summary)
@@ -131,7 +131,7 @@ def _because(state: str, reason: str) -> str:
 
 
 def _size(count: int) -> str:
-    """An IPv6 pool can have more addresses than a column has room for."""
+    """Format a pool's size, in scientific notation for huge IPv6 pools."""
     return str(count) if count < 10**9 else f"{count:.1e}"
 
 
