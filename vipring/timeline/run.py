@@ -40,7 +40,7 @@ def run(
     as_json: bool,
     everything: bool = False,
 ) -> None:
-    """Print a period, of the cluster or of one name. `everything` is --all."""
+    """Print the timeline for `window`, optionally for one Service, address or node. `everything` is --all."""
     try:
         if isinstance(source, Path):
             journals = bundlefile.read(source, _Bundle).journals
@@ -113,7 +113,10 @@ def _require_one(journals: Journals) -> None:
 
 
 def _by_services(whole: Timeline, name: str, meant: Sequence[str], where: Where | None) -> Timeline:
-    """The part about a Service or address that no journal names, such as one that BGP advertises."""
+    """Filter the timeline for a Service or address that is in no journal, such as a BGP-only one.
+
+    The name is resolved through the API server. Raises SourceError if it is unknown.
+    """
     services = where.run(_services) if where is not None else []
     listed, address = {each.metadata.key for each in services}, as_address(name)
     key = next((each for each in meant if each in listed), None)
@@ -135,5 +138,5 @@ async def _services(client: ApiClient) -> list[Service]:
     try:
         return (await client.list("/api/v1/services", Service, read=read_service))[0]
     except ClusterError:
-        # A user who may read only the speakers' namespace still gets the line about the name.
+        # A user who may not list all Services should get the "unknown name" error, not a permission error.
         return []

@@ -30,7 +30,7 @@ class Window(NamedTuple):
 
 
 def until(timeline: Timeline, end: float) -> Timeline:
-    """The part up to `end`, in seconds since 1970."""
+    """Return the timeline truncated at `end`, in Unix seconds."""
     end = round(end, 3)
     moves = tuple(each for each in timeline.moves if each.at <= end)
     moved = {each.address for each in moves}
@@ -75,9 +75,10 @@ def _so_far(interruption: Interruption, end: float) -> Interruption:
 
 
 def select(timeline: Timeline, name: str, keys: Sequence[str] = ()) -> Timeline | None:
-    """The part about an address, a node, or a Service. None if the timeline knows no such name.
+    """Filter the timeline to one address, node or Service. Return None if it does not contain `name`.
 
-    `keys` are the Services that the name may stand for, the likeliest first. Without them it is NAME in default, or NAMESPACE/NAME.
+    `keys` are the Services that `name` may refer to, the likeliest first. Without them, `name` is read as
+    NAMESPACE/NAME, or as a Service in the namespace default.
     """
     nodes = {each.node for each in timeline.speakers} | {each.node for each in timeline.members}
     nodes |= {each.node for each in timeline.reports} | {each.node for each in timeline.resets}
@@ -91,14 +92,15 @@ def select(timeline: Timeline, name: str, keys: Sequence[str] = ()) -> Timeline 
 
 
 def as_address(text: str) -> str | None:
-    """An IP address in its usual spelling, or None if the text is none."""
+    """Return the canonical form of an IP address, or None if `text` is not one."""
     return str(address) if (address := parse(text)) else None
 
 
 def of_addresses(timeline: Timeline, addresses: Collection[str]) -> Timeline:
-    """The moves of these addresses, and the events of their owners. Reports and resets stay, since any node may have their Pods.
+    """Filter the timeline to the moves of these addresses and the events of their owners.
 
-    Without a layer 2 owner they may be advertised by BGP, where every node and session matters.
+    All death reports and resets are kept, because any node may run the Services' Pods. Addresses without a layer 2
+    history may use BGP, so the events of all nodes and sessions are kept for them.
     """
     histories = tuple(each for each in timeline.addresses if each.address in addresses)
     moves = tuple(move for move in timeline.moves if move.address in addresses)
