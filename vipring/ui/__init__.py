@@ -1,1 +1,1 @@
-"""`vipring ui`: the documents of `status` and `timeline` as a live page on loopback (docs/status.md)."""
+"""`vipring ui`: serves the data of `status` and `timeline` as a live web page on loopback (docs/status.md)."""

@@ -1,4 +1,4 @@
-"""The latest documents, shared by all tabs. They are renewed only while a tab asks for them."""
+"""Caches the web page's JSON documents for all browser tabs. They are refreshed only while a tab polls."""
 
 from __future__ import annotations
 
@@ -15,17 +15,18 @@ from vipring.ui.inspector import Inspector
 
 OVERVIEW: Final = "overview"
 TIMELINE: Final = "timeline"
-"""The names of the documents."""
+"""OVERVIEW and TIMELINE name the two JSON documents that the web page polls."""
 HOLD_S: Final = 1.0
-"""How long a request waits for news. Browsers open only six connections to a server, so tabs must take turns."""
+"""The long-poll timeout. It is short because all tabs share a browser's six connections to a server."""
 IDLE_S: Final = 2.0
-"""If no request follows within this time, no tab counts as open."""
+"""If no request follows a long poll within this time, all browser tabs are assumed to be closed."""
 
 
 class Entry(msgspec.Struct, frozen=True, kw_only=True):
-    """One document as a tab gets it. `document` is null if there is none yet, or if the tab has this `revision`.
+    """One JSON document in the response to a browser's poll.
 
-    `age_s` is the time since it was read, and `error` why the last attempt to renew it failed.
+    `document` is null if there is none yet, or if the browser already has this `revision`. `age_s` is the time since
+    it was collected, and `error` is why its last refresh failed.
     """
 
     revision: str
@@ -36,7 +37,7 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class About(msgspec.Struct, frozen=True, kw_only=True):
-    """Where the documents come from. `live` is false for a file."""
+    """The cluster or file that the web page shows. `live` is false for a file."""
 
     source: str
     namespace: str
@@ -44,7 +45,7 @@ class About(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class News(msgspec.Struct, frozen=True):
-    """The answer to a tab. `progress` has the current step for each document that is still to come."""
+    """The response to a browser's long poll. `progress` has the current step of each document that is still loading."""
 
     about: About
     entries: dict[str, Entry]
@@ -72,9 +73,10 @@ class _Slot:
 
 @dataclass(slots=True)
 class Board:
-    """Pollers `post` documents by name, and wait until they are `wanted`. Tabs ask for `news`.
+    """The document cache between the cluster pollers and the browser tabs.
 
-    `inspector` has the details behind the last overview.
+    Pollers await `wanted` and store documents with `post`. Tabs long-poll `news`. `inspector` serves the details of
+    addresses and nodes in the latest overview.
     """
 
     about: About
@@ -93,25 +95,25 @@ class Board:
         self._posted = anyio.Event()
 
     def progress(self, name: str, step: str) -> None:
-        """Say how far the reading of a document has come. Tabs show that until they have the document."""
+        """Record the current loading step of a document, which the web page shows until the document arrives."""
         self._steps[name] = step
 
     def fail(self, name: str, error: str) -> None:
-        """Say why a document could not be renewed. The last one stays."""
+        """Record why a document could not be refreshed. Its last version is kept."""
         self._slots.setdefault(name, _Slot()).error = error
 
     async def wanted(self) -> None:
-        """Return when a tab is open."""
+        """Wait until a browser tab is polling."""
         while time.monotonic() >= self._wanted_until:
             await self._asked.wait()
 
     async def unwanted(self) -> None:
-        """Return when no tab is open."""
+        """Wait until no browser tab is polling any more."""
         while (left_s := self._wanted_until - time.monotonic()) > 0:  # noqa: ASYNC110 - a deadline that moves
             await anyio.sleep(left_s)
 
     async def news(self, known: Mapping[str, str]) -> News:
-        """What a tab lacks that has the `known` revisions. If it lacks nothing, wait up to HOLD_S for that to change."""
+        """Answer a long poll with the documents that differ from the `known` revisions, waiting up to HOLD_S for one."""
         self._wanted_until = time.monotonic() + HOLD_S + IDLE_S
         self._asked.set()
         self._asked = anyio.Event()

@@ -1,4 +1,4 @@
-"""What the page shows of one address or node, in the words of `vipring explain`. Pure."""
+"""Builds the web page's detail view of one address or node, with the texts of `vipring explain`. Pure."""
 
 from __future__ import annotations
 
@@ -25,15 +25,15 @@ from vipring.kube.scale import is_large
 
 ADDRESS: Final = "address"
 NODE: Final = "node"
-"""The kinds of subject. A table's column with such a heading names subjects."""
+"""ADDRESS and NODE are the two kinds of detail view. Table columns with these headings refer to such views."""
 AGAIN_S: Final = 1.0
 ASKED_PER_S: Final = 10.0
-"""A tab asks again after AGAIN_S, or later if that would ask more speakers a second than this."""
+"""The most speaker queries per second that one detail view may cause. It slows the refresh beyond AGAIN_S."""
 _NOT_ASKED: Final = f"Ranks after the first {RANKED}, excluded nodes, routes and relay groups need a running speaker's answer."
 
 
 class Section(msgspec.Struct, frozen=True):
-    """Sentences, and a table if there are `rows`."""
+    """A titled section of the detail view, with lines of text and an optional table."""
 
     title: str
     lines: tuple[str, ...] = ()
@@ -42,9 +42,9 @@ class Section(msgspec.Struct, frozen=True):
 
 
 class Details(msgspec.Struct, frozen=True, kw_only=True):
-    """One subject. `state` is that of its row in the overview, or empty if it has none.
+    """The detail view of one address or node. `state` is from its overview row, or empty if it has none.
 
-    `command` shows more in a terminal. A tab asks again after `again_s`.
+    `command` is a CLI command that shows more. The browser refreshes the view after `again_s`.
     """
 
     state: str = ""
@@ -59,7 +59,11 @@ class Details(msgspec.Struct, frozen=True, kw_only=True):
 def of_address(
     row: AddressRow, snapshot: Snapshot, overview: Overview, asked: Mapping[str, SpeakerStatus]
 ) -> Details:
-    """`asked` are the answers to /status?service= by node, the most trusted first. Without any, the snapshot's count."""
+    """Build the detail view of an address.
+
+    `asked` has the responses to /status?service= by node, the most trusted first. If it is empty, the snapshot's
+    statuses are used.
+    """
     heard = asked or {node: _with_only(status, row) for node, status in snapshot.heard().items()}
     sections = [*_layer2(row, heard), *_bgp(row, heard), _relay(row, heard)]
     diagnosis = next((each.service for each in asked.values()), None)
@@ -81,7 +85,7 @@ def of_address(
 
 
 def _with_only(status: SpeakerStatus, row: AddressRow) -> SpeakerStatus:
-    """A brief status without the spreading of other addresses."""
+    """Return a copy of the status whose `spread` entries cover only the row's address."""
     spread = (each for each in status.spread if row.address in each.addresses)
     return msgspec.structs.replace(
         status, spread=tuple(msgspec.structs.replace(each, addresses=(row.address,)) for each in spread)
@@ -134,14 +138,14 @@ def _bgp(row: AddressRow, heard: Mapping[str, SpeakerStatus]) -> Iterator[Sectio
 
 def _relay(row: AddressRow, heard: Mapping[str, SpeakerStatus]) -> Section:
     relays = {node: each.relay for node, each in heard.items() if each.relay is not None}
-    # The owner's view counts, because clients' packets arrive there.
+    # Prefer the relay status of the address's owner, because clients' packets arrive there.
     viewer = next((node for node in (row.owner, *row.nodes, *relays) if node and node in relays), "")
     spread = spread_lines({node: each.spread for node, each in heard.items()})
     return Section("Relay", (*spread, *relay_lines(relays, viewer, unknown_groups(heard.get(viewer)))))
 
 
 def of_node(row: SpeakerRow, snapshot: Snapshot, overview: Overview) -> Details:
-    """The snapshot has all of it, so no speaker is asked."""
+    """Build the detail view of a node from the snapshot, without querying a speaker."""
     status = snapshot.heard().get(row.node)
     relay = status.relay if status is not None else None
     facts = {

@@ -1,4 +1,4 @@
-"""The two documents of the page, from those of `status` and `timeline`. Pure."""
+"""Converts the results of `status` and `timeline` into the web page's two JSON documents. Pure."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ HISTORY_S: Final = 86400.0
 
 
 class TimelineRow(msgspec.Struct, frozen=True, kw_only=True):
-    """One line of `vipring timeline`. `names` are for the filter, and `moved` are the addresses that left a node."""
+    """One timeline line on the web page. The search filter matches `names`; `moved` are addresses that left a node."""
 
     at: float
     kind: str
@@ -30,7 +30,7 @@ class TimelineRow(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class History(msgspec.Struct, frozen=True, kw_only=True):
-    """A timeline with its events in words. `deleted` are its Services that are gone, or no longer of type LoadBalancer."""
+    """The web page's timeline. `deleted` are Services in it that no longer exist as type LoadBalancer."""
 
     until: float
     addresses: tuple[AddressHistory, ...]
@@ -40,7 +40,7 @@ class History(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def aimed(overview: Overview, advice: Callable[[str], str]) -> Overview:
-    """The overview with the commands in its findings aimed at the user's cluster, as `status` prints them."""
+    """Return the overview with the user's cluster flags, such as --context, added to the commands in its findings."""
     findings = (
         replace(each, cause=advice(each.cause), remedy=advice(each.remedy)) for each in overview.findings
     )
@@ -48,7 +48,10 @@ def aimed(overview: Overview, advice: Callable[[str], str]) -> Overview:
 
 
 def existing(snapshot: Snapshot) -> set[str] | None:
-    """The Services of type LoadBalancer, or None if they are unknown. A speaker knows a new one before it is listed."""
+    """Return the keys of all LoadBalancer Services, or None if they are unknown.
+
+    The speaker's table is included, because it shows a new Service before the cached list does.
+    """
     if not snapshot.services_listed or "services" in snapshot.unread or snapshot.table is None:
         return None
     keys = {each.key for each in snapshot.services} | {each.service for each in snapshot.table.unserved}
@@ -56,7 +59,7 @@ def existing(snapshot: Snapshot) -> set[str] | None:
 
 
 def history(timeline: Timeline, services: Collection[str] | None = None) -> History:
-    """What the page shows of a timeline. `services` are those that exist, if that is known."""
+    """Convert a timeline to the web page's format. `services` are the Services that still exist, if known."""
     named = {key for each in timeline.addresses for key in each.services}
     return History(
         until=timeline.until,
@@ -72,7 +75,7 @@ def _row(incident: Incident) -> TimelineRow:
     for move in incident.moves:
         names.update(filter(None, (move.address, *move.services, move.previous, move.owner)))
     return TimelineRow(
-        # The page shows the last minutes, which must include a series that began earlier.
+        # Date a combined series by its last event, so that it appears when the page shows only the last minutes.
         at=incident.until or incident.at,
         kind=incident.kind,
         text=incident.text,

@@ -1,4 +1,4 @@
-"""Answers a tab's question about one address or node. For an address it asks the speakers that `explain` asks."""
+"""Serves the web page's detail view of an address or node. For an address, it queries speakers as `explain` does."""
 
 from __future__ import annotations
 
@@ -22,15 +22,15 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Inspector:
-    """The snapshot behind the overview that the page shows. Without a `client`, as for a bundle, nobody is asked."""
+    """Builds detail views from the displayed snapshot. Without a `client`, as for a bundle, it queries no speaker."""
 
     snapshot: Snapshot
     overview: Overview
-    where: Where = Where()  # noqa: RUF009 - it is frozen
+    where: Where = Where()  # noqa: RUF009 - `Where` is immutable
     client: ApiClient | None = None
 
     async def details(self, kind: str, name: str) -> Details:
-        """The details of a subject, which are empty if the overview has no such one."""
+        """Return the detail view of an address or node, or an empty one if the overview does not list it."""
         if kind == NODE:
             speaker = next((each for each in self.overview.speakers if each.node == name), None)
             return of_node(speaker, self.snapshot, self.overview) if speaker is not None else Details()
@@ -41,7 +41,7 @@ class Inspector:
         return replace(found, command=self.where.advice(found.command))
 
     async def _announcers(self, row: AddressRow) -> dict[str, SpeakerStatus]:
-        """The answers of the speaker that gave the table, and then of those that should announce the address."""
+        """Query the speaker that supplied the address table, and those that should announce the address."""
         if self.client is None or self.snapshot.table is None or not row.services:
             return {}
         fanout, key = Fanout(self.client), row.services[0]
@@ -49,7 +49,7 @@ class Inspector:
         routes = (route for each in heard.values() for route in each.routes if route.address == row.address)
         nodes = list(dict.fromkeys(node for each in routes for node in each.nodes))
         if is_large(len(nodes)):
-            # Each answer lists all members, so the bytes of all answers would grow with the square of their number.
+            # Query only a sample. Each response lists all members, so the total size would grow quadratically.
             nodes = nodes[:: len(nodes) // AT_ONCE]
         return heard | await self._ask(fanout, key, (node for node in nodes if node not in heard))
 

@@ -1,4 +1,4 @@
-"""Fills the board from the cluster, at a pace that neither the speakers nor this machine feel."""
+"""Polls the cluster for the web page's data, at rates that put little load on the speakers and this machine."""
 
 from __future__ import annotations
 
@@ -26,22 +26,27 @@ if TYPE_CHECKING:
 
 OVERVIEW_S: Final = 0.25
 TIMELINE_S: Final = 1.0
-"""The shortest pauses between two rounds.
-Lower values make an open page cost the speakers more requests."""
+"""The minimum pauses between refreshes of the overview (OVERVIEW_S) and of the timeline (TIMELINE_S).
+
+With lower values, an open web page sends the speakers more requests.
+"""
 ROWS_PER_S: Final = 2000.0
-"""So many addresses a second are sent to a tab, on average."""
+"""The limit on address rows per second sent to a browser tab, on average. Larger overviews refresh less often."""
 JOURNALS_PER_S: Final = 25.0
-"""So many speakers a second are asked for their journals, on average. The snapshots' collector has a limit of its own."""
+"""The limit on speakers polled for their journals per second, on average. Status requests have their own limit."""
 REST: Final = 4.0
-"""A pause is at least so many times as long as the making of the document took."""
+"""The pause after a refresh is at least this multiple of the CPU time that building the document took."""
 PATIENCE_S: Final = 5.0
-"""How much longer than the pause a round may take before its document counts as stale. A longer pause takes its place.
-With a lower value, a slow API server makes the page look disconnected."""
+"""How long a refresh may take before the web page marks its data as stale.
+
+If the pause between refreshes is longer, that is the limit. With a lower value, a slow API server makes the page look
+disconnected.
+"""
 RETRY_S: Final = 1.0
 
 
 class Pollers:
-    """Renews both documents while a tab is open."""
+    """Refreshes the overview and the timeline while a browser tab is open."""
 
     def __init__(self, board: Board, where: Where) -> None:
         self._board = board
@@ -50,11 +55,11 @@ class Pollers:
         self._had_contact = False
 
     async def run(self) -> None:
-        """Runs until cancelled."""
+        """Poll the cluster whenever a browser tab is open, until cancelled."""
         while True:
             await self._board.wanted()
             try:
-                # Each visit has a new collector: one that has been idle would pass off old answers as new.
+                # Create a new collector after each idle period. The old one would present stale responses as current.
                 async with collector(self._where) as cluster, anyio.create_task_group() as tasks:
                     tasks.start_soon(self._visit, cluster, tasks)
                     await self._board.unwanted()
@@ -63,13 +68,13 @@ class Pollers:
                 self._board.fail(OVERVIEW, str(error))
                 await anyio.sleep(RETRY_S)
             if self._board.inspector is not None:
-                # The visit's client is closed.
+                # The collector's API client is now closed, so the inspector must stop using it.
                 self._board.inspector = replace(self._board.inspector, client=None)
 
     async def _visit(self, cluster: Collector, tasks: TaskGroup) -> None:
         first = await cluster.snapshot(partial(self._board.progress, OVERVIEW))
         pause_s = self._post_overview(first, cluster.client)
-        # The first snapshot has listed the Pods.
+        # Journal polling can start only now, because it needs the Pod list from the first snapshot.
         tasks.start_soon(self._timelines, cluster)
         while True:
             await anyio.sleep(pause_s)
@@ -80,7 +85,7 @@ class Pollers:
         known = aimed(overview(snapshot), self._where.advice)
         blind = known.verdict == "unknown" and (bool(snapshot.failure) or not snapshot.heard())
         if blind and self._had_contact:
-            # The last known state tells more than an empty one.
+            # Contact is lost. Keep showing the last known state with an error, instead of an empty overview.
             why = next(each for each in known.findings if CATALOG[each.id].blind)
             self._board.fail(OVERVIEW, f"{why.cause}; {why.remedy}")
             return RETRY_S
@@ -100,7 +105,7 @@ class Pollers:
             )
 
     def _post(self, name: str, document: object, began: float, least_s: float) -> float:
-        """Post a document whose making `began` at this process time. Returns the pause before the next round."""
+        """Publish a document, and return the pause before its next refresh. `began` is the CPU time before it was built."""
         pause_s = max(least_s, REST * (time.process_time() - began))
         self._board.post(name, document, good_for_s=pause_s + max(PATIENCE_S, pause_s))
         return pause_s

@@ -30,7 +30,7 @@ from vipring.ui.server import server
 
 
 async def live(where: Where, listener: socket.socket, browse: bool) -> None:
-    """The page of a cluster. Raises SourceError for credentials that cannot be used."""
+    """Serve the web page for a live cluster. Raises SourceError for unusable credentials."""
     try:
         async with where.client() as client:
             board = Board(About(source=context_name(where) or client.shown, namespace=where.namespace))
@@ -43,7 +43,7 @@ async def live(where: Where, listener: socket.socket, browse: bool) -> None:
 
 
 def context_name(where: Where) -> str:
-    """The context in use, or empty. A pipe is left alone, because it can be read only once."""
+    """Return the name of the kubeconfig context in use, or "". Pipes are skipped, as they can be read only once."""
     if where.context:
         return where.context
     for path in filter(Path.is_file, kubeconfig_paths(where.kubeconfig, os.environ)):
@@ -57,7 +57,7 @@ def context_name(where: Where) -> str:
 
 
 async def recorded(path: Path, listener: socket.socket, browse: bool) -> None:
-    """The page of a bundle. Raises BundleError."""
+    """Serve the web page for a saved support bundle. Raises BundleError."""
     saved = bundle.read(path)
     board = Board(About(source=path.name, namespace=saved.snapshot.namespace, live=False))
     board.inspector = Inspector(saved.snapshot, overview(saved.snapshot))
@@ -72,7 +72,7 @@ async def _serve(board: Board, listener: socket.socket, browse: bool) -> None:
     tell("the page is served until Ctrl-C")
     typer.echo(url)
     if browse:
-        # Some browsers return only when they end.
+        # Use a thread, because with some browsers webbrowser.open blocks until the browser exits.
         threading.Thread(target=_open, args=[url], daemon=True).start()
     await server(board).serve([listener])
 

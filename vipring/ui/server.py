@@ -1,4 +1,4 @@
-"""The page's HTTP server: static files, the board's news and details, for browsers on this machine alone."""
+"""The web page's HTTP server, which serves static files, /news and /details to local browsers only."""
 
 from __future__ import annotations
 
@@ -34,12 +34,12 @@ HEADERS: Final = {
     "cache-control": "no-store",
 }
 _LOCAL: Final = re.compile(r"(localhost|127\.0\.0\.1|\[::1\])(:[0-9]{1,5})?", re.IGNORECASE)
-"""Names that no web site can have, whatever its DNS says. The port may be any, because `ssh -L` changes it."""
+"""The accepted Host headers, which prevent DNS rebinding. Any port is allowed, because `ssh -L` changes it."""
 _TYPES: Final = {".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
 
 
 def listen(port: int | None) -> socket.socket:
-    """A listening socket on loopback. Without a `port` it has PORT, or any if that is busy. Raises OSError."""
+    """Listen on loopback, by default on PORT or on any free port if that is busy. Raises OSError."""
     try:
         return socket.create_server((HOST, PORT if port is None else port))
     except OSError as error:
@@ -68,7 +68,7 @@ def application(board: Board) -> ASGIApp:
             return Response(body, media_type=kind)
         if path not in (NEWS, DETAILS):
             return PlainTextResponse("no such page\n", 404)
-        # Another site cannot read the answer, but its requests would keep the pollers at work.
+        # Reject cross-site requests. They cannot read the response, but would keep the cluster being polled.
         if request.headers.get("sec-fetch-site", "none") not in {"same-origin", "none"}:
             return PlainTextResponse("other sites may not ask\n", 403)
         asked = request.query_params
