@@ -31,7 +31,11 @@ output_format: Final = ContextVar("output_format", default="json")
 
 Kubeconfig = Annotated[
     str | None,
-    typer.Option("--kubeconfig", metavar="FILE", help="Default: $KUBECONFIG, else ~/.kube/config."),
+    typer.Option(
+        "--kubeconfig",
+        metavar="FILE",
+        help="The kubeconfig file (default: $KUBECONFIG, else ~/.kube/config).",
+    ),
 ]
 Context = Annotated[
     str | None,

@@ -164,11 +164,15 @@ def speaker_parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--node-name", metavar="NAME", help="Kubernetes node name (METALLB_NODE_NAME); mandatory"
     )
-    parser.add_argument("--ml-bindaddr", metavar="ADDRESS", help="ring address (METALLB_ML_BIND_ADDR)")
+    parser.add_argument(
+        "--ml-bindaddr",
+        metavar="ADDRESS",
+        help="IP address on which the speaker listens for memberlist traffic from other speakers (METALLB_ML_BIND_ADDR)",
+    )
     parser.add_argument(
         "--ml-bindport",
         metavar="PORT",
-        help=f"ring port (METALLB_ML_BIND_PORT; default: {DEFAULT_RING_PORT})",
+        help=f"TCP and UDP port for memberlist traffic between speakers (METALLB_ML_BIND_PORT; default: {DEFAULT_RING_PORT})",
     )
     parser.add_argument(
         "--ml-labels", metavar="SELECTOR", help="labels of the speaker pods (METALLB_ML_LABELS)"
@@ -176,7 +180,11 @@ def speaker_parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--ml-namespace", metavar="NS", help="namespace of the speaker pods (METALLB_ML_NAMESPACE)"
     )
-    parser.add_argument("--ml-secret-key", metavar="TEXT", help="ring secret (METALLB_ML_SECRET_KEY)")
+    parser.add_argument(
+        "--ml-secret-key",
+        metavar="TEXT",
+        help="secret that all speakers share to encrypt and authenticate memberlist traffic (METALLB_ML_SECRET_KEY)",
+    )
     parser.add_argument(
         "--ml-secret-key-path",
         metavar="PATH",

@@ -48,7 +48,8 @@ def status(
     everything: Annotated[
         bool,
         typer.Option(
-            "--all", help="Show all rows (default: ten per table, and few healthy ones above 64 speakers)."
+            "--all",
+            help="Show all rows (default: ten per table; with over 64 speakers, most healthy rows are only counted).",
         ),
     ] = False,
     url: Annotated[

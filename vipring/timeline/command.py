@@ -58,7 +58,10 @@ def timeline(
     ] = None,
     everything: Annotated[
         bool,
-        typer.Option("--all", help="Show every event (default: combine routine ones above 64 speakers)."),
+        typer.Option(
+            "--all",
+            help="Show every event (default: with over 64 speakers, combine routine events such as restarts).",
+        ),
     ] = False,
 ) -> None:
     """Show when addresses moved, why, and how long they had no owner.

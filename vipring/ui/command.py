@@ -27,7 +27,11 @@ def ui(
     port: Annotated[
         int | None,
         typer.Option(
-            "--port", min=0, max=65535, metavar="N", help="Default: 7480, or any free port if that is busy."
+            "--port",
+            min=0,
+            max=65535,
+            metavar="N",
+            help="The port to listen on (default: 7480, or any free port if that is busy).",
         ),
     ] = None,
     bundle: From = None,
