@@ -1,7 +1,8 @@
-"""Tracks what this node really announces, by matching an announcer's reports with the Services' offers. Pure.
+"""Tracks which Service addresses this node actually announces, as opposed to those that it should. Pure.
 
-Logs, Events, metrics and status take "announced" only from here. In layer 2 an address counts from its first
-gratuitous ARP or unsolicited advertisement until its withdrawal. It never counts while its claim forbids answering.
+It matches an announcer's reports with the decided `Offer`s, and is the only source of "announced" for logs, Events,
+metrics and status. A layer 2 address counts from its first gratuitous ARP or unsolicited neighbour advertisement until
+its withdrawal. It never counts while its claim's state forbids answering.
 """
 
 from __future__ import annotations
@@ -15,7 +16,10 @@ from speaker.decide.changes import Decisions, Offer, ServiceAddress
 
 @dataclass(frozen=True, slots=True)
 class ServiceAnnounced:
-    """A Service's address is on the wire. `resumed`: an expired lease interrupted that, and no withdrawal was logged."""
+    """This node has started to announce a Service's address.
+
+    `resumed`: the responder's watchdog timer had interrupted the announcement, and no withdrawal was logged.
+    """
 
     offer: Offer
     resumed: bool = False
@@ -33,10 +37,10 @@ Notice = ServiceAnnounced | ServiceWithdrawn
 
 
 class Announcements:
-    """Every input returns the notices that follow from it. For BGP, an "interface" is a peer.
+    """Tracks the addresses that one announcer currently announces, and on which interfaces (for BGP: peers).
 
-    `silent` returns whether an address's claim forbids answering. Call `claim_changed` whenever that may have
-    changed.
+    Each mutating method returns the resulting `ServiceAnnounced` and `ServiceWithdrawn` notices. `silent` returns
+    whether an address's claim forbids answering. Call `claim_changed` whenever its result may have changed.
     """
 
     def __init__(self, silent: Callable[[Address], bool]) -> None:
@@ -49,7 +53,7 @@ class Announcements:
         self._shown: dict[Address, dict[str, Offer]] = {}
 
     def decided(self, decisions: Decisions) -> list[Notice]:
-        """Apply the new and the withdrawn offers of one batch."""
+        """Record which Service addresses a batch of decisions adds or withdraws, and return the resulting notices."""
         notices: list[Notice] = []
         for offer, reason in decisions.withdrawn.items():
             sharing = self._offers.get(offer.ip, {})
@@ -61,20 +65,20 @@ class Announcements:
             self._offers.setdefault(offer.ip, {})[offer.service] = offer
             self._why.pop(ServiceAddress(offer.service, offer.ip), None)
         for offer in decisions.withdrawn:
-            # An address that others still offer stays on the wire; only this service leaves it.
+            # Report the withdrawal now if other Services keep the address announced, or if it is not announced at all.
             if offer.ip in self._offers or offer.ip not in self._interfaces:
                 notices += self._withdraw([ServiceAddress(offer.service, offer.ip)])
         for offer in decisions.offered:
             if offer.ip in self._interfaces:
                 notices += self._announce(offer)
         for address in dict.fromkeys(offer.ip for offer in decisions.offered if offer.ip in self._shown):
-            # These waited for the end of a handover, which is called off now.
+            # The address stays on this node after all, so report the withdrawals that were waiting for its handover.
             stale = self._shown[address].keys() - self._offers[address].keys()
             notices += self._withdraw(ServiceAddress(service, address) for service in sorted(stale))
         return notices
 
     def reported(self, address: Address, interface: str) -> list[Notice]:
-        """The address was announced on an interface."""
+        """Record that the address was announced on an interface, and return the resulting notices."""
         if self._silent(address):
             return []
         self._interfaces.setdefault(address, set()).add(interface)
@@ -95,11 +99,11 @@ class Announcements:
         return self._withdraw([ServiceAddress(service, address) for service in self._shown.get(address, ())])
 
     def claim_changed(self, address: Address) -> list[Notice]:
-        """The address's claim has changed its state."""
+        """Mark the address as withdrawn if its claim's new state forbids answering, and return the notices."""
         return self.silenced(address) if self._silent(address) else []
 
     def interfaces_changed(self, names: Collection[str], reason: str = "interfaceDown") -> list[Notice]:
-        """Only these interfaces are in use. Addresses that were on none of them count as withdrawn."""
+        """Set the interfaces in use, and mark the addresses that are announced on none of them as withdrawn."""
         notices: list[Notice] = []
         self.on_change()
         for address, before in list(self._interfaces.items()):
@@ -111,7 +115,7 @@ class Announcements:
         return notices
 
     def lease_expired(self) -> list[Notice]:
-        """The responder has stopped answering for all addresses."""
+        """Mark all addresses as withdrawn, because the responder's watchdog timer expired and it stopped answering."""
         self._interfaces.clear()
         shown = [
             ServiceAddress(service, address)
@@ -122,7 +126,7 @@ class Announcements:
         return self._withdraw(shown)
 
     def is_announcing(self, address: Address) -> bool:
-        """Whether the address is on the wire here."""
+        """Whether this node currently announces the address."""
         return address in self._interfaces
 
     def interfaces(self, address: Address) -> Iterable[str]:
@@ -130,11 +134,11 @@ class Announcements:
         return sorted(self._interfaces.get(address, ()))
 
     def addresses(self) -> Collection[Address]:
-        """The addresses on the wire."""
+        """Return the addresses that this node currently announces."""
         return tuple(self._interfaces)
 
     def shown(self) -> list[Offer]:
-        """The offers that count as announced."""
+        """Return an `Offer` for each Service address that is currently reported as announced."""
         return [offer for services in self._shown.values() for offer in services.values()]
 
     def _announce(self, offer: Offer) -> list[Notice]:

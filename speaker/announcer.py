@@ -26,12 +26,12 @@ if TYPE_CHECKING:
     from speaker.journal.journal import Journal
 
 
-# Outputs
+# Outputs: what announcers report to the main loop
 
 
 @dataclass(frozen=True, slots=True)
 class AddressClaimed:
-    """This node has claimed an address on the wire, and announced it at `at` (monotonic seconds)."""
+    """This node has taken ownership of a layer 2 address, and announced it at `at` (monotonic seconds)."""
 
     address: Address
     at: float
@@ -39,14 +39,17 @@ class AddressClaimed:
 
 @dataclass(frozen=True, slots=True)
 class Witnessed:
-    """Something for the journal alone: `write` records it there."""
+    """An observation that only the speaker's journal needs. The main loop calls `write` to record it."""
 
     write: Callable[[Journal], None]
 
 
 @dataclass(frozen=True, slots=True)
 class MemberProbed:
-    """The result of a probe of a ring member on the segment. `link_proven`: another host answered meanwhile."""
+    """The result of an ARP or NDP probe of a ring member.
+
+    `link_proven`: another host replied during the probe, so this node's own link works.
+    """
 
     name: str
     answer: WireAnswer
@@ -55,19 +58,19 @@ class MemberProbed:
 
 @dataclass(frozen=True, slots=True)
 class LinksChanged:
-    """`LinkMonitor.links` may have another result now."""
+    """Signals that the state of this node's links may have changed, so `LinkMonitor.links` must be read again."""
 
 
 @dataclass(frozen=True, slots=True)
 class NeighboursProven:
-    """The packed addresses of all neighbours to which this node can hand connections now."""
+    """Reports the packed IP addresses of all neighbour nodes to which relaying is currently verified to work."""
 
     addresses: frozenset[bytes]
 
 
 @dataclass(frozen=True, slots=True)
 class KubeProxyFound:
-    """The IP versions in which the relay works on kube-proxy's rules now."""
+    """Reports the IP versions for which the relay has found kube-proxy's rules, and is working with them."""
 
     versions: frozenset[int]
 
@@ -94,25 +97,28 @@ Output = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Loop:
-    """What an announcer may ask of the main loop."""
+    """The callbacks through which an announcer uses the speaker's main loop."""
 
     put: Callable[[Callable[[], None]], None]
-    """Queue a call for the main loop. Tasks and callbacks outside the loop use nothing else."""
+    """Queues a call to run in the main loop. Code outside the loop must use only this callback."""
     emit: Callable[[Iterable[Output]], None]
-    """Apply outputs, in order."""
+    """Passes an announcer's outputs to the main loop, which applies them immediately and in order."""
     record: Callable[[str, str, str, str], bool]
     """Post an Event: the Service's key, type, reason and message. Returns False if the Event is dropped."""
 
 
-# The core
+# The interface that every announcer implements
 
 
 class Announcer(ABC):
-    """Acts on the decisions. The main loop calls its methods; only `run` is a task of its own."""
+    """The base class of the components that carry out the speaker's decisions: layer 2, BGP and the relay.
+
+    The main loop calls its methods. Only `run` is a separate task.
+    """
 
     @abstractmethod
     def decided(self, decisions: Decisions) -> Sequence[Output]:
-        """Act on one batch. The loop applies the returned outputs after every announcer has had the batch."""
+        """Carry out one batch of decisions. The returned outputs are applied after all announcers have had the batch."""
 
     @abstractmethod
     def tick(self, now: float) -> None:
@@ -132,30 +138,33 @@ class Announcer(ABC):
 
     @abstractmethod
     def close(self) -> None:
-        """Stop at once."""
+        """Stop the announcer immediately, without a handover."""
 
 
-# Optional parts
+# Optional interfaces of an announcer
 
 
 class Advertiser(ABC):
     """Attracts the traffic of Services' addresses to this node, with one protocol."""
 
     protocol: str
-    """The `Offer.protocol` of the offers that it announces."""
+    """The protocol that this advertiser handles, `layer2` or `bgp`. It is matched against `Offer.protocol`."""
     announced: Announcements
-    """What is on the wire."""
+    """The addresses that this advertiser currently announces."""
 
     @abstractmethod
     def status(self, address: Address, wall: Callable[[float], str]) -> WireStatus:
-        """The state of one address."""
+        """Return whether and where this node announces an address. `wall` turns monotonic seconds into RFC 3339."""
 
     @abstractmethod
     def leave(self) -> None:
         """The speaker is shutting down. Keep announcing, and let other speakers take over."""
 
     def reannounce(self) -> None:  # noqa: B027 - optional
-        """A speaker that this node cannot hear may have announced the same addresses (speaker/ring/reminders.py)."""
+        """Announce all addresses again, because an unreachable speaker may have announced them too.
+
+        speaker/ring/reminders.py decides when.
+        """
 
 
 class Handover(ABC):
@@ -167,7 +176,7 @@ class Handover(ABC):
 
 
 class NotReady(NamedTuple):
-    """One reason for being unready. `detail` fills the gap in its sentence."""
+    """One reason why the speaker is not ready. `detail` fills the placeholder in the message for `code`."""
 
     code: Unready
     detail: str = ""
@@ -178,7 +187,7 @@ class ReadinessCheck(ABC):
 
     @abstractmethod
     def why_not_ready(self) -> NotReady | None:
-        """What is missing, or None when ready."""
+        """Return why this component is not ready, or None if it is."""
 
 
 class MissingRules(NamedTuple):
@@ -189,34 +198,38 @@ class MissingRules(NamedTuple):
 
 
 class Prerequisite(ABC):
-    """Must act before a starting speaker announces anything. The wait is limited (speaker/startgate.py)."""
+    """An announcer that must be set up before a starting speaker announces any address.
+
+    speaker/startgate.py limits the wait.
+    """
 
     @abstractmethod
     def is_prepared(self) -> bool:
-        """Whether the other announcers may start."""
+        """Whether this announcer's setup is complete, so that the others may start to announce addresses."""
 
     @abstractmethod
     def is_blocked(self) -> bool:
-        """Whether they must wait for something outside the speaker. The boot wait limits that time."""
+        """Whether announcing must wait for an external component, such as kube-proxy. `BootWait` limits the time."""
 
     def set_wait(self, *, held: bool, expired: bool) -> None:  # noqa: B027 - optional
-        """The state of the boot wait (speaker/boot/wait.py).
+        """Receive the state of the startup wait for the service proxy and the Pod network (speaker/boot/wait.py).
 
-        `held`: this node must attract no traffic that another can serve. `expired`: `is_blocked` must be false from now on.
+        `held`: this node must attract no traffic that another node can serve. `expired`: the wait has timed out, so
+        `is_blocked` must return False from now on.
         """
 
     def missing_rules(self) -> MissingRules | None:
-        """None unless a Service needs rules of kube-proxy that this node should have, and lacks."""
+        """Return which of kube-proxy's expected rules this node lacks. None if it lacks none that a Service needs."""
         return None
 
 
 def is_blocked(announcers: Iterable[Announcer]) -> bool:
-    """Whether a Prerequisite waits for something outside the speaker. This node then owns no addresses."""
+    """Whether any announcer waits for an external component, such as kube-proxy. The node then owns no address."""
     return any(each.is_blocked() for each in announcers if isinstance(each, Prerequisite))
 
 
 class Listener(ABC):
-    """Follows the members of the ring."""
+    """An announcer that is notified of changes in the ring's membership."""
 
     @abstractmethod
     def set_members(self, views: Iterable[MemberView]) -> None:
@@ -227,11 +240,11 @@ class Listener(ABC):
         """A member joined, left or changed."""
 
     def eligibility_changed(self) -> None:  # noqa: B027 - optional
-        """This speaker has told the ring that it may own more or fewer addresses."""
+        """Handle a change in which addresses this speaker advertises to the ring that it may own."""
 
 
 class NodeWatcher(ABC):
-    """Judges other nodes' health by itself, and needs to know which of them to look at."""
+    """An announcer that runs its own health checks of other nodes, and is notified of which ones to check."""
 
     @abstractmethod
     def member_doubted(self, view: MemberView) -> None:
@@ -251,11 +264,14 @@ class ConnectionResetter(ABC):
 
     @abstractmethod
     def set_marked(self, nodes: Mapping[str, MarkedNode]) -> None:
-        """Replace what the reporter has published."""
+        """Replace the dead nodes and their Pods that the reporter has marked as not ready, keyed by node name."""
 
     @abstractmethod
     def on_api_server_dead(self, callback: Callable[[], None]) -> None:
-        """Set what is called when the connections to an API server are reset, and the speaker's own are left for later."""
+        """Register a callback for when the connections to a dead API server are reset.
+
+        The speaker's own connections are reset only later, so the callback can reconnect urgent watches earlier.
+        """
 
 
 class Prober(ABC):
@@ -263,82 +279,95 @@ class Prober(ABC):
 
     @abstractmethod
     def set_keys(self, keys: Sequence[bytes]) -> None:
-        """Use the ring's keys. The first one signs."""
+        """Set the ring's keys, which authenticate probes. The first key signs outgoing probes."""
 
     @abstractmethod
     def node_seen(self, name: str) -> None:
-        """A Node of this name exists. Probes carry only a hash of the name."""
+        """Record a Node's name, so that the name hash in its probes can be resolved."""
 
     @abstractmethod
     def probe(self, view: MemberView) -> None:
         """Probe a member that has missed a heartbeat."""
 
     def refuted(self) -> None:  # noqa: B027 - optional, because released subclasses lack it
-        """The ring has suspected this node, or declared it dead."""
+        """Handle the event that this node had to refute a report that it was suspect or dead."""
 
 
 class Links(NamedTuple):
     """Which addresses this node's links allow it to own."""
 
     usable: bool
-    """False: none at all."""
+    """False if the links allow this node to own no address at all."""
     lost: Collection[Network]
-    """The prefixes whose segments it has lost."""
+    """The prefixes of the segments to which this node has no working link."""
 
 
 class Blocked(NamedTuple):
-    """The addresses whose clients this node's interfaces cut off. The `revision` grows when they may have changed."""
+    """The addresses whose clients this node cannot serve, because an interface is down or filters their traffic.
+
+    `revision` increases whenever the addresses may have changed.
+    """
 
     revision: int
     addresses: Collection[Address]
 
 
 class LinkMonitor(ABC):
-    """Limits the addresses that this node may own, and emits `LinksChanged`. The ring passes the limit on."""
+    """An announcer that reports which addresses this node's links allow it to own, and emits `LinksChanged`.
+
+    The speaker advertises the result to the other ring members.
+    """
 
     @abstractmethod
     def links(self) -> Links:
         """The current state of the links."""
 
     def blocked(self) -> Blocked:
-        """The addresses that another node should announce, if one can."""
+        """Return the addresses that this node's interfaces cannot serve, and that should move to another node."""
         return Blocked(0, ())
 
 
 class GapFinder(Protocol):
-    """See speaker/relay/diagnostics/gaps.py. The results have no `addresses`."""
+    """Finds the reasons why the relay could not preserve an address's connections in a move.
+
+    The results leave `addresses` empty. speaker/relay/diagnostics/gaps.py has the implementation.
+    """
 
     def of_owned(
         self, address: Address, interfaces: Collection[str], successor: str | None
     ) -> Iterable[UnprotectedStatus]:
-        """The gaps of an address that this node owns."""
+        """Return why the relay cannot protect the connections of a layer 2 address that this node owns."""
 
     def of_routes(self, versions: Iterable[int]) -> Iterable[UnprotectedStatus]:
-        """The gaps of the addresses of these IP versions that every node announces."""
+        """Return why the relay cannot protect the connections of BGP addresses of these IP versions."""
 
 
 class Spreader(ABC):
-    """Hands connections to other nodes."""
+    """An announcer that relays connections to other nodes, and reports on that in /status."""
 
     @abstractmethod
     def gaps(self) -> GapFinder:
-        """What finds the addresses whose connections it cannot keep, for one answer of /status."""
+        """Return a finder for addresses whose connections the relay cannot protect, for one /status response."""
 
     @abstractmethod
     def shares(self, address: Address) -> tuple[Mapping[str, Mapping[str, float]], str]:
-        """`shares` and `not_spread` of the address's `RelayAddressStatus`. /status asks this for thousands of addresses."""
+        """Return each node's share of the address's new connections by interface, and any reason for not spreading.
+
+        The format is that of `RelayAddressStatus`. It must be fast, because /status calls it for thousands of
+        addresses.
+        """
 
 
 class LeaseHolder(ABC):
-    """Has a child process that stops working unless its lease is renewed. `tick` renews it too."""
+    """An announcer whose child process stops working unless `renew` or `tick` resets its watchdog timer."""
 
     @abstractmethod
     def renew(self) -> None:
-        """Renew the lease. An idle speaker calls this between its ticks."""
+        """Reset the child process's watchdog timer. An idle speaker calls this between its infrequent ticks."""
 
 
 class ProcessOwner(ABC):
-    """Has a child process that a drill kills together with the speaker."""
+    """An announcer with a child process, which a failover drill must kill together with the speaker."""
 
     @property
     @abstractmethod

@@ -13,7 +13,10 @@ SETTLED_S: Final = 10.0
 AGAIN_S: Final = 600.0
 """The shortest interval between two reports of the same condition."""
 MAX_PER_TICK: Final = 40
-"""The most reports in one tick. Choosing the speaker that posts an Event costs one hash for each member."""
+"""The maximum number of conditions reported in one tick.
+
+It bounds the CPU time, because choosing the speaker that posts an Event costs one hash for each ring member.
+"""
 
 
 class Debouncer(Generic[K]):
@@ -55,7 +58,7 @@ class Debouncer(Generic[K]):
                 del self._since[key]
                 continue
             if not posted:
-                # The recorder is full, and would drop the others too.
+                # The Event recorder's queue is full, so the remaining reports would be dropped too.
                 break
             self._done.add(key)
             self._reported[key] = now

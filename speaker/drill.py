@@ -14,21 +14,23 @@ from cluster.objects import Pod
 
 ANNOTATION: Final = "vipring.io/drill"
 EXIT_STATUS: Final = 137
-"""As of a process that was killed."""
+"""The exit status of a simulated crash, equal to that of a process killed by SIGKILL (128 + 9)."""
 
 log = structlog.get_logger()
 
 
 class Drill:
-    """Compares the annotation of the node's own speaker pod with what it was at first: a speaker that a drill has ended starts again
-    with the annotation still there."""
+    """Detects a request for a failover drill: a change of the drill annotation on this speaker's own Pod.
+
+    The first value seen is ignored, because the annotation is still set when the speaker restarts after a drill.
+    """
 
     def __init__(self, node: str) -> None:
         self._node = node
         self._first: dict[str, str] = {}
 
     def wanted(self, pod: Pod) -> str | None:
-        """The annotation's value where it tells this speaker to end, else None."""
+        """Return the drill annotation's value if it requests a simulated crash of this speaker, else None."""
         if pod.spec.node_name != self._node:
             return None
         value = pod.metadata.annotations.get(ANNOTATION, "")
@@ -37,11 +39,11 @@ class Drill:
 
 
 def end(value: str, processes: Iterable[int]) -> None:
-    """Exit at once with these processes, without a graceful shutdown."""
+    """Simulate a crash: kill the child `processes`, and exit without a graceful shutdown."""
     log.warning("drill", value=value[:100], msg="an annotation requests a simulated crash; exiting at once")
     # A process that was never started has the pid 0, which would kill the whole process group.
     for pid in filter(None, processes):
         with suppress(ProcessLookupError):
             os.kill(pid, signal.SIGKILL)
-    # No signal here: the first process of a container does not get those that it sends itself.
+    # Exit instead of using SIGKILL, because PID 1 of a container cannot kill itself with a signal.
     os._exit(EXIT_STATUS)

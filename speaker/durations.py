@@ -10,9 +10,9 @@ _PART: Final = re.compile(r"(\d{1,12}(?:\.\d{0,9})?|\.\d{1,9})(ns|us|µs|μs|ms|
 
 
 def go_duration(text: str) -> float | None:
-    """Seconds of a text such as 500ms, 10s or 1h30m (Go time, ParseDuration); None if it is none.
+    """Parse a duration such as 500ms or 1h30m into seconds, like Go's time.ParseDuration.
 
-    Negative durations are none, since nothing here may be negative.
+    Return None for invalid text. Negative durations are invalid, because no setting allows them.
     """
     if text == "0":
         return 0.0

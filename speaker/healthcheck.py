@@ -16,13 +16,16 @@ from cluster.services.families import version_in, versions_of
 from speaker.decide.decider import Decider
 
 _TIMEOUT_S: Final = 0.5
-"""The first result must come before the endpoint warm-up ends."""
+"""The timeout of a request to kube-proxy. The first result must arrive before the endpoint warm-up ends."""
 _AT_ONCE: Final = 8
-"""With many more requests at once, the heartbeats would be late."""
+"""The maximum number of concurrent requests to kube-proxy. Many more would delay the ring's heartbeats."""
 
 
 class HealthChecks:
-    """The shell of the questions of speaker/decide/warmup.py. `put` queues a call for the main loop."""
+    """Sends the kube-proxy health checks that the endpoint warm-up (speaker/decide/warmup.py) needs.
+
+    `put` queues a call for the main loop.
+    """
 
     def __init__(self, decider: Decider, put: Callable[[Callable[[], None]], None]) -> None:
         self._decider = decider
@@ -30,7 +33,7 @@ class HealthChecks:
         self._due = anyio.Event()
 
     def tick(self) -> None:
-        """Begin a round of requests, if there are questions."""
+        """Start a round of health checks if any Service is waiting for kube-proxy to program a new endpoint."""
         if self._decider.warmup.questions():
             self._due.set()
 
@@ -39,7 +42,7 @@ class HealthChecks:
         while True:
             await self._due.wait()
             keys = iter(self._decider.warmup.questions())
-            # Without a context httpx2 would load every CA of the system.
+            # Pass an explicit TLS context, or httpx2 would load all of the system's CA certificates.
             client = httpx2.AsyncClient(timeout=_TIMEOUT_S, trust_env=False, verify=client_context())
             async with client, anyio.create_task_group() as tasks:
                 for _ in range(_AT_ONCE):
@@ -57,7 +60,10 @@ class HealthChecks:
 
 
 def _hosts(node: Node, service: Service) -> list[str]:
-    """The node's address in each IP family of the Service, or else its first. kube-proxy answers for one family on each."""
+    """Return the node's IP for each IP family of the Service, or its primary IP if none matches.
+
+    kube-proxy's health check covers only the IP family of the address on which it is queried.
+    """
     found = (
         host_ip_of([each for each in node.status.addresses if version_in(each.address) == version])
         for version in versions_of(service)
@@ -66,7 +72,10 @@ def _hosts(node: Node, service: Service) -> list[str]:
 
 
 async def _lags(client: httpx2.AsyncClient, host: str, port: int) -> bool:
-    """kube-proxy answers 503 until its rules have a local endpoint. Where nothing listens, nothing is known."""
+    """Whether kube-proxy's health check shows that it has not programmed a local endpoint yet.
+
+    Status 503 and a read timeout count as lagging. Other errors, such as a closed port, prove nothing and give False.
+    """
     try:
         url = httpx2.URL(scheme="http", host=host, port=port, path="/healthz")
         async with client.stream("GET", url) as response:

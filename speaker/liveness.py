@@ -1,4 +1,4 @@
-"""The JSON document of `GET /members`, which reporters follow: who is alive and who is dead. Pure."""
+"""Builds the JSON document of `GET /members`, from which reporters learn which nodes are dead. Pure."""
 
 from __future__ import annotations
 
@@ -13,22 +13,26 @@ from gossip.outputs import MemberDead, MemberJoined, MemberLeft, MembershipEvent
 from speaker.ring.table import MemberTable
 
 WAIT_S: Final = 5.0
-"""How long a request waits for a change. Reporters give up on an answer 2 s later, so a longer wait breaks them."""
+"""How long a long poll of /members waits for a change. Reporters time out 2 s later, so do not raise it."""
 PROBE_GAP_S: Final = 0.1
 """The least time between two probes of the gateway, however many requests come."""
 PROBE_AGAIN_S: Final = 0.5
-"""How often a speaker that is alone probes its gateway while a request waits."""
+"""The interval of gateway probes during a long poll of /members, while this speaker is the only live member."""
 _UNPROVEN: Final = 2
-"""After so many probes without a reply, the gateway counts as lost. With one, a slow reply would pause the reporter."""
+"""The number of unanswered probes after which the gateway counts as unreachable.
+
+With 1, a single slow reply would pause the reporter.
+"""
 _MAX_DEAD: Final = 256
 """The most dead members that are remembered. The oldest are dropped first."""
 
 
 class Members(msgspec.Struct, frozen=True):
-    """What the speaker on `node` knows. A member that has left gracefully is neither `alive` nor `dead`.
+    """The response of /members: the live and dead ring members, as seen by the speaker on `node`.
 
-    `boot` differs after each boot of the node. `gateway` is true if this speaker is alone, and its gateway answers.
-    `resets` is true if it is set to reset connections to marked Pods. `revision` changes with any other field.
+    A member that has left gracefully is in neither list. `boot` differs after each boot of the node. `gateway`: this
+    speaker is the only live member, and its gateway replies. `resets`: it is configured to reset connections to Pods
+    that the reporter has marked. `revision` changes with any other field.
     """
 
     node: str
@@ -52,7 +56,7 @@ class Liveness:
         self._probed_at = -math.inf
 
     def heard(self, event: MembershipEvent) -> None:
-        """Take in an event of the ring."""
+        """Update the list of dead members from a membership event."""
         if isinstance(event, MemberDead | MemberLeft | MemberJoined):
             self._dead.pop(event.view.name, None)
         if isinstance(event, MemberDead):
@@ -61,18 +65,24 @@ class Liveness:
                 del self._dead[next(iter(self._dead))]
 
     def probed(self, *, link_proven: bool) -> None:
-        """A probe of a member by ARP or NDP has ended. Without other members, only the gateway can prove the link."""
+        """Record whether any host replied during an ARP or NDP probe of a member.
+
+        When no other member is alive, such a reply can only be the gateway's.
+        """
         self._unproven = 0 if link_proven else self._unproven + 1
 
     def to_probe(self, members: MemberTable, now: float) -> MemberView | None:
-        """A dead member to probe now, because that probes the gateway too. None unless this speaker is alone."""
+        """Return a dead member to probe, because probing a member also checks that the gateway is reachable.
+
+        Return None if another member is alive, or if the last probe was too recent.
+        """
         if not self._is_alone(members) or now - self._probed_at < PROBE_GAP_S:
             return None
         self._probed_at = now
         return next(reversed(self._dead.values()), None)
 
     def document(self, members: MemberTable) -> Members:
-        """The document. `members` may be ahead of the events that `heard` has had."""
+        """Build the response of /members. `members` may already reflect events not yet passed to `heard`."""
         dead = {*self._dead, *members.dead}.difference(members.present.values, members.left)
         found = Members(
             node=self._node,

@@ -21,7 +21,7 @@ from speaker.decide.changes import OwnerChange
 from speaker.ring.unreachable import UnreachableSpeaker
 
 NAMED: Final = 8
-"""The most unreachable speakers that one line names."""
+"""The maximum number of unreachable speakers that one log line lists by name."""
 
 MemberEvent = MemberJoined | MemberSuspect | MemberAlive | MemberDead | MemberLeft | MemberUpdated
 Fields = dict[str, str | int | None]
@@ -42,7 +42,7 @@ def event_name(event: MemberEvent) -> str:
 
 
 def member_line(event: MemberEvent) -> Line:
-    """The line of a membership event."""
+    """Build the log line for a membership event."""
     fields = _member(event.view)
     match event:
         case MemberSuspect(by=by) | MemberDead(by=by):
@@ -64,7 +64,7 @@ def _member(view: MemberView) -> Fields:
 
 
 def ring_off_line(missing: Sequence[str]) -> Line:
-    """The line of a speaker without a ring; `missing` is what it was not given."""
+    """Build the warning that the speaker runs without a ring. `missing` names the settings that are unset."""
     fields: Fields = {
         "reason": f"not given: {', '.join(missing)}",
         "msg": "without a ring every known node counts as running a speaker, also a dead one",
@@ -73,7 +73,7 @@ def ring_off_line(missing: Sequence[str]) -> Line:
 
 
 def ring_insecure_line(port: int) -> Line:
-    """The line of a speaker that was told to run its ring without encryption."""
+    """Build the warning that the ring is unencrypted because of `--insecure-ring`."""
     fields: Fields = {
         "reason": "--insecure-ring",
         "msg": f"the ring is not encrypted: whoever reaches port {port} of this node can read it, and move addresses",
@@ -82,7 +82,7 @@ def ring_insecure_line(port: int) -> Line:
 
 
 def unreachable_line(found: Sequence[UnreachableSpeaker], name: Callable[[str], str]) -> Line:
-    """The line that lists the unreachable speakers, or says that there are none. `name` gives the node of an address."""
+    """Build the log line that lists the unreachable speakers, if any. `name` maps an IP address to its node."""
     if not found:
         return Line("info", "speakersReached", {"msg": "every speaker that runs can be reached again"})
     texts = [f"{name(one.address)}: {one.problem}" for one in found[:NAMED]]
@@ -92,8 +92,10 @@ def unreachable_line(found: Sequence[UnreachableSpeaker], name: Callable[[str], 
 
 
 def owner_line(change: OwnerChange, node: str) -> Line | None:
-    """The line of an address for which the election names another node. The former and the new owner write it; if nobody may own the
-    address, every speaker does. `null` is nobody."""
+    """Build the log line for an address's change of owner, or return None if `node` should not log it.
+
+    The old and the new owner log the change. If the address is left without an owner (`null`), every speaker does.
+    """
     orphaned = change.owner is None and change.services
     if node not in (change.owner, change.previous) and not orphaned:
         return None
@@ -108,7 +110,10 @@ def owner_line(change: OwnerChange, node: str) -> Line | None:
 
 
 def notice_line(notice: Notice) -> Line | None:
-    """MetalLB's serviceAnnounced and serviceWithdrawn. None for a Service that has only resumed."""
+    """Build MetalLB's log line serviceAnnounced or serviceWithdrawn.
+
+    Return None if an announcement resumes after an interruption that was not logged as a withdrawal.
+    """
     offer = notice.offer
     fields: Fields = {
         "service": offer.service,
@@ -124,13 +129,16 @@ def notice_line(notice: Notice) -> Line | None:
 
 
 def peer_name(event: PeerRejected, node: str | None) -> str:
-    """What to call a peer: its node's name and address, or the address alone."""
+    """Format a peer for a log message: its node name and IP address, or only the address if the node is unknown."""
     return f"{node} ({event.source.host})" if node else event.source.host
 
 
 def rejected_line(event: PeerRejected, node: str | None, *, key_size: int = 32, left_out: int) -> Line:  # noqa: ARG001
-    """The line for input of a peer that was refused; `node` is the peer's node where the pods tell it. `key_size` says nothing any
-    more: keys of both sizes count."""
+    """Build the log line for rejected input from a peer.
+
+    `node` is the peer's node, if known from the speaker Pods. `left_out` counts the suppressed rejections. `key_size`
+    is ignored, because keys of both sizes are accepted.
+    """
     fields: Fields = {"peer": event.source.host, "reason": str(event.reason), "detail": event.detail}
     if node:
         fields["peerNode"] = node

@@ -20,15 +20,18 @@ from speaker.decide.decider import Decider
 from speaker.decide.diagnosis import Diagnosis
 
 PATIENCE_S: Final = 2.0
-"""After this, the answer is that the Service is unknown. It must stay below the command line's patience with a speaker."""
+"""The timeout of a lookup, after which the Service is reported as unknown.
+
+It must stay below the command line's timeout for requests to a speaker.
+"""
 INTERVAL_S: Final = 0.2
-"""Between two lookups. /status needs no login, so a lower value lets anyone cause more requests to the API server."""
+"""The minimum interval between lookups. It limits the API requests that unauthenticated /status calls cause."""
 
 _KEY: Final = re.compile(r"[a-z0-9-]{1,63}/[a-z0-9-]{1,63}")
 
 
 class ServiceLookup:
-    """Set `client` once there is one."""
+    """Fetches and diagnoses Services that the speaker does not watch. It finds nothing until `client` is set."""
 
     def __init__(self, lb_class: str) -> None:
         self.client: ApiClient | None = None
@@ -37,7 +40,10 @@ class ServiceLookup:
         self._next_at = 0.0
 
     async def diagnose(self, key: str, config: Config | None) -> Diagnosis | None:
-        """None if there is no such Service, if the watch is about to show it, or if the API server does not answer."""
+        """Fetch an unwatched Service from the API server, and explain why it is not announced.
+
+        Return None if it does not exist, if the watch is about to deliver it, or if the API server does not answer.
+        """
         if self.client is None or not _KEY.fullmatch(key):
             return None
         with anyio.move_on_after(PATIENCE_S), suppress(ClusterError):
@@ -49,7 +55,7 @@ class ServiceLookup:
 
     async def _ask(self, client: ApiClient, key: str, config: Config | None) -> Diagnosis | None:
         namespace, name = key.split("/")
-        # A speaker's role allows no `get`.
+        # List with a field selector, because the speaker's RBAC role does not allow `get` on Services.
         services = await client.list_page(
             f"/api/v1/namespaces/{namespace}/services",
             Service,

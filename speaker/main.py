@@ -4,8 +4,8 @@
     ring       -> RingKeeper --------+-> inbox -> main loop -> Decider -> announcers, logs, Events, metrics, status
     the wire   -> announcers --------+
 
-Everything runs in one thread, and other tasks only add to the inbox. The loop renews the responders' leases, so this node
-stops answering if the loop stalls.
+Everything runs in one thread, and other tasks only add to the inbox. The loop renews the responders' watchdog timers,
+so this node stops answering if the loop stalls.
 """
 
 from __future__ import annotations
@@ -98,8 +98,10 @@ HANDOVER_S: Final = 1.0
 """After leaving the ring, how long to keep answering for addresses that no other node has taken over.
 A lower value leaves addresses unanswered until a slow successor has probed. A higher one can delay the exit."""
 INPUTS_A_TURN: Final = 500
-"""The most inputs that one iteration of the main loop handles.
-With many more, a burst would delay the heartbeats and the leases' renewal."""
+"""The maximum number of queued inputs that one iteration of the main loop handles.
+
+With many more, a burst would delay the heartbeats and the renewal of the responders' watchdog timers.
+"""
 VIPS_A_TURN: Final = 20
 """The most rankings that /status computes before it yields to other tasks.
 With many more, a request would delay the heartbeats."""
@@ -107,7 +109,7 @@ DATA_PATH_S: Final = 2.0
 """How long kube-proxy may need to start using an endpoint that has become ready.
 With a lower value, a node may attract traffic that its kube-proxy still drops. A higher one delays such moves."""
 CLOCK_STEP_S: Final = 0.5
-"""A larger change of the wall clock is a step. A smaller one is jitter from reading two clocks."""
+"""The threshold above which a wall clock offset counts as a clock step, not as jitter from reading two clocks."""
 
 
 class ResponderLostError(Exception):
@@ -235,10 +237,10 @@ class Speaker:
             on_pods=self._ring_events.pods_changed,
         )
 
-    # For vipring/daemon/server.py
+    # HTTP endpoints, served by vipring/daemon/server.py
 
     def ready(self) -> str | None:
-        """None when a rolling update may proceed to the next node, else what is missing."""
+        """Return why the speaker is not ready, or None if a rolling update may proceed to the next node."""
         return sentence(self._not_ready())
 
     def _not_ready(self) -> NotReady | None:
@@ -247,16 +249,16 @@ class Speaker:
         )
 
     def healthy(self) -> str | None:
-        """None while the main loop runs."""
+        """Return an error message if the main loop has stalled, else None."""
         return self.state.why_not_healthy(time.monotonic())
 
     async def status(self, params: Mapping[str, str]) -> bytes:
-        """The body of /status, for the parameters that `StatusPage` knows."""
+        """Return the JSON body of /status. `StatusPage` documents the query parameters."""
         build = await self.prepare_status(params)
         return await build()
 
     async def prepare_status(self, params: Mapping[str, str]) -> Callable[[], Awaitable[bytes]]:
-        """Ask the API server if the page needs that. The result builds the body, and waits for nothing."""
+        """Do any API server lookup that a /status request needs. Return a function that builds the body without I/O."""
         key = unwatched_service(self.state, params)
         found = await self._watches.lookup.diagnose(key, self.state.decider.config) if key else None
         return partial(self._build_status, params, found)
@@ -320,7 +322,10 @@ class Speaker:
             raise ResponderLostError(self._failure)
 
     async def _recall(self, client: ApiClient) -> None:
-        """Look up the addresses that another controller has overwritten. If that fails, our controller's next write shows them."""
+        """Recover from Events the addresses of Services whose status another controller has overwritten.
+
+        If that fails, the speaker learns them when vipring's controller next writes the status.
+        """
         await self._watches.looked.wait()
         decider = self.state.decider
         if decider.config is None or not overwritten(
@@ -330,7 +335,8 @@ class Speaker:
         try:
             found = await contested_addresses(client, decider.services.values())
         except ClusterError as error:
-            # Only the roles of earlier releases allow this. The Services' annotations say the same.
+            # 403 is expected: only earlier releases' RBAC roles allow listing Events. The Services' annotations record
+            # the addresses too.
             if not (isinstance(error, ApiError) and error.status == HTTPStatus.FORBIDDEN):
                 log.warning("contested addresses unknown", op="listEvents", error=str(error))
         else:
@@ -388,7 +394,7 @@ class Speaker:
         await self._watches.looked.wait()
         self._put(self._ring_events.joined)
 
-    # Between the announcers, the ring and the Decider
+    # Event routing between the announcers, the ring and the Decider
 
     def _heard(self, event: MembershipEvent) -> None:
         self._ticker.schedule.changed(self.state.last_turn)
@@ -519,7 +525,10 @@ class Speaker:
             self._session_events.tick(own_sessions(self._bgp.routers, now), now)
 
     def _perform(self, decisions: Decisions) -> None:
-        """Announce first. Log lines are queued, so that many of them cannot delay a lease renewal."""
+        """Pass a batch of decisions to the announcers, and then record it in the journal and the log.
+
+        Log lines are queued, so that a burst cannot delay the renewal of the responders' watchdog timers.
+        """
         self._ticker.schedule.changed(self.state.last_turn)
         outputs = self._gate.decided(self.state.announcers, decisions)
         self.state.journal.decided(decisions, self.state.last_turn)
@@ -529,7 +538,7 @@ class Speaker:
             self._write_line(owner_line(change, self.state.decider.node))
         self._apply(outputs)
         if self._ring is not None:
-            # If no other node is eligible any more, a hold-down ends at once.
+            # Recheck link flap damping: its hold-down ends at once if this batch left no other node eligible.
             self._ring.tick()
 
     def _settled(self) -> bool:
@@ -541,7 +550,7 @@ class Speaker:
             self._put(partial(_write, line))
 
     def _wall(self, moment: float) -> str:
-        """A monotonic time as RFC 3339. It uses the current wall clock, which may have been wrong at boot."""
+        """Format a monotonic time as RFC 3339. It follows clock steps, since the clock may have been wrong at boot."""
         epoch = time.time() - time.monotonic()
         if abs(epoch - self._epoch) > CLOCK_STEP_S:
             self._epoch = epoch

@@ -1,4 +1,4 @@
-"""Serves `GET /members`: a request waits until the document changes, so that a reporter hears of a death at once."""
+"""Serves `GET /members` as a long poll, so that a reporter learns of a node failure immediately."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ from speaker.ring.table import MemberTable
 
 
 class MembersPage:
-    """`table` has the ring's members. `probe` probes one by ARP or NDP, and the result comes to `probed`."""
+    """The long-polling handler of `GET /members`.
+
+    `table` has the ring's members. `probe` starts an ARP or NDP probe of a member. Pass its result to `probed`.
+    """
 
     def __init__(
         self,
@@ -32,17 +35,17 @@ class MembersPage:
         self._kept_until = -math.inf
 
     def heard(self, event: MembershipEvent) -> None:
-        """Take in an event of the ring."""
+        """Record a membership event, and wake the waiting requests."""
         self._liveness.heard(event)
         self._wake()
 
     def probed(self, *, link_proven: bool) -> None:
-        """A probe of any member has ended."""
+        """Record whether an ARP or NDP probe showed that this node's link works, and wake the waiting requests."""
         self._liveness.probed(link_proven=link_proven)
         self._wake()
 
     async def body(self, params: Mapping[str, str]) -> bytes:
-        """With the parameter `after`, it waits for another revision, or for WAIT_S."""
+        """Return the JSON body of /members. Wait up to WAIT_S while its revision equals the parameter `after`."""
         with anyio.move_on_after(WAIT_S):
             while True:
                 found, _ = self._document()
@@ -53,7 +56,10 @@ class MembersPage:
         return self._document()[1]
 
     def _document(self) -> tuple[Members, bytes]:
-        """All requests share it until the next event. It also expires, so that requests keep the gateway probed."""
+        """Return the /members document and its JSON, cached until the next event.
+
+        The cache also expires after PROBE_GAP_S, because rebuilding it triggers the gateway probe.
+        """
         now = time.monotonic()
         if self._kept is None or now >= self._kept_until:
             if (view := self._liveness.to_probe(self._table, now)) is not None:

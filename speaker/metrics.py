@@ -19,11 +19,11 @@ from speaker.state import SpeakerState
 from speaker.status import KUBE_PROXY_LOST
 
 MAX_UNANNOUNCED: Final = 100
-"""The most Services' addresses that `vipring_service_unannounced` names. One fault can affect thousands."""
+"""The maximum number of series of `vipring_service_unannounced`. One fault can affect thousands of addresses."""
 
 
 def _together(metrics: Iterable[Metric]) -> Iterable[Metric]:
-    """Metrics of the same name as one: two announcers of layer 2, one for each family of addresses, count the same things."""
+    """Merge metrics of the same name by summing their samples. The ARP and NDP announcers export the same names."""
     families: dict[str, Metric] = {}
     for metric in metrics:
         known = families.setdefault(metric.name, metric)
@@ -40,7 +40,7 @@ def _together(metrics: Iterable[Metric]) -> Iterable[Metric]:
 
 
 class SpeakerCollector(Collector):
-    """Turns the state into samples; nothing is counted twice and nothing is kept here."""
+    """A Prometheus collector that reads the speaker's state at each scrape, and keeps no counters of its own."""
 
     def __init__(self, state: SpeakerState, ready: Callable[[], str | None] | None = None) -> None:
         self._state = state
@@ -48,7 +48,7 @@ class SpeakerCollector(Collector):
 
     @override
     def collect(self) -> Iterator[Metric]:
-        """All samples."""
+        """Yield all of the speaker's metrics."""
         ready = GaugeMetricFamily("vipring_speaker_ready", "1 while /readyz answers ok.", labels=["node"])
         ready.add_metric([self._state.node], int(self._why_not_ready() is None))
         yield ready
@@ -92,7 +92,10 @@ class SpeakerCollector(Collector):
         )
 
     def _unannounced(self) -> Iterator[Metric]:
-        """All speakers see the same, so only one exports it. The Event `notAnnounced` has the same source."""
+        """Yield the gauge of unannounced Service addresses, from the same data as the Event `notAnnounced`.
+
+        Only one speaker exports samples, because all speakers would report the same ones.
+        """
         state = self._state
         named = GaugeMetricFamily(
             "vipring_service_unannounced",
@@ -100,7 +103,8 @@ class SpeakerCollector(Collector):
             labels=["service", "ip", "reason"],
         )
         if state.decider.speaks_for_all("unannounced"):
-            # The order keeps the selection stable. Services without Pods may be intended, and must not hide others.
+            # Sort, so that the truncated list is stable. Services without ready Pods come last: they may be scaled down
+            # on purpose, and must not displace real faults.
             found = (
                 (problem == "noReadyEndpoint", service, ip.version, ip, problem)
                 for (service, ip), problem in state.unannounced.problems(state.last_turn)
@@ -110,7 +114,7 @@ class SpeakerCollector(Collector):
         yield named
 
     def _moves(self) -> Iterator[Metric]:
-        """Only the new owner counts a move, so the sum over all speakers is the cluster's."""
+        """Yield the metrics on address takeovers. Only the new owner counts one, so they can be summed over speakers."""
         journal = self._state.journal
         moves = CounterMetricFamily("vipring_moves", "Addresses that this node took over.", labels=["cause"])
         for cause, count in journal.moves.items():

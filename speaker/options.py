@@ -16,7 +16,10 @@ METRICS_OFF = "0"
 DEFAULT_KEY_OVERLAP_S = 600.0
 DEFAULT_RING_CONFIG = "/etc/metallb/memberlist/config.json"
 ALWAYS = "always"
-"""The value of `--ignore-exclude-lb` that does not give way to the MetalLB that is found (speaker/ring/compatibility.py)."""
+"""The value of `--ignore-exclude-lb` that ignores the exclude label even if the replaced MetalLB honoured it.
+
+See speaker/ring/compatibility.py.
+"""
 CORDON_FLAG = "cordon-is-maintenance"
 CORDON_VARIABLE = "VIPRING_CORDON_IS_MAINTENANCE"
 RESET_FLAG = "reset-connections"
@@ -24,8 +27,11 @@ RESET_VARIABLE = "VIPRING_RESET_CONNECTIONS"
 GRACE_FLAG = "connection-grace-period"
 GRACE_VARIABLE = "VIPRING_CONNECTION_GRACE_PERIOD"
 DEFAULT_GRACE_S = 5.0
-"""With a lower value, a pause resets connections that would have survived it.
-With a much higher one, the reset misses TCP's fifth retransmission, which comes after 6.2 s."""
+"""The default time for which open connections wait for an unreachable node before they are reset.
+
+With a lower value, a node's brief pause resets connections that would have survived it. With a much higher one, the
+reset misses TCP's fifth retransmission, which comes after 6.2 s.
+"""
 GRACE_ALLOWED_S = (3.0, 30.0)
 IDLE_CLIENTS_FLAG = "reset-idle-clients"
 IDLE_CLIENTS_VARIABLE = "VIPRING_RESET_IDLE_CLIENTS"
@@ -36,22 +42,22 @@ SECRET_FILE = "secretkey"  # noqa: S105  (a file name: the key of the Secret tha
 
 
 def secret_file(path: Path) -> Path:
-    """The file itself, or the one in the directory that a Secret is mounted at."""
+    """Return the path of the ring's secret file. `path` is either that file or the Secret's mount directory."""
     return path / SECRET_FILE if path.is_dir() else path
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RingOptions:
-    """The speaker's place in the ring.
+    """The speaker's settings for the memberlist ring.
 
-    `secret` is the text of the memberlist secret as it is stored, never trimmed (MetalLB takes it as it is,
-    line breaks included); None makes a ring without encryption. `key_size` is the size of the key
-    that is tried first. `secret_path` is the file or directory that the secret came from, which
-    is read again while the speaker runs; when it changes, both secrets count for `key_overlap_s`.
+    `secret` is the memberlist secret exactly as stored, including line breaks, as MetalLB uses it. None disables
+    encryption. `key_size` is the size of the key that is tried first. `secret_path` is the secret's file or directory,
+    which is reread periodically. After a change, both secrets are accepted for `key_overlap_s`.
 
-    `config_path` is MetalLB's file of the ring's settings, which must exist where `config_wanted`; without it `wan`
-    picks memberlist's profile. `fast_lane` finds dead members among ours in well under a second; None turns it off.
-    `in_pod`: the speaker runs in a Pod, which `labels` must select in `namespace`.
+    `config_path` is MetalLB's memberlist configuration file, which must exist if `config_wanted` is set. Without the
+    file, `wan` selects memberlist's profile. `fast_lane` configures the heartbeat failure detector, which finds dead
+    vipring members in well under a second. None disables it. `in_pod`: the speaker runs in a Pod, which `labels` must
+    select in `namespace`.
     """
 
     bind_address: str
@@ -71,18 +77,20 @@ class RingOptions:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SpeakerOptions:
-    """Everything `vipring speaker` was told by flags and environment.
+    """The settings of `vipring speaker`, from its flags and environment variables.
 
-    `ring` is None where bind address, labels and namespace are not all given: as with MetalLB the ring is
-    then off and every known node counts as running a speaker. `ring_missing` says which of them are not, as
-    their variables and flags are called. `ignore_exclude_lb` lets nodes own addresses that carry the label
-    `node.kubernetes.io/exclude-from-external-load-balancers`. `gratuitous_per_s` is how many gratuitous frames a
-    second leave at most.
-    `order` is current or v0.9 where the flag says so; empty, the speaker pods and the ring decide (speaker/ring/compatibility.py).
-    `status_from` are the networks that may read /status beside the node itself; None means all.
-    `lb_class` is the `loadBalancerClass` of the Services that are announced. `pod_name` is the speaker's own pod, empty if unknown.
-    `default_local_pref` is the LOCAL_PREF of advertisements that have none. `ready_without_bgp` makes a new speaker ready although it
-    has none of the BGP sessions that other speakers have. `relay` is one of RELAY_MODES (docs/relay.md).
+    `ring` is None unless the bind address, labels and namespace are all set. As in MetalLB, the ring is then off, and
+    every known node is assumed to run a speaker. `ring_missing` names the missing variables and flags.
+
+    `ignore_exclude_lb`: nodes labelled `node.kubernetes.io/exclude-from-external-load-balancers` may own addresses.
+    `gratuitous_per_s` is the rate limit of gratuitous ARP and NDP frames.
+    `order` is the election algorithm, `current` or `v0.9`. If empty, speaker/ring/compatibility.py detects it.
+    `status_from` are the networks that may read /status, besides the node itself. None means all.
+    `lb_class` is the `loadBalancerClass` of the Services to announce.
+    `pod_name` is the speaker's own Pod, or empty if unknown.
+    `default_local_pref` is the LOCAL_PREF of advertisements that set none.
+    `ready_without_bgp`: a new speaker is ready even if it has none of the BGP sessions that other speakers have.
+    `relay` is one of RELAY_MODES (docs/relay.md).
     `cordon_is_maintenance`: a cordoned node is in maintenance, once every speaker of the ring has this option.
     `reset_connections`: connections to a dead node's API server and marked Pods are reset.
     """
@@ -113,11 +121,11 @@ class SpeakerOptions:
     gratuitous_interval_s: int = 0
     """How often each owned address is announced again; 0 for never."""
     connection_grace_s: float = DEFAULT_GRACE_S
-    """How long open TCP connections wait for a silent node, counted from its last answer."""
+    """How long open TCP connections wait for an unreachable node before a reset, counted from its last reply."""
     reset_idle_clients: bool = True
-    """Whether a neighbour notes this node's clients, so that the idle ones get a reset after its death."""
+    """Whether a neighbour node records this node's clients, so that idle ones get a TCP reset if this node dies."""
 
     @property
     def resets(self) -> bool:
-        """Whether connections beyond LoadBalancers are reset. That needs the relay."""
+        """Whether connections to a dead node's API server and marked Pods are reset. This requires the relay."""
         return self.reset_connections and self.relay != "off"

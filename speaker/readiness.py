@@ -1,4 +1,4 @@
-"""Why a speaker is not ready: the ordered list of reasons, and their sentences. /readyz, /status and the metric use it. Pure."""
+"""Determines why a speaker is not ready, for /readyz, /status and the readiness metric. Pure."""
 
 from __future__ import annotations
 
@@ -57,7 +57,10 @@ def first_reason(
     held_back: bool = False,
     startup: ReadinessCheck | None = None,
 ) -> NotReady | None:
-    """The first reason that holds. `held_back`: the start gate delays announcements. `startup` waits for BGP sessions."""
+    """Return the first reason why the speaker is not ready, or None if it is ready.
+
+    `held_back`: announcements are waiting for the relay's setup. `startup` is the check that waits for BGP sessions.
+    """
 
     def reasons() -> Iterator[NotReady | None]:
         if leaving:
@@ -71,14 +74,15 @@ def first_reason(
             yield NotReady(Unready.NO_RING_PODS, state.ring_selector)
         if not state.joined:
             yield NotReady(Unready.RING)
-        # The relay itself reports the wait for kube-proxy. Its later loss has no deadline, and would stop every rollout.
+        # Skip both kube-proxy reasons. The relay reports the startup wait for kube-proxy itself. A later loss of
+        # kube-proxy's rules has no timeout, so failing readiness for it would block every rollout.
         if state.wait is not None and state.wait.reason in (SERVICE_PROXY, POD_NETWORK):
             yield NotReady(Unready(state.wait.reason))
-        # ARP, NDP, and then the relay.
+        # The announcers are checked in order: ARP, NDP, and then the relay.
         yield from (each.why_not_ready() for each in state.announcers if isinstance(each, ReadinessCheck))
         if held_back:
             yield NotReady(Unready.RELAY)
-        # Last, because it passes for good once it is met.
+        # The BGP startup check comes last, because once it has passed it never fails again.
         if startup is not None:
             yield startup.why_not_ready()
 

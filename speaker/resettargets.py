@@ -12,7 +12,7 @@ from cluster.markedpods import MarkedNode
 from cluster.objects import ConfigMap, EndpointSlice
 
 MAX_API_SERVERS: Final = 256
-"""Addresses and ports. Real clusters have a few."""
+"""The maximum number of API server endpoints (address and port) that are tracked. Real clusters have a few."""
 
 
 def api_servers(slices: Iterable[EndpointSlice]) -> frozenset[tuple[str, int]]:
@@ -29,7 +29,10 @@ def api_servers(slices: Iterable[EndpointSlice]) -> frozenset[tuple[str, int]]:
 
 
 def marked_nodes(published: Iterable[ConfigMap]) -> tuple[dict[str, MarkedNode], list[str]]:
-    """What the reporter has published for each node, and a line for each invalid key. Such a node has no marked Pod."""
+    """Parse the reporter's ConfigMap into each node's marked Pods, and an error message for each invalid entry.
+
+    A node with an invalid entry is treated as having no marked Pods.
+    """
     nodes, errors = {}, []
     for config_map in published:
         for node, text in (config_map.data or {}).items():

@@ -55,14 +55,14 @@ class RingEventHandler:
         self.ring: Final = ring
         self.leaving = False
         self.eligible: dict[str, frozenset[Network]] = {}
-        """The members that may own addresses, each with the prefixes that it has lost."""
+        """The ring members that may own addresses, each with the prefixes in which it may not."""
         self._options = options
         self._state = state
         self._write = write
         self._flag = Order(options.order) if options.order else None
         self._stale = True
         self._synced_with: Ring | None = None
-        """The ring whose members were last read in full. A speaker that leaves and joins again has a new one."""
+        """The `Ring` instance whose member list was last read in full. Leaving and rejoining creates a new instance."""
         self._speakers = SpeakerIndex(ring=ring is not None)
         self._speaker_nodes: frozenset[str] | None = None
         self._warned: set[str] = set()
@@ -109,7 +109,7 @@ class RingEventHandler:
         for name, lost in self.eligible.items():
             if name != self._state.node:
                 self._state.journal.eligibility(name, time.monotonic(), full=not lost)
-        # The ring may still show this speaker's previous metadata.
+        # Use the local copy of this speaker's metadata, because the ring's member list may still have the old one.
         self._set_lost(self._state.node, lost_by(self.ring.said))
         for listener in self._state.listeners():
             listener.set_members(members.values())
@@ -120,7 +120,8 @@ class RingEventHandler:
         match event:
             case Refuted():
                 self._state.refutations += 1
-                # Every restart causes one, since others still know the previous incarnation.
+                # Every restart causes a refutation, since peers remember the previous incarnation. That needs no
+                # warning.
                 level = log.info if event.earlier_life else log.warning
                 level("refuted", incarnation=event.incarnation, by=event.accuser)
                 if not event.earlier_life:
@@ -129,7 +130,7 @@ class RingEventHandler:
             case PeerRejected():
                 self._rejected(event)
             case MemberDoubtful():
-                # One lost packet causes a doubt, so doubts are counted but not logged.
+                # A missed heartbeat is counted but not logged, because one lost packet is enough to cause it.
                 if event.heard_at is not None:
                     self._state.journal.heard(event.view.name, event.heard_at, event.delays)
                 for prober in self._state.probers():
@@ -159,7 +160,7 @@ class RingEventHandler:
             self._state.decider.set_member(event.view.name, self.eligible.get(event.view.name), name)
 
     def _set_lost(self, name: str, lost: frozenset[Network] | None) -> None:
-        """Store the prefixes that a member has lost. None: it may own no address."""
+        """Store the prefixes in which a member may own no address. None means that it may own no address at all."""
         self._state.journal.eligibility(name, time.monotonic(), full=lost is not None and not lost)
         if lost is None:
             self.eligible.pop(name, None)
@@ -178,7 +179,7 @@ class RingEventHandler:
             complaints.count(peer, times)
             if self.ring is None or not self.ring.table.present.names(peer):
                 self._state.reach.another_secret(peer, time.monotonic())
-            # During a key rotation one line for each speaker is enough; /status keeps listing it.
+            # Use the hourly rate limit, so that a key rotation logs each peer once. /status keeps listing the peer.
             complaints = self._secrets
         left_out = complaints.tell(peer, str(event.reason), times, time.monotonic())
         if left_out is not None:
@@ -186,7 +187,11 @@ class RingEventHandler:
             self._write(rejected_line(event, node, key_size=self._options.ring.key_size, left_out=left_out))
 
     def tick(self, now: float) -> None:
-        """Keep the report on the relay and the journal current. Send reminders and log the unreachable speakers when due."""
+        """Do the ring's periodic work.
+
+        Advertise this node's relay state and blocked addresses, and update the journal. When due, repeat the
+        gratuitous ARP after a partition, and log the unreachable speakers.
+        """
         self._report_relay(now)
         self._yield_blocked(now)
         self._end_doubts()
@@ -215,7 +220,7 @@ class RingEventHandler:
     def _remind(self, now: float) -> None:
         if self.leaving or self._reminders.due_at is None or now < self._reminders.due_at:
             return
-        # Kubernetes may have noticed a death meanwhile.
+        # Recheck which speakers are missing: Kubernetes may have marked their nodes as unreachable meanwhile.
         self._note_missing(now)
         if self._reminders.take(now):
             for advertiser in self._state.advertisers():
@@ -230,20 +235,21 @@ class RingEventHandler:
         journal = self._state.journal
         if self.ring is None or not (ended := journal.doubted().difference(self.ring.doubts())):
             return
-        # A verdict ends a doubt too, and its event may still be on the way.
+        # A member also leaves the missed-heartbeat list when it is declared dead. So record a recovery only after all
+        # of the ring's events have been read.
         for name in ended if self.ring.caught_up else ():
             if name in self.ring.table.present.values:
                 journal.recovered(name)
 
-    # Reports on the relay
+    # Advertising this node's relay state to the ring
 
     def set_proven(self, addresses: frozenset[bytes], now: float) -> None:
-        """This node relays to the neighbours with these packed addresses."""
+        """Set the packed addresses of the neighbours to which relaying is verified, and update the ring's metadata."""
         self._reporter.proven = addresses
         self._report_relay(now)
 
     def set_kube_proxy(self, versions: frozenset[int]) -> None:
-        """This node has kube-proxy's rules for these IP versions."""
+        """Advertise to the ring the IP versions for which this node has kube-proxy's rules."""
         if self.ring is not None and not self.leaving:
             self.ring.set_kube_proxy(versions)
 
@@ -257,7 +263,7 @@ class RingEventHandler:
             self.ring.set_relay(report.versions, report.unproven)
             decider.set_relay_reports(self._reports, [node])
 
-    # The compatibility mode
+    # The compatibility mode: election rules that all speakers in the ring support
 
     def pods_changed(self) -> None:
         """A speaker Pod was added, changed or deleted."""

@@ -15,8 +15,10 @@ from speaker.journal.journal import Arrival
 from speaker.state import SpeakerState
 
 MOVED_S: Final = 2.0
-"""A node in maintenance reports its addresses once they have been stable for this long.
-With a lower value, it may report while they are still moving."""
+"""How long the addresses of a node in maintenance must be stable before it posts an Event about them.
+
+With a lower value, the Event may be posted while they are still moving.
+"""
 
 
 class ServiceEvents:
@@ -33,7 +35,10 @@ class ServiceEvents:
         self._maintenance: Debouncer[str] = Debouncer(settled_s=MOVED_S, again_s=0.0)
 
     def announced(self, service: str, protocol: str = "", arrival: Arrival | None = None) -> None:
-        """An address of the service is announced here. MetalLB names the protocol since it has resources."""
+        """Post the Event `nodeAssigned`, which says that this node announces an address of the Service.
+
+        Pass `protocol` only with CRD configuration, because MetalLB's ConfigMap versions omit it from the message.
+        """
         how = f' with protocol "{protocol}"' if protocol else ""
         if arrival is not None and arrival.previous is not None:
             before = f'taken over from "{arrival.previous}"' if arrival.previous != self._node else "resumed"
@@ -41,7 +46,7 @@ class ServiceEvents:
         self.record(service, "Normal", "nodeAssigned", f'announcing from node "{self._node}"{how}')
 
     def announced_by(self, service: str, protocol: str, nodes: int) -> None:
-        """Report that this many nodes announce an address of the Service."""
+        """Post the Event `nodeAssigned` with the number of nodes that announce an address of the Service."""
         count = "1 node" if nodes == 1 else f"{nodes} nodes"
         self.record(service, "Normal", "nodeAssigned", f"announcing by {protocol.upper()} from {count}")
 
@@ -87,7 +92,7 @@ class ServiceEvents:
         )
 
     look = tick
-    """The former name."""
+    """An alias of `tick`, kept for backward compatibility."""
 
     def record(self, service: str, kind: str, reason: str, message: str) -> bool:
         """Record an Event on a Service; False where it will not be posted."""
@@ -97,7 +102,7 @@ class ServiceEvents:
         return self.recorder.event(reference("Service", known.metadata), kind, reason, message)
 
     def record_on_node(self, kind: str, reason: str, message: str) -> bool:
-        """The same on this speaker's Node."""
-        # By this uid `kubectl describe node` finds Events, and kubelets write theirs.
+        """Record an Event on this speaker's Node. Return False if it will not be posted."""
+        # Use the node's name as the uid, as kubelets do, so that `kubectl describe node` finds the Event.
         about = ObjectReference("Node", self._node, uid=self._node)
         return self.recorder is not None and self.recorder.event(about, kind, reason, message)

@@ -9,13 +9,17 @@ from speaker.announcer import Announcer, Output, Prerequisite, is_blocked
 from speaker.decide.changes import Decisions
 
 MAX_WAIT_S: Final = 5.0
-"""The longest delay of the first announcement while no Prerequisite is blocked. Former owners answer meanwhile."""
+"""How long the first announcement waits at most for the relay's setup. The previous owners answer meanwhile.
+
+The timer restarts while a `Prerequisite` waits for an external component, such as kube-proxy.
+"""
 
 
 class StartGate:
-    """Prerequisites get every batch at once. The other announcers get them, in order, while the gate is open.
+    """Queues batches of decisions until every `Prerequisite` announcer is ready, and then delivers them in order.
 
-    It can close again, because a speaker without a configuration is prepared only until it gets one.
+    The prerequisites themselves get every batch at once. The gate can close again: without a configuration there is
+    nothing to prepare, but there may be once it arrives.
     """
 
     def __init__(self) -> None:
@@ -25,7 +29,7 @@ class StartGate:
 
     @property
     def holds_back(self) -> bool:
-        """Whether batches are waiting."""
+        """Whether batches of decisions are queued, waiting for a `Prerequisite` to become ready."""
         return bool(self._held)
 
     def decided(self, announcers: Sequence[Announcer], decisions: Decisions) -> list[Output]:
@@ -36,7 +40,10 @@ class StartGate:
         return [output for each in takers for output in each.decided(decisions)]
 
     def try_open(self, announcers: Sequence[Announcer], now: float) -> list[Output]:
-        """Open the gate if nothing is missing, and for good if the wait is over. Returns the held batches' outputs."""
+        """Deliver the queued batches if all prerequisites are ready or the wait has timed out. Return the outputs.
+
+        After a timeout, the gate stays open permanently.
+        """
         if not self._held:
             return []
         if self._until is None or is_blocked(announcers):

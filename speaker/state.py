@@ -83,10 +83,11 @@ class LastEvent(NamedTuple):
 
 @dataclass(slots=True, kw_only=True)
 class SpeakerState:
-    """Times are monotonic seconds; `wall` turns them into RFC 3339.
+    """The state that a speaker's main loop shares with /status, the metrics and the health checks.
 
-    `awaited` names the kinds that the speaker needs, and `synced` those whose first list is complete. `members`,
-    `watchers`, `doubts`, `node_gone` and `ring_queue` are the ring's methods.
+    Times are monotonic seconds, and `wall` formats them as RFC 3339. `awaited` names the Kubernetes resource kinds
+    that the speaker needs, and `synced` those whose initial list is complete. `members`, `watchers`, `doubts`,
+    `node_gone` and `ring_queue` are bound methods of `RingKeeper`.
     """
 
     node: str
@@ -115,7 +116,7 @@ class SpeakerState:
     troubles: ApiTroubles = field(default_factory=ApiTroubles)
     gate: ConfigGate = field(default_factory=ConfigGate)
     partial_config: bool = False
-    """The Decider has only the valid part of a refused configuration."""
+    """Whether the Decider holds only the valid part of a rejected configuration."""
     fallback_active: bool = False
     config_source: str = "configmap"
     config_unused: str = ""
@@ -139,16 +140,19 @@ class SpeakerState:
         self.journal = Journal(self.decider, self.started)
 
     def looked(self) -> bool:
-        """Whether the first list of every kind is complete."""
+        """Whether the initial list of every required Kubernetes resource kind is complete."""
         return self.awaited <= self.synced
 
     @property
     def config_error(self) -> str | None:
-        """Why the written configuration is not active, or not all of it."""
+        """Why the cluster's configuration was rejected, wholly or in part. None if it was not."""
         return None if self.gate.refusal is None else self.gate.refusal.error
 
     def take_config(self, found: Config | Refusal) -> Config | None:
-        """What to apply, if anything. Without a last good configuration, the Decider gets the valid part of a refused one."""
+        """Check a newly read configuration. Return it if the caller should apply it, else None.
+
+        If it is rejected and there is no last good configuration, its valid part is passed directly to the Decider.
+        """
         self.on_config()
         loaded = self.decider.config is not None
         if (config := self.gate.take(found, self._conflict, loaded=loaded)) is not None:
@@ -159,7 +163,10 @@ class SpeakerState:
         return config
 
     def retry_config(self) -> Config | None:
-        """As `take_config`, for a configuration that waits. It is judged again only once its orphaned address is unused."""
+        """Recheck a configuration that was rejected because it has no pool for an address in use.
+
+        The check runs only once that address is unused or replaced. Return the configuration to apply, or None.
+        """
         config, refusal = self.gate.waiting, self.gate.refusal
         if config is None or refusal is None or (orphan := refusal.orphan) is None:
             return None
@@ -167,7 +174,10 @@ class SpeakerState:
         return None if used and not self.decider.replaced(orphan, config) else self.take_config(config)
 
     def _conflict(self, config: Config) -> Refusal | None:
-        """A ConfigMap needs a pool for each address in use. Other nodes' addresses count too, since this node may take them over."""
+        """Return a refusal if a ConfigMap configuration has no pool for an address in use, else None.
+
+        Other nodes' addresses count too, since this node may take them over.
+        """
         if config.source == "resources":
             return None
         orphan = self.decider.unpooled(config, {*self.on_wire(), *self.decider.in_use()})
@@ -201,19 +211,19 @@ class SpeakerState:
         return (self.fallback_active or not self.lacks_config()) and not is_blocked(self.announcers)
 
     def why_not_ready(self) -> str | None:
-        """What is missing, or None. The running speaker adds the reasons of its start and shutdown."""
+        """Return why the speaker is not ready, or None. `Speaker.ready` adds the startup and shutdown checks."""
         return sentence(first_reason(self))
 
     def advertisers(self) -> list[Advertiser]:
-        """The announcers that put addresses on the wire."""
+        """Return the announcers that advertise addresses by ARP, NDP or BGP."""
         return [each for each in self.announcers if isinstance(each, Advertiser)]
 
     def listeners(self) -> list[Listener]:
-        """The announcers that follow the members of the ring."""
+        """Return the announcers that must be notified of changes in the ring's membership."""
         return [each for each in self.announcers if isinstance(each, Listener)]
 
     def node_watchers(self) -> list[NodeWatcher]:
-        """The announcers that judge other nodes' health."""
+        """Return the announcers that run their own health checks of other nodes."""
         return [each for each in self.announcers if isinstance(each, NodeWatcher)]
 
     def probers(self) -> list[Prober]:
@@ -225,7 +235,7 @@ class SpeakerState:
         return {address for each in self.advertisers() for address in each.announced.addresses()}
 
     def why_not_healthy(self, now: float) -> str | None:
-        """None while the main loop runs."""
+        """Return an error message if the main loop has stalled, else None."""
         silent = now - self.last_turn
         return f"the decision loop has not turned for {silent:.1f} s" if silent > LOOP_DEAD_AFTER_S else None
 
@@ -289,7 +299,7 @@ class SpeakerState:
 
     def _member(self, view: MemberView) -> MemberStatus:
         meta = Meta.decode(view.meta)
-        # A waiting member's prefixes are no lost links.
+        # A member that waits for its service proxy or Pod network also lists prefixes in `lost`, but its links work.
         lost = meta.lost if meta is not None and view.state.present and not meta.waiting else None
         event, moment = self.last_events.get(view.name, ("", None))
         return MemberStatus(
@@ -310,17 +320,17 @@ class SpeakerState:
 
 
 class StatusPage:
-    """One answer of /status, built in steps between which the speaker goes on working.
+    """Builds one /status response incrementally, so that other tasks can run between the steps.
 
-    The parameter `service` adds a diagnosis, and limits the addresses to that Service's. `view` asks for a short form
-    instead, and wins over `service`.
+    The query parameter `service` adds a diagnosis, and limits the addresses to that Service's. `view` selects a short
+    form instead, and overrides `service`.
     """
 
     def __init__(self, state: SpeakerState, params: Mapping[str, str]) -> None:
         self._state = state
         self._view, self._key = _view_and_service(params)
         self.looked_up: Diagnosis | None = None
-        """For the Service that `unwatched_service` names."""
+        """The diagnosis of the requested Service, if it is not watched and had to be fetched from the API server."""
         self._past_limits: dict[str, tuple[str, ...]] = {}
         self._vips: list[VipStatus] = []
         self._routes: list[RouteStatus] = []
@@ -328,13 +338,13 @@ class StatusPage:
         self._node_sets: dict[frozenset[str], int] = {}
         self._unserved: list[ServiceDiagnosis] = []
         self._spread: dict[Hashable, tuple[SpreadStatus, Collection[str], list[str]]] = {}
-        """For addresses that are treated alike: the status, the nodes that should have a share, and the addresses."""
+        """Spread addresses grouped by equal status. Each value is (status, intended target nodes, addresses)."""
         self._spreader = next((each for each in state.announcers if isinstance(each, Spreader)), None)
         self._gaps = self._spreader.gaps() if self._spreader is not None else None
         self._unprotected: dict[UnprotectedStatus, list[str]] = {}
 
     def fill(self) -> Iterator[None]:
-        """Work through the addresses, and yield after each."""
+        """Collect the status of each address. Yield after each one, so that the caller can let other tasks run."""
         if self._view == TABLE:
             yield from self._table()
         yield from self._read_shares()
@@ -400,7 +410,10 @@ class StatusPage:
             yield
 
     def _spread_statuses(self, document: SpeakerStatus) -> Iterator[SpreadStatus]:
-        """The brief view leaves out the addresses that only BGP announces and nothing hinders: every node has those."""
+        """Yield the spreading status of each group of addresses.
+
+        The brief view omits BGP-only addresses that are spread without problems, because every node would list them.
+        """
         owned = {vip.address for vip in document.vips}
         for status, planned, addresses in self._spread.values():
             found = replace(status, addresses=tuple(addresses))
@@ -412,7 +425,7 @@ class StatusPage:
                 yield found
 
     def document(self, not_ready: NotReady | None, now: float) -> SpeakerStatus:
-        """The answer, after `fill`."""
+        """Return the complete /status document. Exhaust `fill` first."""
         state, decider = self._state, self._state.decider
         document = SpeakerStatus(
             node=state.node,
@@ -451,7 +464,7 @@ class StatusPage:
 
 
 def unwatched_service(state: SpeakerState, params: Mapping[str, str]) -> str | None:
-    """The Service that these parameters of /status ask for, if the speaker holds nothing of it."""
+    """Return the key of the Service that a /status query names, if the speaker has not cached it. Else None."""
     _, key = _view_and_service(params)
     return None if key in state.decider.services else key
 

@@ -15,14 +15,16 @@ from speaker.decide.diagnosis import Diagnosis
 from speaker.decide.queries import DecisionState
 
 BRIEF: Final = "brief"
-"""The view with only what no other speaker knows: the `vips` that this one owns or announces, and no `routes`. Of the
-other members it has only those that are not alive."""
+"""The view of /status that omits what other speakers can report too.
+
+It has only the `vips` that this speaker owns or announces, and no `routes`. It omits other members that are alive.
+"""
 TABLE: Final = "table"
-"""The brief view with all members, and a short row for each address and each unserved Service."""
+"""The view of /status that adds all members to BRIEF, and a row for each address and each unserved Service."""
 ESTABLISHED: Final = "established"
 """The `state` of a BGP session that carries routes."""
 RANKED: Final = 3
-"""The nodes that these views name in a ranking, or for a route."""
+"""The maximum number of nodes that the short views of /status list in a ranking or for a route."""
 
 
 class Unready(StrEnum):
@@ -55,10 +57,12 @@ class BfdFault(StrEnum):
 
 
 class MemberStatus(msgspec.Struct, frozen=True):
-    """One member as this speaker sees it; `self` is true for itself, `version` empty for other software.
+    """One ring member, as seen by this speaker.
 
-    `rtt_ms` is the round trip of the last probe from here, null before the first; `watchers` ask it ten times a second
-    (docs/internals/ring.md); `last_event` as in the log lines, empty where none was seen; `lost` are the prefixes whose segments it has lost.
+    `self` is true for this speaker. `version` is empty for software other than vipring. `rtt_ms` is the round-trip
+    time of this speaker's last probe, or null before the first. `watchers` are the peers that monitor the member with
+    heartbeats (docs/internals/ring.md). `last_event` is named as in the log, or empty. `lost` are the prefixes to
+    which the member has no working link.
     """
 
     name: str
@@ -77,7 +81,7 @@ class MemberStatus(msgspec.Struct, frozen=True):
 
 
 class OutsiderStatus(msgspec.Struct, frozen=True):
-    """A speaker pod that runs, and that this speaker cannot talk to: `problem` says why, `since` since when."""
+    """A running speaker Pod that this speaker cannot reach. `problem` is the cause, and `since` its start time."""
 
     node: str
     address: str
@@ -86,18 +90,18 @@ class OutsiderStatus(msgspec.Struct, frozen=True):
 
 
 class DoubtStatus(msgspec.Struct, frozen=True):
-    """A member that this speaker watches, and that has missed its heartbeats since `since`."""
+    """A member that this speaker monitors, and that has been missing heartbeats since the time `since`."""
 
     node: str
     since: str
 
 
 class RingStatus(msgspec.Struct, frozen=True):
-    """The ring. `enabled` is false where the flags of the ring are not all given.
+    """The ring's section of /status.
 
-    `outsiders` are the speakers that cannot be reached or hold another secret; `order` is that of the election (--order), and
-    `order_reason` who asks for it. `alive` counts the members that are alive. `missing` are the nodes that have a speaker's
-    Pod and are no live members.
+    `enabled` is false unless all required ring flags are set. `outsiders` are the speakers that are unreachable or use
+    a different secret. `order` is the election algorithm (--order), and `order_reason` why it was chosen. `alive`
+    counts the live members. `missing` are the nodes that have a speaker Pod but are not live members.
     """
 
     encrypted: bool
@@ -110,16 +114,17 @@ class RingStatus(msgspec.Struct, frozen=True):
     missing: tuple[str, ...] = ()
     doubts: tuple[DoubtStatus, ...] = ()
     without_echoes: tuple[str, ...] = ()
-    """The watched members that get only signed heartbeats, because ICMP echoes are lost or cannot be sent."""
+    """The monitored members that get only signed heartbeats, because ICMP echoes are lost or cannot be sent."""
     loss_percent: dict[str, int] = {}
-    """The watched members whose signed heartbeats often get lost, each with the share of the last 30 s."""
+    """The percentage of signed heartbeats lost in the last 30 s, for each monitored member with frequent loss."""
 
 
 class ClaimStatus(msgspec.Struct, frozen=True):
-    """Where this speaker's claim for an address stands: `state` and `reason` as in docs/internals/claims.md, `holder` is the member
-    that answers for it or is to take it over, empty for none.
+    """This speaker's ownership state (claim) for a layer 2 address.
 
-    `since` is when the claim came into this state, `mac` who answered where it is conflicted, else empty.
+    docs/internals/claims.md defines `state` and `reason`. `holder` is the member that answers for the address or is to
+    take it over, or empty. `since` is when the state began. `mac` is the other host's MAC during an address conflict,
+    else empty.
     """
 
     state: str
@@ -130,11 +135,11 @@ class ClaimStatus(msgspec.Struct, frozen=True):
 
 
 class VipStatus(msgspec.Struct, frozen=True):
-    """One address: who should own it, best candidates first, why the other nodes are none, and this speaker's own claim,
-    null where it has none.
+    """The election result for one layer 2 address, and this speaker's part in announcing it.
 
-    `owner` is what was elected, since `since`; whether this speaker answers for the address, `announcing` says, which is
-    never true while its claim does not allow it.
+    `owner` is the elected node, and `since` the time of its election. `ranking` lists the candidates, best first, and
+    `excluded` says why each other node is not one. `claim` is this speaker's ownership state, or null. `announcing`:
+    this speaker answers for the address, which is never true while the claim forbids it.
     """
 
     address: str
@@ -149,7 +154,7 @@ class VipStatus(msgspec.Struct, frozen=True):
 
 
 class PeerRoute(msgspec.Struct, frozen=True):
-    """How one router is told of one prefix. `next_hop` is null where it is not, and `why` says why."""
+    """One prefix as advertised to one BGP peer. If it is not advertised, `next_hop` is null and `why` explains."""
 
     peer: str
     prefix: str
@@ -173,10 +178,11 @@ class RouteStatus(msgspec.Struct, frozen=True):
 
 
 class AddressStatus(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One address in the view `table`. `elected`: one node announces it on layer 2, namely `owner`, since `since`.
+    """One address in the `table` view of /status.
 
-    `routed`: it is advertised by BGP. `node_count` nodes have a peer for it, and `nodes` are the first few of them.
-    If there are more, `node_set` is the place of all of them in the document's `node_sets`.
+    `elected`: it is a layer 2 address, which `owner` has owned since `since`. `routed`: it is advertised by BGP.
+    `node_count` nodes advertise it to a peer, and `nodes` are the first few of them. If there are more, `node_set` is
+    the index of the full list in the document's `node_sets`.
     """
 
     address: str
@@ -192,10 +198,11 @@ class AddressStatus(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class PeerStatus(msgspec.Struct, frozen=True):
-    """One router, and this speaker's session with it: `state` as in RFC 4271, `error` why the last session or attempt ended.
+    """This speaker's BGP session with one router.
 
-    `routes` is how many prefixes the router was told, `untold` how many it cannot take. `local` is this node's address in the
-    session, empty without one. `bfd` is the state of the BFD session, empty where none is configured.
+    `state` is as in RFC 4271, and `error` says why the last session or attempt ended. `routes` counts the advertised
+    prefixes, and `untold` those that the router cannot accept. `local` is this node's address in the session, or
+    empty. `bfd` is the BFD session's state, or empty if none is configured.
     """
 
     peer: str
@@ -209,16 +216,16 @@ class PeerStatus(msgspec.Struct, frozen=True):
     untold: int = 0
     bfd: str = ""
     router: str = ""
-    """`peer` without the source address that tells a node's sessions with one router apart."""
+    """The router's name: `peer` without the source address, which distinguishes several sessions with one router."""
     bfd_fault: str = ""
-    """A `BfdFault`, or empty."""
+    """The `BfdFault` code if BFD is the cause of the session's `error`, else empty."""
 
 
 class ServiceDiagnosis(msgspec.Struct, frozen=True):
-    """How far one service has come; only in answers to `/status?service=ns/name`.
+    """Why a Service is or is not announced, as returned by `/status?service=ns/name` and in `unserved`.
 
-    `notes` are sentences on what is unusual, whether it is announced or not. `missing_family` is IPv4 or IPv6 where it has one
-    address and is to have one of each family.
+    `notes` describe anything unusual, even for an announced Service. `missing_family` is IPv4 or IPv6 if a dual-stack
+    Service has an address of only the other family.
     """
 
     service: str
@@ -233,9 +240,10 @@ class ServiceDiagnosis(msgspec.Struct, frozen=True):
 
 
 class ConfigStatus(msgspec.Struct, frozen=True):
-    """The configuration. `stale`: what is written is not what is in force; `error` says why.
+    """The configuration's section of /status.
 
-    `source` is configmap or resources, and `unused` a sentence on the other one where the cluster has both.
+    `stale`: the cluster's latest configuration is not the active one, and `error` says why. `source` is `configmap` or
+    `resources`. If the cluster has both, `unused` is a message about the ignored one.
     """
 
     loaded: bool
@@ -245,22 +253,23 @@ class ConfigStatus(msgspec.Struct, frozen=True):
     source: str = "configmap"
     unused: str = ""
     bgp_only: bool = False
-    """Only BGP objects are invalid, and all else is applied."""
+    """Whether the configuration error affects only BGP objects, so that everything else is active."""
     missing: bool | None = None
-    """The error only says that there is no configuration. Null before 0.3.0."""
+    """Whether `error` only means that no configuration exists. Null from speakers before 0.3.0."""
 
 
 class ApiStatus(msgspec.Struct, frozen=True):
-    """Whether the API server answers; everything goes on from the last state when it does not."""
+    """Whether the API server is reachable. While it is not, the speaker works from the last known state."""
 
     connected: bool
     error: str | None = None
 
 
 class SegmentStatus(msgspec.Struct, frozen=True, omit_defaults=True):
-    """An interface of a responder, with the node's `addresses` of that IP version, each with its prefix length.
+    """An interface on which a responder answers ARP or NDP.
 
-    `heard` are the lowest few addresses from which other speakers send there.
+    `addresses` are the node's addresses of the responder's IP version, in CIDR notation. `heard` are the lowest few
+    source addresses of other speakers seen on the interface.
     """
 
     interface: str
@@ -269,9 +278,9 @@ class SegmentStatus(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class BlockedStatus(msgspec.Struct, frozen=True):
-    """An interface that cuts off the clients of these `addresses`. `reason` is down, lost, rpFilter or noReturnPath.
+    """An interface whose state keeps this node from serving the clients of `addresses`.
 
-    Unless it is `certain`, the clients may use another interface.
+    `reason` is down, lost, rpFilter or noReturnPath. If `certain` is false, the clients may use another interface.
     """
 
     interface: str
@@ -281,26 +290,32 @@ class BlockedStatus(msgspec.Struct, frozen=True):
 
 
 class ResponderStatus(msgspec.Struct, frozen=True):
-    """The process that answers ARP, or NDP; `pid` is 0 where there is none. `lease` is valid, expired, or none before the first table."""
+    """The status of the child process that answers ARP or NDP.
+
+    `pid` is 0 without a process. `lease` is the state of its watchdog timer: `valid`, `expired`, or `none` until it
+    gets its first addresses.
+    """
 
     pid: int = 0
     interfaces: tuple[str, ...] = ()
     lease: str = "none"
     networks: tuple[str, ...] = ()
-    """The subnets of its interfaces. Hosts there ask by ARP or NDP for their addresses, and use no router."""
+    """The subnets of the responder's interfaces. Hosts resolve addresses in them by ARP or NDP, without a router."""
     missing_interfaces: dict[str, tuple[str, ...]] = {}
-    """For each owned address whose L2Advertisements name none of `interfaces`, those that they name."""
+    """For each owned address with no usable interface, the interfaces that its L2Advertisements require."""
     kernel_answers: bool | None = None
     """The kernel answers ARP for the addresses on kube-ipvs0, as without strictARP. Null for NDP, and if unknown."""
     segments: tuple[SegmentStatus, ...] = ()
-    """One for each of `interfaces`. Empty before 0.4.0."""
+    """The addresses and neighbouring speakers of each of the responder's interfaces. Empty before 0.4.0."""
     blocked: tuple[BlockedStatus, ...] = ()
 
 
 class RelayNeighbourStatus(msgspec.Struct, frozen=True):
-    """A probed address of another Node. `state` is probing, proven, alive or silent. `interface` is empty behind a router.
+    """The relay's probe result for one address of another Node.
 
-    `watched`: the node is outside the ring, and its endpoints are avoided if it stops answering. Earlier releases do not say.
+    `state` is `probing`, `proven` (relaying works), `alive` (it replies, but relaying is unverified) or `silent`
+    (unreachable). `interface` is empty if the address is behind a router. `watched`: the node is outside the ring, and
+    its endpoints are avoided if it stops replying. It is null from earlier releases.
     """
 
     node: str
@@ -311,10 +326,11 @@ class RelayNeighbourStatus(msgspec.Struct, frozen=True):
 
 
 class RelayAddressStatus(msgspec.Struct, frozen=True):
-    """One address. `groups` has its relay group on each interface, `avoided` the node of each avoided endpoint.
+    """The relay's state for one Service address.
 
-    `shares` has, for each interface on which this node spreads the address, each node's fraction of new connections.
-    `not_spread` says why the relay does not spread a Service that asks for it.
+    `groups` has its relay group on each interface. `avoided` has the node of each endpoint that gets no new
+    connections. `shares` has each node's fraction of new connections, for each interface on which this node spreads
+    the address. `not_spread` says why spreading is requested but inactive.
     """
 
     address: str
@@ -323,11 +339,14 @@ class RelayAddressStatus(msgspec.Struct, frozen=True):
     shares: dict[str, dict[str, float]] = {}
     not_spread: str = ""
     by_way_of: dict[str, str] = {}
-    """For each second network in `groups`, the interface that carries its relayed packets."""
+    """Maps each secondary network's interface in `groups` to the interface over which its packets are relayed."""
 
 
 class RelayPart(StrEnum):
-    """What the relay does. docs/relay.md describes the parts."""
+    """The relay's features: connection relaying (SECOND_CHANCE), Pod avoidance (SECOND_CHOICE) and spreading.
+
+    docs/relay.md describes them.
+    """
 
     SECOND_CHANCE = "secondChance"
     SECOND_CHOICE = "secondChoice"
@@ -335,7 +354,7 @@ class RelayPart(StrEnum):
 
 
 class RelayPartStatus(msgspec.Struct, frozen=True):
-    """Whether a `RelayPart` works. If not, `reason` says why, and `reason_code` is its `Reason`."""
+    """Whether one feature of the relay works. If not, `reason` has the message and `reason_code` its code."""
 
     on: bool
     reason: str = ""
@@ -343,7 +362,10 @@ class RelayPartStatus(msgspec.Struct, frozen=True):
 
 
 class ClientListStatus(msgspec.Struct, frozen=True):
-    """One list of other nodes' clients, for an IP `version`. It is `full` also if it has refused a client that may still be there."""
+    """The usage of one list in which this node records other nodes' clients, to reset them after a node failure.
+
+    `version` is the IP version. `full` is also true if the list has rejected a client that may still be connected.
+    """
 
     namespaces: tuple[str, ...]
     version: int
@@ -353,7 +375,10 @@ class ClientListStatus(msgspec.Struct, frozen=True):
 
 
 class BudgetReason(StrEnum):
-    """Why a node's client lists share a small budget. In both cases kube-proxy runs in nftables mode."""
+    """Why the nftables sets that record other nodes' clients are limited to a small total size.
+
+    Both reasons apply only if kube-proxy runs in nftables mode.
+    """
 
     SLOW_VERSION = "KubeProxyReadsLists"
     UNKNOWN_VERSION = "KubeProxyVersionUnknown"
@@ -374,39 +399,46 @@ class RelayStatus(msgspec.Struct, frozen=True):
     addresses: tuple[RelayAddressStatus, ...] = ()
     connections: int | None = None
     reason_code: str = ""
-    """The `Reason` (announcer/relay/messages.py) of `reason`."""
+    """The machine-readable code for `reason`: a `Reason` of announcer/relay/messages.py."""
     tee_versions: tuple[int, ...] = ()
     """The IP versions that are relayed with the xtables target TEE, because the kernel lacks nft_dup."""
     parts: dict[str, RelayPartStatus] = {}
-    """By `RelayPart`. Empty unless the state is `active`, and from earlier releases."""
+    """The status of each relay feature, keyed by `RelayPart`. Empty unless the relay is active.
+
+    Earlier releases do not report it.
+    """
     resets: RelayPartStatus | None = None
     """Whether connections to a dead node's API server and marked Pods are reset. Null without --reset-connections."""
     reset_limits: dict[str, str] = {}
     """Why some connections to a dead node get no reset, by `ResetLimit` (announcer/relay/messages.py)."""
     client_lists: tuple[ClientListStatus, ...] = ()
     client_list_budget: str = ""
-    """The `BudgetReason`. Empty if the lists have their full size."""
+    """Why the size of `client_lists` is limited, as a `BudgetReason`. Empty if they have their full size."""
     kube_proxy_version: str = ""
-    """Empty if it is unknown. It is read only in nftables mode."""
+    """The version of this node's kube-proxy, or empty if unknown. It is read only in nftables mode."""
 
 
 class Gap(StrEnum):
-    """Why a relay that runs cannot keep an address's connections."""
+    """Why a running relay cannot preserve an address's open connections when the address moves."""
 
     NO_GROUP = "noGroup"
-    """The interface that announces it is no known segment of clients, or no Node lists an address on any segment."""
+    """The address has no relay group.
+
+    Either its announcing interface is not on a known client segment, or no Node lists an address on any segment.
+    """
     NO_NEIGHBOUR = "noNeighbour"
-    """No other Node lists an address on the segment that would carry its packets."""
+    """No other Node lists an address on the segment over which packets would be relayed."""
     PROOFS_FAIL = "proofsFail"
-    """No neighbour there is proven, or the next owner is not, although they answer pings."""
+    """Relay probes fail to all neighbours on the segment, or to the next owner, although those nodes answer pings."""
     PATH_FILTERED = "pathFiltered"
-    """The interface is a second network, and some nodes drop its clients' packets on the nodes' own segment."""
+    """The address is on a secondary network, and some nodes drop its packets when relayed over the node network."""
 
 
 class UnprotectedStatus(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Addresses that this node announces on `interface`, and that have the same `Gap`. `nodes` fail its proofs.
+    """Addresses announced on `interface` whose connections the relay cannot protect, for one `reason` (a `Gap`).
 
-    Without `addresses`, it stands for all addresses of the IP version that this node announces by BGP.
+    `nodes` are the nodes to which relay probes fail. If `addresses` is empty, the entry covers all addresses of the IP
+    version that this node announces by BGP.
     """
 
     reason: str
@@ -415,14 +447,14 @@ class UnprotectedStatus(msgspec.Struct, frozen=True, omit_defaults=True):
     nodes: tuple[str, ...] = ()
     addresses: tuple[str, ...] = ()
     by_way_of: str = ""
-    """For PATH_FILTERED, the interface of the nodes' own segment."""
+    """The node network's interface over which packets are relayed. Set if `reason` is `Gap.PATH_FILTERED`."""
 
 
 class SpreadStatus(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Addresses that ask for spreading, and that this node treats alike. `announced`: it receives their packets.
+    """A group of addresses with spreading enabled that have the same status on this node.
 
-    `shares` and `not_spread` are those of `RelayAddressStatus`. `unreached` are the nodes of its segments that should
-    have a share, but fail its proofs.
+    `announced`: this node receives their packets. `shares` and `not_spread` are as in `RelayAddressStatus`.
+    `unreached` are the neighbour nodes that should get a share of the connections, but to which relay probes fail.
     """
 
     addresses: tuple[str, ...]
@@ -433,7 +465,7 @@ class SpreadStatus(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class WireStatus(NamedTuple):
-    """What an announcer does with one address; `claim` is that of layer 2."""
+    """Whether and where one announcer announces an address. `claim` is set only for layer 2, `routes` for BGP."""
 
     announcing: bool
     interfaces: tuple[str, ...] = ()
@@ -446,15 +478,22 @@ SERVICE_PROXY: Final = "serviceProxy"
 POD_NETWORK: Final = "podNetwork"
 KUBE_PROXY_LOST: Final = "kubeProxyLost"
 BOOT_WAIT_S: Final = 120
-"""The longest wait, from the first configuration. A node may never get a kube-proxy, and a NetworkPolicy may drop every probe.
-With a lower value, a node with a slow network plugin announces addresses that it cannot serve."""
+"""How long a freshly booted node waits at most for its service proxy and the Pod network.
+
+It counts from the first configuration. A limit is needed because a node may never get a kube-proxy, and a
+NetworkPolicy may drop every probe. With a lower value, a node with a slow network plugin announces addresses that it
+cannot serve.
+"""
 
 
 class WaitStatus(msgspec.Struct, frozen=True):
-    """What a speaker waits for after a boot: KUBE_PROXY, SERVICE_PROXY, or POD_NETWORK with the `nodes` whose Pods have not answered.
+    """What a speaker is waiting for before it attracts traffic.
 
-    `keeps_addresses`: it cannot tell the ring which layer 2 addresses it leaves to others, so it leaves none.
-    KUBE_PROXY_LOST can come at any time, and has no deadline. There, `keeps_addresses` means that no node can take over.
+    After a boot, `reason` is KUBE_PROXY, SERVICE_PROXY, or POD_NETWORK with the `nodes` whose Pods have not replied.
+    `keeps_addresses` then means that the speaker cannot advertise which layer 2 addresses to take over, so it keeps
+    all.
+
+    KUBE_PROXY_LOST can occur at any time, and has no timeout. `keeps_addresses` then means that no node can take over.
     """
 
     reason: str
@@ -463,14 +502,15 @@ class WaitStatus(msgspec.Struct, frozen=True):
 
 
 class SpeakerStatus(msgspec.Struct, frozen=True):
-    """The whole document. `maintenance`: the node is in maintenance, so it announces only what no other can.
+    """The top-level JSON document of a speaker's /status.
 
-    `vips` are the addresses for which one node is elected, `routes` those that every node announces that can. `responder` answers
-    ARP and `ndp` NDP, which a speaker of the first release did not. `not_ready` is the text of /readyz, and `now` the speaker's
-    clock. `last_move` is when it last saw an address come, go or change its owner.
+    `maintenance`: the node announces only what no other node can. `vips` are the layer 2 addresses, and `routes` the
+    BGP addresses. `responder` is the ARP responder, and `ndp` the NDP responder, which the first release lacks.
+    `not_ready` is the text of /readyz, and `now` the speaker's clock. `last_move` is when an address last appeared,
+    disappeared or changed its owner.
 
-    `view` is empty for the full document, else BRIEF or TABLE. Only `table` fills `addresses`, and
-    `unserved` with the Services that have a problem.
+    `view` is empty for the full document, else BRIEF or TABLE. Only TABLE fills `addresses`, and `unserved` with the
+    Services that have a problem.
     """
 
     node: str
@@ -500,16 +540,16 @@ class SpeakerStatus(msgspec.Struct, frozen=True):
     spread: tuple[SpreadStatus, ...] = ()
     wait: WaitStatus | None = None
     cordoned: bool = False
-    """Only its cordon puts the node into maintenance."""
+    """Whether the node is in maintenance only because it is cordoned."""
     not_ready_code: str = ""
-    """The `Unready` of `not_ready`."""
+    """The machine-readable code (an `Unready` value) for the message in `not_ready`."""
     unprotected: tuple[UnprotectedStatus, ...] = ()
     past_limits: dict[str, tuple[str, ...]] = {}
-    """In the view `table`: for each Service, every `Limit` that it is past."""
+    """The size limits (`Limit`) that each Service exceeds. Filled only in the `table` view."""
 
 
 def route_status(address: Address, decider: DecisionState, wires: Sequence[WireStatus]) -> RouteStatus | None:
-    """One address as it is announced everywhere, None for one that is not. `wires` as for `vip_status`."""
+    """Build an address's BGP status, or None if it has none. `wires` has each announcer's state for the address."""
     nodes = decider.everywhere(address)
     if not nodes:
         return None
@@ -530,7 +570,10 @@ def vip_status(
     wires: Sequence[WireStatus],
     wall: Callable[[float], str],
 ) -> VipStatus:
-    """One address. `wires` are what the announcers do with it; `wall` turns monotonic seconds into RFC 3339."""
+    """Build the status of a layer 2 address.
+
+    `wires` has each announcer's state for the address. `wall` turns monotonic seconds into RFC 3339.
+    """
     ranking = decider.ranking(address)
     return VipStatus(
         address=str(address),
@@ -546,7 +589,7 @@ def vip_status(
 
 
 def briefly(vip: VipStatus) -> VipStatus:
-    """An address without what grows with the number of nodes."""
+    """Shorten an address's status by truncating `ranking` and dropping `excluded`, which grow with the cluster."""
     return msgspec.structs.replace(vip, ranking=vip.ranking[:RANKED], excluded={})
 
 
@@ -557,9 +600,9 @@ def address_status(
     node_sets: dict[frozenset[str], int],
     wall: Callable[[float], str],
 ) -> AddressStatus:
-    """One row of the view `table`. It costs no hash, however many nodes there are. `known` as for `announcing`.
+    """Build one address's row of the `table` view, without computing any election hash.
 
-    `node_sets` collects the large sets of nodes, each with its place.
+    `known` caches the announcing nodes across calls. `node_sets` collects the large node sets, each with its index.
     """
     pool, elected, routed = (
         decider.pool_of(address),
@@ -584,7 +627,7 @@ def address_status(
 def with_neighbours(
     spread: SpreadStatus, planned: Collection[str], node: str, relay: RelayStatus
 ) -> SpreadStatus:
-    """Add what the relay's neighbours say about the `planned` nodes, which should have a share."""
+    """Return `spread` with the problems that the relay's probes found for the `planned` target nodes."""
     others = [each for each in relay.neighbours if each.node in planned and each.node != node]
     if not others:
         return spread
@@ -597,7 +640,7 @@ def with_neighbours(
 
 
 def service_diagnosis(diagnosis: Diagnosis) -> ServiceDiagnosis:
-    """The wire form of a diagnosis."""
+    """Convert a diagnosis to its JSON structure for /status."""
     return ServiceDiagnosis(
         service=diagnosis.service,
         problem=diagnosis.problem,
@@ -612,5 +655,5 @@ def service_diagnosis(diagnosis: Diagnosis) -> ServiceDiagnosis:
 
 
 def sorted_members(members: Sequence[MemberStatus]) -> tuple[MemberStatus, ...]:
-    """Members by name, the order in which people look for them."""
+    """Return the members sorted by name."""
     return tuple(sorted(members, key=lambda member: member.name))

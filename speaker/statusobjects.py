@@ -1,4 +1,4 @@
-"""Writes the speaker's status objects while the resources are active: ServiceL2Status, ServiceBGPStatus, ConfigurationState."""
+"""Writes ServiceL2Status, ServiceBGPStatus and ConfigurationState objects, if the configuration uses CRDs."""
 
 from __future__ import annotations
 
@@ -24,15 +24,21 @@ from speaker.decide.protocols import LAYER2
 from speaker.state import SpeakerState
 
 BATCH_S: Final = 0.5
-"""The longest time for which changes are gathered. Each batch reads all announcements."""
+"""The longest time for which changes are batched before a status write. Each batch scans all announcements."""
 OFFERS_A_TURN: Final = 200
 BGP_OBJECTS_PER_S: Final = 50
-"""Of all speakers together: each has one for every Service, and a router that reboots changes them all."""
+"""The cluster-wide rate limit for writes of ServiceBGPStatus objects.
+
+Each speaker has one object for every Service, and a router's reboot changes them all.
+"""
 _LABEL_LENGTH: Final = 63
 
 
 def layer2_report(decider: Decider, offer: Offer) -> dict[str, Report]:
-    """The object for the first address of a Service. Its name is the same on every node, so an heir replaces that of a dead owner."""
+    """Build a Service's ServiceL2Status, keyed by object name. Empty unless `offer` is for its first address.
+
+    The name is the same on every node, so that a successor overwrites a dead owner's object.
+    """
     if decider.announced_for(offer.service)[:1] != (offer.ip,):
         return {}
     namespace, _, name = offer.service.partition("/")
@@ -43,7 +49,7 @@ def layer2_report(decider: Decider, offer: Offer) -> dict[str, Report]:
 def bgp_report(
     decider: Decider, offer: Offer, peers_of: Callable[[Address], Iterable[str]]
 ) -> dict[str, Report]:
-    """The object for a Service that is advertised to at least one peer."""
+    """Build this node's ServiceBGPStatus for a Service, keyed by object name. Empty if no peer gets its routes."""
     namespace, _, name = offer.service.partition("/")
     peers = {peer for address in decider.announced_for(offer.service) for peer in peers_of(address)}
     return (
@@ -63,7 +69,7 @@ def _named(prefix: str, node: str, status: L2Status | BgpStatus) -> dict[str, Re
 
 
 def node_label(node: str) -> str:
-    """The name of a node as the value of a label, which is shorter than a name may be."""
+    """Return a node's name as a label value. A name over 63 characters is truncated, and gets a hash suffix."""
     return node if len(node) <= _LABEL_LENGTH else f"{node[:50]}-{digest(node, '').hex()[:12]}"
 
 
@@ -130,7 +136,7 @@ class StatusWriter:
         self._bgp.want(bgp)
 
     def _pod(self) -> ObjectMeta | None:
-        """This speaker's pod, where it is the only one on the node."""
+        """Return the metadata of this speaker's Pod, or None unless the node has exactly one non-failed speaker Pod."""
         pods = self._state.peers.pods_on(self._state.node)
         here = [pod.metadata for pod in pods if pod.status.phase != "Failed"]
         return here[0] if len(here) == 1 else None

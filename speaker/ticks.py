@@ -1,4 +1,7 @@
-"""When the main loop does its periodic work. An idle speaker does it rarely, and only renews its leases in between."""
+"""Schedules the main loop's periodic work (ticks).
+
+An idle speaker ticks rarely, and in between only renews the responders' watchdog timers.
+"""
 
 import asyncio
 import time
@@ -8,39 +11,49 @@ from typing import Final
 import anyio
 
 RENEW_S: Final = 0.3
-"""The interval at which the responders' leases are renewed, and that of a busy speaker's ticks.
-It must stay well below their LEASE_S, or one late renewal withdraws all addresses. A lower value costs CPU time at rest."""
+"""The interval at which the responders' watchdog timers are renewed, and at which a busy speaker ticks.
+
+It must stay well below their timeout, LEASE_S, or one late renewal withdraws all addresses. A lower value costs CPU
+time when idle.
+"""
 RENEW_MOVED_S: Final = 0.06
-"""How much later a renewal may come, to share a wake-up with the ring: just over half the heartbeat interval of 100 ms."""
+"""How long a watchdog renewal may be delayed so that it shares a process wake-up with a heartbeat.
+
+It is just over half the heartbeat interval of 100 ms.
+"""
 BUSY_S: Final = 16.0
-"""How long a speaker counts as busy after a change. Derived: it outlasts the longest wait for kube-proxy, LAG_S."""
+"""How long a speaker keeps ticking frequently after a change. It must exceed LAG_S, the wait for kube-proxy."""
 IDLE_TICK_S: Final = 1.5
-"""The interval of an idle speaker's ticks. Timers longer than BUSY_S end late by up to this time."""
+"""The interval of an idle speaker's periodic work. Timers longer than BUSY_S may fire late by this much."""
 
 
 class TickSchedule:
-    """Says whether a renewal needs a whole tick. Sans-IO; times are monotonic seconds."""
+    """Decides whether a timer wake-up must run all periodic work (a tick), or only renew the watchdog timers.
+
+    Sans-IO. Times are monotonic seconds.
+    """
 
     def __init__(self) -> None:
         self._busy_until = self._tick_at = float("-inf")
 
     def changed(self, now: float) -> None:
-        """Something has happened that may have started a timer, or the speaker waits for something."""
+        """Tick frequently for the next BUSY_S, because a timer may have started or the speaker is waiting."""
         self._busy_until = now + BUSY_S
 
     def passed(self, now: float, *, had_input: bool) -> None:
-        """The main loop has run. Any input is followed by one tick, which may notice a change."""
+        """Schedule the next tick after a loop iteration. After any input it is due at once, to detect changes."""
         self._tick_at = now if had_input else now + IDLE_TICK_S - RENEW_S / 2
 
     def is_due(self, now: float) -> bool:
-        """Whether the main loop must run for this renewal."""
+        """Whether the main loop must run its periodic work now, rather than only renew the watchdog timers."""
         return not self._busy_until <= now < self._tick_at
 
 
 class Ticker:
-    """The main loop sleeps here. Leases are renewed only while it does, so they still end when it hangs.
+    """Lets the main loop sleep between ticks, and renews the responders' watchdog timers meanwhile.
 
-    `tick_near` is as `SwimNode.tick_near`.
+    It renews them only during `sleep`, so they still expire if the loop hangs. `tick_near` aligns a wake-up with a
+    heartbeat (see `SwimNode.tick_near`).
     """
 
     def __init__(self, renew: Callable[[], None], tick_near: Callable[[float, float], float]) -> None:
@@ -51,7 +64,7 @@ class Ticker:
         self._alarm: asyncio.TimerHandle
 
     def renewed(self, now: float) -> None:
-        """Set the time of the next renewal."""
+        """Schedule the next renewal of the responders' watchdog timers."""
         self.renewal_at = self._tick_near(now + RENEW_S, RENEW_MOVED_S)
 
     async def sleep(self, wake: anyio.Event) -> None:

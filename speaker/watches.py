@@ -42,10 +42,11 @@ log = structlog.get_logger()
 
 
 class KubernetesWatches:
-    """Lists and watches every kind that a speaker needs. Of Services and their slices, that is only its own LoadBalancers.
+    """Lists and watches the Kubernetes resources that a speaker needs.
 
-    Changes go through `put` to the main loop, which alone changes the Decider. The loop sets `looked` when all first
-    lists are complete, and calls `on_pods` for each change of a speaker Pod.
+    It keeps only the LoadBalancer Services of the speaker's class, and their EndpointSlices. `put` queues each change
+    for the main loop, which alone changes the Decider. The loop sets the event `looked` when all initial lists are
+    complete, and calls `on_pods` for each change of a speaker Pod.
     """
 
     def __init__(
@@ -66,13 +67,13 @@ class KubernetesWatches:
         self._namespace = ""
         self._drill = Drill(options.node_name)
         self._may_list_slices = anyio.Event()
-        """Set once the Services and Nodes are listed: they decide what is held of a slice."""
+        """Set once the Services and Nodes are listed, because they determine which EndpointSlice data is kept."""
         self.lookup = ServiceLookup(options.lb_class)
         self.looked = anyio.Event()
         self.resources_came = anyio.Event()
 
     def watches(self, client: ApiClient) -> list[Callable[[], Coroutine[object, object, Never]]]:
-        """One task for each kind. Each runs until cancelled."""
+        """Return one coroutine function for each watched resource kind. Each runs until cancelled."""
         options = self._options
         namespace = self._namespace = options.namespace or client.namespace
         config = ConfigWatch(
@@ -133,9 +134,10 @@ class KubernetesWatches:
         return made
 
     def _reset_watches(self, client: ApiClient) -> list[Callable[[], Coroutine[object, object, Never]]]:
-        """The targets of resets. No announcement waits for these lists.
+        """Return the watches that connection resets need: API server endpoints, and the reporter's marked Pods.
 
-        The marks come just after a death, so their watch leaves a dead API server at once.
+        Announcements do not wait for their initial lists. Pods are marked just after a node dies, so that watch
+        reconnects immediately when an API server dies.
         """
         (resetter,) = (each for each in self._state.announcers if isinstance(each, ConnectionResetter))
         slices = Reflector(
@@ -155,7 +157,7 @@ class KubernetesWatches:
             backoff=Backoff(self._rng, cap_s=10.0, few_clients=True),
             on_trouble=partial(self._trouble, "markedpods"),
         )
-        # The other watches report an API server that cannot be reached.
+        # Ignore connection errors here, because the other watches already report an unreachable API server.
         urgent = Connections(client.separate, on_error=lambda _: None)
         resetter.on_api_server_dead(urgent.renew)
 
@@ -185,7 +187,10 @@ class KubernetesWatches:
         handle: Callable[[Upserted[T] | Deleted[T]], None],
         *also: Callable[[Change[T]], None],
     ) -> Callable[[Change[T]], None]:
-        """Passes a kind's changes to `also` at once, and to `handle` in the main loop. The speaker now awaits that kind's list."""
+        """Return the watch callback for a resource kind, and make startup wait for that kind's initial list.
+
+        The callback passes each change to `also` at once, and to `handle` in the main loop.
+        """
         self._state.awaited |= {kind}
 
         def changed(change: Change[T]) -> None:
@@ -257,7 +262,7 @@ class KubernetesWatches:
             self._on_pods()
 
     def take_reading(self, reading: Reading) -> None:
-        """Apply and log what the active source of configuration says."""
+        """Apply and log a configuration that was read from the ConfigMap or the CRDs."""
         state = self._state
         state.updates += reading.about is not None
         state.decider.configured_by = reading.about
@@ -265,7 +270,7 @@ class KubernetesWatches:
         self._grace.advertisements = reading.advertisements
         if reading.source == "resources" and reading.found != MISSING:
             self.resources_came.set()
-        # At the start the line on a missing configuration waits until all is read.
+        # At startup, a missing configuration is logged only after all initial lists are complete.
         if reading.found != MISSING or "configmaps" in state.synced:
             if (config := state.take_config(reading.found)) is not None:
                 self._accept(config)
@@ -277,7 +282,10 @@ class KubernetesWatches:
         self._synced("configmaps")
 
     def retry_config(self) -> None:
-        """Accept a refused configuration once its orphaned address is unused, and end grace periods. Called at every tick."""
+        """End the grace periods that are due, and retry a rejected configuration. Called at every tick.
+
+        A configuration that lacks a pool for an address is accepted once that address is no longer in use.
+        """
         self._follow_grace()
         if (config := self._state.retry_config()) is not None:
             self._accept(config)
@@ -311,7 +319,7 @@ class KubernetesWatches:
         log.warning("noConfig", **self._source(), **why)
 
     def _source(self) -> dict[str, str]:
-        """The field that names the ConfigMap in a log line, where there is or should be one."""
+        """Return the log field with the ConfigMap's name, or no field if the configuration comes from CRDs."""
         return {"configmap": self._options.config_name} if self._state.config_source == "configmap" else {}
 
 
