@@ -14,9 +14,10 @@ from election.order import Order
 
 
 class Answer(NamedTuple):
-    """Why a node does not announce, None where it does. `depends`: it may be another one as other nodes come or go.
+    """Whether one node announces an anycast (BGP) address.
 
-    `backup`: the node announces, but routers are to use its route only if they have no other.
+    `refusal` is the reason why it does not, or None if it does. `depends`: the result may change when other nodes join
+    or leave. `backup`: the node announces, but routers should use its route only if they have no other.
     """
 
     refusal: Reason | None
@@ -25,10 +26,11 @@ class Answer(NamedTuple):
 
 
 def announces(election: Election, service: ServiceView, address: Address) -> Callable[[str], Answer]:
-    """Tells of a node whether it announces an address for the sake of this Service. Its own speaker need not be in the ring.
+    """Return a function that decides whether a given node announces an anycast address for this Service.
 
-    A node in maintenance, and one whose endpoints are ending, announces only where nobody better can. A node without a
-    peer cannot. A cordon withdraws no route, because the other nodes' sessions may be down: it makes the route a backup.
+    The node's speaker need not be in the ring. A node in maintenance, or with only terminating endpoints, announces
+    only if no better node can. A node without a BGP peer does not displace one that has a peer. A cordon only makes
+    the route a backup, because the other nodes' sessions may be down.
     """
     return partial(_answer, election, service, election.homes.get(address), rule_of([service], Order.CURRENT))
 
@@ -36,7 +38,10 @@ def announces(election: Election, service: ServiceView, address: Address) -> Cal
 def announcing_nodes(
     election: Election, service: ServiceView, address: Address, among: AbstractSet[str]
 ) -> Iterator[str]:
-    """Those of these nodes that announce an address for this Service. Only the nodes that it admits are examined."""
+    """Yield the nodes in `among` that announce an anycast address for this Service.
+
+    Only the nodes that the Service's endpoints and advertisements allow are examined.
+    """
     rule, homes = rule_of([service], Order.CURRENT), election.homes.get(address)
     for node in among if rule.nodes is None else among & rule.nodes:
         if _answer(election, service, homes, rule, node).refusal is None:

@@ -10,17 +10,17 @@ from election.order import Order
 
 
 def usable(endpoint: EndpointView, order: Order) -> bool:
-    """Whether an endpoint counts: ready, or (Order.CURRENT) still serving while it terminates."""
+    """Whether the election counts an endpoint: it is ready or, under Order.CURRENT, terminating but serving."""
     return endpoint.ready or (order is Order.CURRENT and endpoint.serving)
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Rule:
-    """How the nodes of one address are ranked.
+    """The inputs for ranking the candidate nodes of one address.
 
-    `text` goes into the hash; `nodes` are the nodes admitted by the Services, None for all of them;
-    `weights` rank before the hash. `ending` are admitted nodes that rank after all others, since every endpoint there is about
-    to end.
+    `text` is hashed with each node's name. `nodes` are the nodes that the Services allow, or None for all. `weights`
+    take precedence over the hash. `ending` are the allowed nodes that rank last, because all their endpoints are
+    terminating.
     """
 
     text: str
@@ -30,16 +30,16 @@ class Rule:
 
 
 def rule_of(services: Sequence[ServiceView], order: Order, *, serving_alike: bool = False) -> Rule:
-    """The rule of an address used by `services` (not empty, sorted by key).
+    """Build the ranking rule for an address shared by `services`, which must be non-empty and sorted by key.
 
-    Key text and weights are those of the first Service; its admitted nodes are those of all together.
-    MetalLB hashes the first address of a Service for all of them, so a dual-stack Service has one owner.
+    The first Service provides the hash input and the weights. A node is allowed if any Service allows it. MetalLB
+    hashes a Service's first address for all its addresses, so a dual-stack Service has one owner.
 
-    `serving_alike`: an endpoint that still serves while it terminates counts like a ready one, as with MetalLB since 0.13.
-    Else a node that has no other ranks last.
+    With `serving_alike`, a terminating endpoint that still serves counts as ready, as in MetalLB since 0.13. Otherwise
+    a node with only terminating endpoints ranks last.
 
-    The two addresses of a dual-stack Service get different owners if the first one's owner cannot announce the
-    second, or if another Service shares one of them.
+    The two addresses of a dual-stack Service get different owners if the first one's owner cannot announce the second,
+    or if another Service shares one of them.
     """
     first = services[0]
     current = order is Order.CURRENT
@@ -51,7 +51,7 @@ def rule_of(services: Sequence[ServiceView], order: Order, *, serving_alike: boo
         serving = [endpoint for endpoint in service.endpoints if usable(endpoint, order)]
         allowed = service.scope.nodes if service.scope is not None else None
         if current and not service.local and serving:
-            # No copy: thousands of addresses have the same nodes.
+            # Reuse the node set instead of copying it, because thousands of addresses share it.
             if allowed is None or len(services) == 1:
                 return Rule(text, allowed, weights)
             nodes |= allowed
@@ -77,7 +77,11 @@ def differing_nodes(one: Rule, other: Rule) -> frozenset[str] | None:
 def address_refusal(
     node: str, homes: Collection[str] | None, rule: Rule, services: Iterable[ServiceView], order: Order
 ) -> Reason | None:
-    """Why a node may not announce one address: the reason closest to admission. `homes` are the Nodes whose own it is."""
+    """Return why a node may not announce an address, or None if it may.
+
+    If the Services give different reasons, the one that comes closest to allowing the node is returned. `homes` are
+    the Nodes that have the address as their own node IP.
+    """
     if homes and node not in homes:
         return Reason.ADDRESS_OF_ANOTHER_NODE
     if rule.nodes is None or node in rule.nodes:

@@ -1,4 +1,4 @@
-"""The incremental election: per address the winner and its rank, at a cost proportional to each change."""
+"""Elects the owner node of each address incrementally, at a cost proportional to each change."""
 
 from __future__ import annotations
 
@@ -14,17 +14,20 @@ from election.model import Address, Network, NodeView, Ranking, Reason, ServiceV
 from election.order import Order, digest, digests
 
 Rank: TypeAlias = tuple[int, int, bytes]
-"""Sort key of a candidate, lowest first: whether it is a makeshift, negated weight, digest."""
+"""A candidate node's sort key, lowest first: penalty (CORDON, MAINTENANCE, ENDING), negated weight, hash."""
 
 CORDON: Final = 1
 MAINTENANCE: Final = 2
 ENDING: Final = 4
-"""What makes a candidate a makeshift, added up: it announces only where nobody better can. A node whose endpoints end
-soon is the worst one. A cordoned node is the best, because a labelled one may be switched off without further notice."""
+"""CORDON, MAINTENANCE and ENDING are additive penalties: a node wins only if no candidate has a lower sum.
+
+A node with only terminating endpoints (ENDING) is the worst choice. A cordoned node is preferred to one with the
+maintenance label, which may be switched off without further notice.
+"""
 
 
 class _Entry:
-    """One address: the keys of its Services in order, their rule, and the winner's rank."""
+    """The election state of one address: its Services' sorted keys, the ranking rule, and the winner's rank."""
 
     __slots__ = ("best", "by_digest", "keys", "rule")
 
@@ -33,27 +36,28 @@ class _Entry:
         self.rule = rule
         self.best: Rank | None = None
         self.by_digest: Sequence[str] = ()
-        """With `Election.keeps_rankings`: the candidates of the last election, in the order of their digests."""
+        """The candidates of the last election, sorted by hash. Empty unless `Election.keeps_rankings` is set."""
 
 
 class Election:
-    """Decides for every address which node announces it.
+    """Elects the node that announces each address, by rendezvous hashing.
 
-    Rendezvous hashing: a node that leaves moves only the addresses it owned (re-ranked, one hash per
-    node each), a node that joins costs one hash per address that admits it. Every changing call returns
-    the addresses whose owner is different afterwards; an address without a candidate has owner None.
+    When a node leaves, only its addresses are re-elected, each at one hash per node. A node that joins costs one hash
+    per address that it may announce. Every mutating method returns the addresses whose owner changed. An address
+    without a candidate has the owner None.
 
-    An address of several Services follows the one whose key sorts first; the nodes admitted are those
-    of all of them together. The known nodes are those told by `set_node` and `set_members`. Until
-    `set_members` is called with names, every known node counts as running a speaker.
+    A shared address is ranked by the Service whose key sorts first, among the nodes that any of its Services allows.
+    Nodes become known through `set_node` and `set_members`. Until `set_members` is called with names, every known node
+    is assumed to run a speaker.
 
-    A node in maintenance ranks after the others, so that it keeps only what nobody else can announce. An address that
-    Nodes have as their own is announced by these alone. A node that has lost a segment announces no address of it.
+    A node in maintenance ranks after the others, so it keeps only the addresses that no other node can announce. A
+    Node's own IP is announced only by that Node. A node that has lost its link to a segment announces no address in
+    that segment.
     """
 
     def __init__(self, order: Order) -> None:
         self.keeps_rankings = False
-        """Spend memory so that `ranking` need not hash again. For callers that ask for the rankings of all addresses."""
+        """Whether to cache each address's hash order, which costs memory but speeds up `ranking` for all addresses."""
         self._order = order
         self._serving_alike = False
         self._heeds_maintenance = True
@@ -72,17 +76,19 @@ class Election:
 
     @property
     def order(self) -> Order:
-        """The generation whose key and candidate rule are in force."""
+        """The active election algorithm, which defines the hash input and the candidate nodes."""
         return self._order
 
     def set_dialect(
         self, order: Order, *, serving_alike: bool, maintenance: bool = True, by_segment: bool = True
     ) -> set[Address]:
-        """Elect by another order, and by another rule for endpoints (`rule_of`). `maintenance`: whether that of a node counts.
-        `by_segment`: whether a node that has lost a segment may announce the addresses of others.
+        """Change the election algorithm and its options. Return the addresses whose owner changed.
 
-        Which nodes are eligible counts at once, the rest for each Service from its next `set_service` or `renew`: it costs a
-        hash for each node and address.
+        `serving_alike`: terminating endpoints that still serve count as ready. `maintenance`: nodes in maintenance
+        rank lower. `by_segment`: a node that has lost one segment may still announce addresses in other segments.
+
+        Node eligibility and maintenance apply at once. The rest applies to each Service at its next `set_service` or
+        `renew`, because it costs one hash for each node and address.
         """
         self._order, self._serving_alike, self._by_segment = order, serving_alike, by_segment
         self._refresh(self._known() | self._eligible | set(self._owned))
@@ -93,7 +99,7 @@ class Election:
         return self._changed()
 
     def renew(self, key: str) -> set[Address]:
-        """Elect for the addresses of a Service by the dialect in force."""
+        """Re-elect a Service's addresses under the active election rules. Return those whose owner changed."""
         view = self._services.get(key)
         if view is not None:
             self._reindex(key, set(view.addresses), set(view.addresses))
@@ -126,7 +132,7 @@ class Election:
         return self._changed()
 
     def remove_node(self, name: str) -> set[Address]:
-        """Forget a Kubernetes node; under CURRENT a live speaker of that name is no candidate any more."""
+        """Remove a Kubernetes node. Under Order.CURRENT it stops being a candidate, even if its speaker is alive."""
         old = self._nodes.pop(name, None)
         self._spared.discard(name)
         self._settle_homes(name, old.addresses if old else frozenset(), frozenset())
@@ -146,7 +152,10 @@ class Election:
         return self._changed()
 
     def set_member(self, node: str, *, alive: bool) -> set[Address]:
-        """Add one node to those with a live speaker, or remove it. Unknown membership counts as empty."""
+        """Mark one node's speaker as alive or not. Return the addresses whose owner changed.
+
+        If the membership was unknown before, all other nodes now count as having no live speaker.
+        """
         if self._members is None:
             return self.set_members([node] if alive else [])
         (self._members.add if alive else self._members.discard)(node)
@@ -154,7 +163,7 @@ class Election:
         return self._changed()
 
     def set_lost(self, node: str, prefixes: AbstractSet[Network]) -> set[Address]:
-        """A node has lost the segments of these prefixes, and no others."""
+        """Replace the prefixes to which a node has no working link. Return the addresses whose owner changed."""
         before = self._lost.of(node)
         if prefixes == before:
             return set()
@@ -170,11 +179,11 @@ class Election:
         return self._changed()
 
     def lost(self, node: str) -> AbstractSet[Network]:
-        """The prefixes whose segments a node has lost."""
+        """Return the prefixes in which a node may own no address, for example because its link is down."""
         return self._lost.of(node)
 
     def others_serve(self, node: str, prefix: Network | None = None) -> bool:
-        """Whether another node than this one may announce addresses: those of a prefix, if one is given."""
+        """Whether any node except `node` may announce addresses, within `prefix` if that is given."""
         others = (other for other in self._eligible if other != node)
         return any(prefix is None or not self._lost.covers(other, prefix) for other in others)
 
@@ -184,7 +193,7 @@ class Election:
         return nodes is None or node in nodes
 
     def can_serve(self, address: Address, nodes: Iterable[str]) -> bool:
-        """Whether one of these nodes is a candidate for an address, with endpoints that are not about to end."""
+        """Whether one of `nodes` is a candidate for an address. Nodes with only terminating endpoints do not count."""
         ending = self._entries[address].rule.ending
         able = (node for node in nodes if node in self._eligible and node not in ending)
         return any(self.admits(address, node) and not self._lost.concerns(node, address) for node in able)
@@ -214,7 +223,7 @@ class Election:
         return MappingProxyType(self._owners)
 
     def services(self, address: Address) -> tuple[str, ...]:
-        """Keys of the Services that use `address`, the one it follows first; empty if unknown."""
+        """Return the sorted keys of the Services that use `address`. The first one determines the ranking."""
         entry = self._entries.get(address)
         return tuple(entry.keys) if entry else ()
 
@@ -224,30 +233,30 @@ class Election:
 
     @property
     def homes(self) -> Mapping[Address, AbstractSet[str]]:
-        """A live read-only view of the Nodes' own addresses, and who has each."""
+        """A live read-only mapping from each node IP to the names of the Nodes that have it."""
         return MappingProxyType(self._homes)
 
     @property
     def heeds_maintenance(self) -> bool:
-        """Whether it counts that a node is in maintenance."""
+        """Whether nodes in maintenance rank lower in the election."""
         return self._heeds_maintenance
 
     def node(self, name: str) -> NodeView | None:
-        """What was told of a Kubernetes node last."""
+        """Return the view last passed to `set_node` for this node, or None if the node is unknown."""
         return self._nodes.get(name)
 
     def barred(self, key: str, node: str) -> Reason | None:
-        """Why advertisements do not allow a node to announce a Service, None where they do."""
+        """Return why the advertisements forbid a node to announce a Service, or None if they allow it."""
         view = self._services.get(key)
         return view.scope.refusal(node) if view is not None and view.scope is not None else None
 
     def labelled(self, node: str) -> bool:
-        """Whether the node is to be in maintenance, and that may count or not."""
+        """Whether maintenance is requested for the node, even if the election currently ignores maintenance."""
         view = self._nodes.get(node)
         return view is not None and view.maintenance
 
     def in_maintenance(self, node: str) -> bool:
-        """Whether the node is in maintenance, and that counts."""
+        """Whether maintenance is requested for the node, and the election honours the request."""
         return node in self._spared
 
     def cordoned(self, node: str) -> bool:
@@ -255,7 +264,10 @@ class Election:
         return node in self._spared and self._nodes[node].cordoned
 
     def makeshift(self, node: str, ending: Container[str] = ()) -> int:
-        """CORDON or MAINTENANCE for a node in maintenance, plus ENDING if it is among `ending`; else 0."""
+        """Return a node's ranking penalty, which is 0 for an ordinary node.
+
+        It is CORDON or MAINTENANCE for a node in maintenance, plus ENDING if the node is in `ending`.
+        """
         rank = ENDING if node in ending else 0
         if node in self._spared:
             rank += CORDON if self._nodes[node].cordoned else MAINTENANCE
@@ -284,7 +296,7 @@ class Election:
         return Ranking(address, nodes[0] if nodes else None, tuple(nodes), excluded)
 
     def _refused_alike(self, address: Address, entry: _Entry, nodes: set[str]) -> Iterator[set[str]]:
-        """Nodes that are no candidates, in groups with the same `_refusal`. Most differ in nothing that it looks at."""
+        """Group non-candidate nodes that must have the same `_refusal`, so that it is computed once for each group."""
         services = [self._services[key] for key in entry.keys]
         scopes = [service.scope for service in services if service.scope is not None]
         single = (nodes - self._eligible).union(
@@ -305,8 +317,11 @@ class Election:
         return reason or Reason.SEGMENT_LOST
 
     def _known(self) -> set[str]:
-        """Every node there is: Kubernetes nodes, live members, and under V09 without a ring also the
-        nodes that endpoints name, since that rule then asks for nothing else."""
+        """Return the names of all Kubernetes nodes and live ring members.
+
+        Under Order.V09 without a ring, the nodes named by endpoints are included, because an endpoint is then the only
+        requirement for a candidate.
+        """
         known = set(self._nodes)
         if self._members is not None:
             known |= self._members
@@ -316,7 +331,7 @@ class Election:
         return known
 
     def _ineligible(self, node: str) -> Reason | None:
-        """Why a node is elected for no address, by the ring or by its Node; None for an eligible node."""
+        """Return why ring membership or the Node object bars a node from all addresses, or None if it is eligible."""
         view, members = self._nodes.get(node), self._members
         alive = (view is not None or self._order is Order.V09) if members is None else node in members
         if not alive:
@@ -335,7 +350,7 @@ class Election:
         return admitted - {node for node in admitted - self._eligible if self._ineligible(node)}
 
     def _by_preference(self, rule: Rule, nodes: Sequence[str]) -> Sequence[str]:
-        """Candidates that are in the order of their digests, best first."""
+        """Sort candidates by penalty and weight, best first. `nodes` must be sorted by hash, which breaks ties."""
         unusual = self._spared.union(rule.ending, rule.weights)
         if not unusual:
             return nodes
@@ -344,11 +359,11 @@ class Election:
         return sorted(nodes, key=ranks.__getitem__)
 
     def _preference(self, rule: Rule, node: str) -> tuple[int, int]:
-        """The part of a `Rank` that counts before the digest."""
+        """Return a node's penalty and negated weight: the fields of a `Rank` that take precedence over the hash."""
         return self.makeshift(node, rule.ending), -rule.weights.get(node, 0)
 
     def _rule(self, address: Address, keys: list[str]) -> Rule:
-        """The rule of an address used by these Services, here and now."""
+        """Build an address's ranking rule from the Services in `keys`. A node IP is restricted to its own Node."""
         rule = rule_of([self._services[key] for key in keys], self._order, serving_alike=self._serving_alike)
         homes = self._homes.get(address)
         if homes is None:
@@ -370,7 +385,7 @@ class Election:
                 del self._owners[address]
 
     def _settle(self, address: Address, keys: list[str]) -> None:
-        """Elect for an address that these Services use, unless its rule is as before."""
+        """Set the Services of an address, and re-elect its owner if the ranking rule has changed."""
         rule = self._rule(address, keys)
         entry = self._entries.get(address)
         if entry is None:
@@ -386,11 +401,12 @@ class Election:
         if owner is None or changed is None or owner in changed or self._ineligible(owner):
             self._elect(address, entry)
         else:
-            # The owner still ranks before every node that both rules treat alike.
+            # The owner still outranks every node that the rule change did not affect, so compare only the affected
+            # ones.
             self._elect(address, entry, among={owner, *changed})
 
     def _settle_homes(self, node: str, before: AbstractSet[Address], after: AbstractSet[Address]) -> None:
-        """A Node has other addresses of its own."""
+        """Update the index of node IPs after a Node's addresses have changed, and re-elect the affected addresses."""
         for address in before ^ after:
             homes = self._homes.setdefault(address, set())
             homes ^= {node}
@@ -400,7 +416,7 @@ class Election:
                 self._settle(address, self._entries[address].keys)
 
     def _refresh(self, nodes: set[str]) -> None:
-        """Work out anew which of `nodes` are eligible, and what follows for the addresses."""
+        """Recompute which of `nodes` are eligible, and re-elect the affected addresses."""
         gone = {node for node in nodes if self._ineligible(node) is not None}
         added = nodes - gone - self._eligible
         self._eligible -= gone
@@ -411,7 +427,7 @@ class Election:
             self._compete(node)
 
     def _rank_anew(self, node: str) -> None:
-        """Whether a node is in maintenance is another now: it ranks before others or after them."""
+        """Re-elect the affected addresses after a node's maintenance state has changed."""
         if self._heeds_maintenance and self.labelled(node):
             self._spared.add(node)
         else:
@@ -429,7 +445,7 @@ class Election:
         rule = entry.rule
         hashed = digests(self._candidates(address, rule, among), rule.text)
         entry.by_digest = _by_value(hashed) if self.keeps_rankings else ()
-        # Most nodes differ only in their digest, so only the first of those needs a whole rank.
+        # Among the nodes without a penalty or weight, only the lowest hash can win. Skip the full rank for the rest.
         finalists = hashed.keys() & self._spared.union(rule.ending, rule.weights)
         if ordinary := hashed.keys() - finalists if finalists else hashed:
             finalists.add(min(ordinary, key=hashed.__getitem__))
@@ -438,11 +454,11 @@ class Election:
         self._move(address, best)
 
     def _compete(self, node: str) -> None:
-        """Let a newly eligible node have the addresses for which it ranks first."""
+        """Make a node the owner of every address for which it outranks the current owner."""
         maintenance = self.makeshift(node)
         lost = self._lost.of(node)
         won = []
-        # Once for each address there is: nothing here looks one up, since the hash of an address costs as much as its rank.
+        # This loop covers every address. It avoids dict lookups, because `hash(address)` costs as much as a rank.
         for address, entry in self._entries.items():
             rule = entry.rule
             if rule.nodes is None or node in rule.nodes:
@@ -459,7 +475,7 @@ class Election:
             self._move(address, node)
 
     def _move(self, address: Address, owner: str | None) -> None:
-        """Note the owner of an address in both indexes."""
+        """Record an address's new owner in `_owners` and in the reverse index `_owned`."""
         before = self._owners[address]
         if before == owner:
             return

@@ -1,6 +1,6 @@
-"""Which nodes cannot announce which addresses, since they have lost the segments of these. Pure.
+"""Tracks which addresses each node cannot announce, because it has lost the link to their segment. Pure.
 
-If the prefixes of two segments overlap, a node that loses either segment owns no address that lies in both.
+If the prefixes of two segments overlap, a node that loses either segment owns no address in the overlap.
 """
 
 from __future__ import annotations
@@ -15,19 +15,21 @@ _NOBODY: Final = frozenset[str]()
 
 
 class LostSegments:
-    """The lost prefixes of each node. An address belongs to every prefix that holds it, and one that no lost prefix holds is not
-    concerned."""
+    """The prefixes to which each node has lost its link.
+
+    A node cannot announce an address inside any of its lost prefixes. Other addresses are unaffected.
+    """
 
     def __init__(self) -> None:
         self._prefixes: dict[str, AbstractSet[Network]] = {}
         self._nodes: dict[Network, set[str]] = {}
 
     def of(self, node: str) -> AbstractSet[Network]:
-        """The prefixes that a node has lost."""
+        """Return the prefixes to which a node has lost its link."""
         return self._prefixes.get(node, _NONE)
 
     def set(self, node: str, prefixes: AbstractSet[Network]) -> None:
-        """A node has lost these prefixes, and no others."""
+        """Replace the set of prefixes to which a node has lost its link."""
         for prefix in self.of(node) - prefixes:
             self._nodes[prefix].discard(node)
             if not self._nodes[prefix]:
@@ -41,7 +43,7 @@ class LostSegments:
 
     def nodes(self, address: Address) -> AbstractSet[str]:
         """The nodes that cannot announce an address."""
-        # Many nodes lose few segments: each prefix is compared once.
+        # Iterate over prefixes rather than nodes, because many nodes usually lose the same few segments.
         found = [nodes for prefix, nodes in self._nodes.items() if address in prefix]
         return found[0] if len(found) == 1 else _NOBODY.union(*found)
 
@@ -55,7 +57,7 @@ class LostSegments:
 
 
 def _within(prefix: Network, other: Network) -> bool:
-    """Whether one prefix lies in another, of any family."""
+    """Whether `prefix` is a subnet of `other`. False if their IP versions differ."""
     return (
         prefix.version == other.version
         and prefix.prefixlen >= other.prefixlen

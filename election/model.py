@@ -51,11 +51,12 @@ class ServiceView:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class NodeView:
-    """A Kubernetes node: condition NetworkUnavailable, and label
-    `node.kubernetes.io/exclude-from-external-load-balancers`.
+    """The properties of a Kubernetes node that the election reads.
 
-    `maintenance`: its addresses are to move to other nodes. `addresses` are its own, which no other node may announce.
-    `cordoned`: only its cordon puts it into maintenance.
+    `network_unavailable` is the condition NetworkUnavailable, and `excluded` the label
+    `node.kubernetes.io/exclude-from-external-load-balancers`. `maintenance`: the node's Service addresses should move
+    to other nodes. `addresses` are its node IPs, which no other node may announce. `cordoned`: it is in maintenance
+    only because it is cordoned.
     """
 
     name: str
@@ -67,12 +68,15 @@ class NodeView:
 
 
 class Reason(enum.StrEnum):
-    """Why a node does not announce an address: a code, which is MetalLB's where it has one, and the sentence of `explain`."""
+    """Why a node does not announce an address.
+
+    The value is a reason code, which matches MetalLB's if one exists. `sentence` is the text for `vipring explain`.
+    """
 
     sentence: str
 
     def __new__(cls, code: str, sentence: str) -> Self:
-        """A member without a sentence fails the import."""
+        """Create an enum member from its code and explanation. A missing explanation fails at import time."""
         member = str.__new__(cls, code)
         member._value_, member.sentence = code, sentence
         return member
@@ -104,7 +108,7 @@ class Reason(enum.StrEnum):
         "noMatchingAdvertisement",
         "no advertisement of the pool selects both this node and the Service",
     )
-    SHARED_WITH_SELECTOR = (  # Only speakers of an earlier release report it.
+    SHARED_WITH_SELECTOR = (  # Only speakers of earlier releases report this reason.
         "sharedIPWithServiceSelector",
         "the Service has allow-shared-ip, and an L2Advertisement with serviceSelectors selects it",
     )
@@ -115,9 +119,12 @@ class Reason(enum.StrEnum):
 
 
 def node_refusal(node: NodeView | None, order: Order, *, anycast: bool) -> Reason | None:
-    """Why a node may announce no address, on layer 2 or by BGP (`anycast`); None if it may. An unknown Node is None."""
+    """Return why a Node object bars its node from announcing any address, or None if it does not.
+
+    `anycast` selects the rules for BGP instead of layer 2. `node` is None for an unknown Node.
+    """
     if not anycast and order is Order.V09:
-        return None  # MetalLB v0.9 elects without reading Nodes, and all members of a ring must elect alike.
+        return None  # MetalLB v0.9 ignores Node objects, and all members must compute the same owner.
     if node is None:
         return Reason.NODE_UNKNOWN
     if node.network_unavailable:
@@ -129,14 +136,17 @@ def node_refusal(node: NodeView | None, order: Order, *, anycast: bool) -> Reaso
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Scope:
-    """The nodes that advertisements allow to announce a Service. `reason` is that of all others, but for those in `reasons`."""
+    """The nodes that advertisements allow to announce a Service.
+
+    `reason` explains why the other nodes are excluded. `reasons` overrides it for individual nodes.
+    """
 
     nodes: frozenset[str]
     reason: Reason
     reasons: Mapping[str, Reason] = dataclasses.field(default_factory=dict)
 
     def refusal(self, node: str) -> Reason | None:
-        """Why a node is not allowed, None where it is."""
+        """Return why the advertisements exclude a node, or None if they allow it."""
         return None if node in self.nodes else self.reasons.get(node, self.reason)
 
 

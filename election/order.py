@@ -1,4 +1,4 @@
-"""The two generations of MetalLB's election: which key is hashed and who is a candidate, as one switch."""
+"""MetalLB's two election algorithms, before and since 0.11, and the hash by which both rank nodes."""
 
 from __future__ import annotations
 
@@ -8,12 +8,15 @@ from collections.abc import Iterable
 
 
 class Order(enum.StrEnum):
-    """Key and candidate rule of one MetalLB generation; all speakers of a ring must use the same.
+    """One of MetalLB's election algorithms. All speakers of a ring must use the same one.
 
-    CURRENT: sha256(node#address), preference weights first; candidates are the live speakers on usable
-    nodes (metallb 0.11 and later, speaker/layer2_controller.go; its weights are younger).
-    V09: sha256(node#namespace/name); candidates are the live members that host a ready endpoint
-    (metallb v0.9 and v0.10, speaker/layer2_controller.go).
+    CURRENT (MetalLB 0.11 and later) ranks by preference weight, which MetalLB added later, and then by
+    sha256(node#address). The candidates are the live speakers on usable nodes.
+
+    V09 (MetalLB 0.9 and 0.10) ranks by sha256(node#namespace/name). The candidates are the live members that host a
+    ready endpoint.
+
+    Both follow MetalLB's speaker/layer2_controller.go.
     """
 
     CURRENT = "current"
@@ -35,6 +38,6 @@ def digests(nodes: Iterable[str], text: str) -> dict[str, bytes]:
 
 
 def ranks_first(node: str, nodes: Iterable[str], text: str) -> bool:
-    """Whether none of `nodes` has a lower `digest`. For most nodes, a few hashes settle that."""
+    """Whether none of `nodes` has a lower hash than `node`. It stops at the first lower one, usually early."""
     own = digest(node, text)
     return all(own <= digest(other, text) for other in nodes)

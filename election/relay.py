@@ -1,8 +1,9 @@
-"""Relay groups: the nodes that a packet visits, one after the other, until one of them has its connection. Pure.
+"""Relay groups: the nodes that a packet visits in sequence, until one of them has its connection. Pure.
 
-A group is the start of the election's order for an address. It ignores what changes in a planned move: ring
-membership, maintenance and the readiness of endpoints. So it contains the owners before and after the move.
-Under policy Local, nodes without an endpoint fill a group up to SMALL. So no edit of a Service changes a small cluster's groups.
+A group consists of the top-ranked nodes in an address's election. The ranking ignores what changes in a planned move:
+ring membership, maintenance and endpoint readiness. So the group contains both the old and the new owner. Under
+externalTrafficPolicy Local, nodes without an endpoint pad the group to SMALL members, so that editing a Service never
+changes a small cluster's groups.
 """
 
 from __future__ import annotations
@@ -21,25 +22,29 @@ from election.order import Order, digest, digests
 
 SMALL: Final = 4
 LARGE: Final = 16
-"""The size of a group for layer 2, and for BGP. No group is larger than LARGE."""
+"""The size of a relay group is SMALL for a layer 2 address, and LARGE for BGP. LARGE is also the upper limit."""
 
 _SPARE: Final = 3
-"""How many nodes a `Shortlist` keeps beyond the group."""
+"""How many spare nodes a `Shortlist` keeps beyond the relay group, to replace members without rehashing."""
 _NO_WEIGHTS: Final[Mapping[str, int]] = MappingProxyType({})
 
 
 class GroupRule(msgspec.Struct, frozen=True, gc=False):
-    """How an address's group is chosen. `text` is hashed; `nodes` may be members (None: all); `weights` rank first."""
+    """The inputs for choosing an address's relay group.
+
+    `text` is hashed with each node's name. `nodes` are the possible members, or None for all nodes. `weights` take
+    precedence over the hash.
+    """
 
     text: str
     size: int
     nodes: frozenset[str] | None = None
     weights: Mapping[str, int] = _NO_WEIGHTS
     candidates: frozenset[str] | None = None
-    """Those of `nodes` that may announce the address (None: all). They rank before the others, whatever their weights."""
+    """The subset of `nodes` that may announce the address (None: all). It ranks first, regardless of weights."""
 
     def candidates_among(self, nodes: frozenset[str]) -> frozenset[str]:
-        """Those of these nodes that may announce the address."""
+        """Return the subset of `nodes` that may announce the address."""
         allowed = self.nodes if self.candidates is None else self.candidates
         return nodes if allowed is None else nodes & allowed
 
@@ -48,12 +53,16 @@ class GroupRule(msgspec.Struct, frozen=True, gc=False):
         return bool(self.candidates_among(frozenset({node})))
 
     def preference(self, node: str) -> tuple[bool, int]:
-        """What ranks a node before its digest does. The lowest comes first."""
+        """Return the sort key that takes precedence over a node's hash: candidates first, then higher weights."""
         return self.candidates is not None and node not in self.candidates, -self.weights.get(node, 0)
 
 
 def group_rule(elected: Sequence[ServiceView], routed: Sequence[ServiceView], order: Order) -> GroupRule:
-    """The rule of an address, from its Services as layer 2 and BGP see them. Each list is sorted by key; one may be empty."""
+    """Build the rule that chooses an address's relay group.
+
+    `elected` are the address's layer 2 Services, and `routed` its BGP Services. Each list is sorted by key, and one of
+    the two may be empty.
+    """
     services = [(each, each.scope.nodes if each.scope else None, order) for each in elected]
     services += [(each, each.routed, Order.CURRENT) for each in routed]
     nodes = _union([allowed for _, allowed, _ in services])
@@ -67,16 +76,19 @@ def group_rule(elected: Sequence[ServiceView], routed: Sequence[ServiceView], or
 
 
 def _union(sets: Sequence[frozenset[str] | None]) -> frozenset[str] | None:
-    """None stands for all nodes."""
+    """Return the union of node sets. In the arguments and the result, None means all nodes."""
     limited = [nodes for nodes in sets if nodes is not None]
     if len(limited) < len(sets):
         return None
-    # No copy of a single set: thousands of addresses share it.
+    # Return a single set without copying it, because thousands of addresses share it.
     return limited[0] if len(limited) == 1 else frozenset[str]().union(*limited)
 
 
 def _candidates(service: ServiceView, allowed: frozenset[str] | None, order: Order) -> frozenset[str] | None:
-    """The nodes that a planned move can give a Service's connections. An endpoint that is not ready counts too."""
+    """Return the nodes that may get a Service's connections in a planned move, or None for all nodes.
+
+    Where a local endpoint is required, an unready one counts too.
+    """
     if order is Order.CURRENT and not service.local:
         return allowed
     hosts = frozenset(each.node for each in service.endpoints if each.node is not None)
@@ -84,7 +96,10 @@ def _candidates(service: ServiceView, allowed: frozenset[str] | None, order: Ord
 
 
 def next_hop(group: Sequence[str], node: str) -> str | None:
-    """The node to which `node` relays: a member's successor, or the first member. None if there is no other member."""
+    """Return the group member to which `node` relays packets, or None if there is no other member.
+
+    A member relays to the next one, cyclically. A node outside the group relays to the first member.
+    """
     if node not in group:
         return group[0] if group else None
     successor = group[0] if group[-1] == node else group[group.index(node) + 1]
@@ -92,10 +107,10 @@ def next_hop(group: Sequence[str], node: str) -> str | None:
 
 
 class Shortlist:
-    """The first nodes of one segment in an address's order: the group and a few spares.
+    """Caches the top-ranked nodes of one segment for an address: its relay group and a few spares.
 
-    A node that leaves usually costs no hash, and one that joins costs two. In a small cluster, one that returns costs none.
-    `former` owners are members besides those of the rule, as far as a LARGE group has room. The first ones are preferred.
+    Removing a node usually costs no hash, and adding one costs two. In a small cluster, a returning node costs none.
+    The `former` owners of the address are added to the group in the given order, up to LARGE members in total.
     """
 
     __slots__ = (
@@ -114,19 +129,19 @@ class Shortlist:
         self._rule, self._former = rule, former
         self._by_digest_alone = not (rule.weights or former) and rule.candidates is None
         self._visits: tuple[str, ...] = ()
-        """Some nodes in the order of their digests, so that `group` need not hash them again."""
+        """A cache of the listed nodes sorted by hash, so that `group` need not hash them again."""
         self._nodes = self._uncounted = frozenset[str]()
         self._ranked: tuple[str, ...] = ()
         self._hashed: tuple[str, ...] = ()
-        """The list as it was last sorted. It still has the nodes that have left since."""
+        """`_ranked` as of the last sort, including nodes removed since. A returning node is placed without hashing."""
         self._exhaustive = True
         """Whether `_ranked` has every node that the rule admits."""
 
     def update(self, nodes: frozenset[str], uncounted: frozenset[str]) -> int:
-        """Choose among `nodes`. Returns about how many hashes that took.
+        """Update the shortlist for a new set of `nodes`. Return the approximate number of hashes computed.
 
-        `uncounted` nodes announce nothing, such as those with the exclude label. They are members, since they may have
-        connections from earlier, but they do not count towards the size.
+        `uncounted` nodes announce nothing, for example because of the exclude label. They can be members, since they
+        may still have older connections, but they do not count towards the group's size.
         """
         removed, added = _difference(self._nodes, nodes)
         self._nodes, self._uncounted = nodes, uncounted
@@ -139,7 +154,10 @@ class Shortlist:
         return hashes
 
     def loses_only_others(self, nodes: frozenset[str], uncounted: frozenset[str]) -> bool:
-        """If `update` would only lose nodes beyond the list, do that and return True. After a death, that holds for most lists."""
+        """Try the fast path of `update`, for a change that only removes nodes outside the shortlist.
+
+        Return whether the change was applied. After a node failure, most shortlists take this path.
+        """
         removed, added = _difference(self._nodes, nodes)
         if added or uncounted is not self._uncounted or not removed.isdisjoint(self._ranked + self._former):
             return False
@@ -155,7 +173,8 @@ class Shortlist:
         if self._by_digest_alone:
             return members
         if (candidates := self._rule.candidates) is not None:
-            # Earlier releases have only the candidates, and allow a SMALL group no more hops than that.
+            # Pad with non-candidates only up to SMALL members. Earlier releases put only candidates into a group, and
+            # limit the hops in a small group accordingly.
             ranked = sorted(members, key=lambda node: node not in candidates and node in self._uncounted)
             members = tuple(ranked[: max(SMALL, len(candidates.intersection(members)))])
         former = (node for node in self._former if node in self._nodes and node not in members)
@@ -166,32 +185,39 @@ class Shortlist:
         return tuple(filter(members.__contains__, self._visits))
 
     def next_hop(self, group: Sequence[str], node: str) -> str | None:
-        """The member of `group()` to which `node` relays. Others may count it as one, so it relays from its own place in the order."""
+        """Return the member of `group` to which `node` relays packets, or None if there is none.
+
+        A node outside the group relays to the member that follows it in hash order, because other nodes may regard it
+        as a member.
+        """
         rule = self._rule
         if node in group or (self._by_digest_alone and (rule.nodes is None or node in rule.nodes)):
-            # Any other node ranks after the last member.
+            # A non-member ranks after the last member here, so no hash is needed to find its position.
             return next_hop(group, node)
         place = bisect(group, digest(node, rule.text), key=lambda each: digest(each, rule.text))
         return group[place % len(group)] if group else None
 
     @property
     def listed(self) -> tuple[str, ...]:
-        """The members, the spares and the former owners."""
+        """All nodes on the shortlist: the relay group's members, the spares and the address's former owners."""
         return self._ranked + self._former
 
     def would_list(self, node: str) -> bool:
-        """Whether `update` would put this further node on the list."""
+        """Whether `update` would put `node` on the shortlist if that node were added."""
         rule = self._rule
         if rule.nodes is not None and node not in rule.nodes:
             return False
         return self._exhaustive or _ranked(rule, (*self._ranked[-1:], node))[0] == node
 
     def leaving(self, nodes: frozenset[str]) -> frozenset[str]:
-        """The candidates that `update` would lose with these `nodes`, whether they are members or not."""
+        """Return the address's current candidates that are missing from `nodes`, whether in the relay group or not."""
         return self._rule.candidates_among(_difference(self._nodes, nodes)[0])
 
     def _length(self) -> int:
-        """The length of the full group. It is more than that of `_ranked` if that has too few nodes."""
+        """Return the relay group's target size, plus one for each member in `_uncounted`, up to LARGE.
+
+        The result exceeds `len(_ranked)` if too few nodes are ranked.
+        """
         length = self._rule.size
         if self._uncounted:
             for place, node in enumerate(self._ranked):
@@ -210,7 +236,8 @@ class Shortlist:
         if not self._exhaustive:
             if not self._ranked:
                 return 0
-            # Unknown nodes may rank between the last one and a node after it.
+            # The list is truncated, so accept only nodes that outrank its last entry. Any other might rank behind a
+            # node that was cut off.
             last = self._ranked[-1]
             limit = rule.preference(last), digest(last, rule.text)
             hashed = digests(added, rule.text)
@@ -241,17 +268,20 @@ def _ranked(rule: GroupRule, nodes: Iterable[str]) -> tuple[str, ...]:
 
 @lru_cache(maxsize=256)
 def _without(ranked: tuple[str, ...], removed: frozenset[str]) -> tuple[str, ...]:
-    """A small cluster has few different orders, and there a death changes every list."""
+    """Return `ranked` without the `removed` nodes.
+
+    It is cached, because a node failure in a small cluster changes every shortlist, and few of them differ.
+    """
     return tuple(filterfalse(removed.__contains__, ranked))
 
 
 @lru_cache(maxsize=256)
 def _restored(hashed: tuple[str, ...], ranked: tuple[str, ...], added: frozenset[str]) -> tuple[str, ...]:
-    """`ranked` with the `added` nodes, in the order of `hashed`. Empty if that lacks one of them."""
+    """Merge `added` into `ranked`, in the order of `hashed`. Return () if `hashed` lacks an added node."""
     return tuple(filter(added.union(ranked).__contains__, hashed)) if added.issubset(hashed) else ()
 
 
 @lru_cache(maxsize=16)
 def _difference(before: frozenset[str], after: frozenset[str]) -> tuple[frozenset[str], frozenset[str]]:
-    """The removed and the added nodes. All addresses of a segment ask the same."""
+    """Return the removed and the added nodes. It is cached, because all addresses of a segment pass equal sets."""
     return before - after, after - before

@@ -1,4 +1,4 @@
-"""Which nodes stand in for each other behind one next hop. Pure."""
+"""Assigns nodes to floating BGP next hops. The nodes that share a next hop take over from each other. Pure."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ from election.order import digest
 
 
 def slots(nodes: Collection[str], addresses: Sequence[Address]) -> Mapping[str, Address]:
-    """The next hop of each node.
+    """Assign one of `addresses` to each node as its floating next hop.
 
-    There are as many slots as addresses, but each has at least two nodes, so that one can take over from the other; of fewer than
-    two nodes none has a slot. Slots are filled alike. A node that comes or goes moves few others.
+    Each address that is used gets at least two nodes, so that one can take over from another. With fewer than two
+    nodes the result is empty. Nodes are distributed evenly, and adding or removing one reassigns few others.
     """
     used = addresses[: len(nodes) // 2]
     if not used:
         return {}
-    # Rounded up: with exactly as much room as nodes, each that comes or goes would move many.
+    # Round the capacity per address up. Without slack, adding or removing one node would reassign many.
     room = -(-len(nodes) // len(used))
     fewest = len(nodes) // len(used)
     wishes = sorted((digest(node, str(address)), node, address) for node in nodes for address in used)

@@ -1,7 +1,8 @@
-"""Spreading: which node gets a new connection, and where later packets look for it. Pure.
+"""Spreading: chooses the node for each new connection, and the nodes to search for an existing one. Pure.
 
-A hash of the client selects one of BUCKETS buckets. Each node has a fixed random draw for each bucket, and the lowest
-weighted draw wins (weighted rendezvous hashing). So a change of one node moves only buckets from it or to it.
+A hash of the client selects one of BUCKETS buckets. Each node has a fixed pseudo-random value for each bucket, and the
+lowest weighted value wins (weighted rendezvous hashing). So a change of one node moves buckets only from or to that
+node.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from election.relay import LARGE, next_hop
 
 BUCKETS: Final = 4096
 PARTS: Final = 32
-"""The buckets are computed in so many parts, so that a caller can pause in between."""
+"""The number of chunks in which the hash buckets are computed, so that a caller can yield in between."""
 
 _DRAWS: Final = struct.Struct(f">{BUCKETS // PARTS}I")
 _MINUS_UNIT: Final = -(2.0**-32)
@@ -36,16 +37,19 @@ class Pods(NamedTuple):
 
 
 class SpreadRule(NamedTuple):
-    """What an address's buckets depend on, besides the state of the nodes. Addresses with equal rules share one map.
+    """The Service-dependent inputs for mapping an address's hash buckets to nodes. Equal rules share one map.
 
-    `allowed` are the nodes that advertisements select (None: all). `pods` is None under policy Cluster.
+    `allowed` are the nodes that advertisements select (None: all). `pods` is None under externalTrafficPolicy Cluster.
     """
 
     allowed: frozenset[str] | None = None
     pods: tuple[Pods, ...] | None = None
 
     def among(self, nodes: AbstractSet[str]) -> list[Pods]:
-        """Those of these nodes that can have connections, ordered by name. Under Cluster each counts as one Pod."""
+        """Return the endpoint counts of each node in `nodes` that can have connections, sorted by name.
+
+        Under externalTrafficPolicy Cluster, every allowed node counts as having one Pod.
+        """
         if self.allowed is not None:
             nodes = nodes & self.allowed
         if self.pods is None:
@@ -58,7 +62,10 @@ class SpreadRule(NamedTuple):
 
 
 class Spread(NamedTuple):
-    """How an address is spread. Only the ports of `services` are. `by_client`: the hash leaves out the client's port."""
+    """How an address's new connections are spread over nodes.
+
+    Only the ports of `services` are spread. `by_client`: the hash omits the client's port, for session affinity.
+    """
 
     rule: SpreadRule
     services: frozenset[str]
@@ -73,10 +80,11 @@ class Bucket(NamedTuple):
 
 
 def spread_of(elected: Sequence[ServiceView], routed: Sequence[ServiceView]) -> Spread | None:
-    """How an address is spread, from its Services as layer 2 and BGP see them. None if none of them asks for it.
+    """Return how an address is spread, or None if none of its Services enables spreading.
 
-    An address has one map, so a node counts only if it can serve all its spread Services. A Service under Local is
-    left out if it has no such node in common with those before it.
+    `elected` are its layer 2 Services, and `routed` its BGP Services. An address has one bucket map, so a target node
+    must be able to serve all its spread Services. A Service with externalTrafficPolicy Local is skipped if it shares
+    no serving node with the Services accepted before it.
     """
     asking = [(each, each.scope.nodes if each.scope else None) for each in elected if each.spread]
     asking += [(each, each.routed) for each in routed if each.spread]
@@ -96,7 +104,7 @@ def spread_of(elected: Sequence[ServiceView], routed: Sequence[ServiceView]) -> 
     limited = [nodes for _, nodes in taken if nodes is not None]
     allowed = None
     if len(limited) == len(taken):
-        # No copy of a single set: thousands of addresses share it.
+        # Use a single set without copying it, because thousands of addresses share it.
         allowed = limited[0] if len(limited) == 1 else frozenset[str]().union(*limited)
     keys = frozenset(service.key for service, _ in taken)
     return Spread(SpreadRule(allowed, pods), keys, any(service.affinity for service, _ in taken))
@@ -113,7 +121,10 @@ def _pods(service: ServiceView) -> tuple[Pods, ...]:
 
 
 def _common(first: Iterable[Pods], second: Iterable[Pods]) -> tuple[Pods, ...]:
-    """New connections need an endpoint of both Services. Open ones may be on a node of either."""
+    """Combine the per-node endpoint counts of two Services that share an address.
+
+    New connections need a node with endpoints of both Services. Open connections may be on a node of either.
+    """
     one, other = ({each.node: each for each in pods} for pods in (first, second))
     return tuple(
         Pods(node, min(a.ready, b.ready), min(a.serving, b.serving), max(a.listed, b.listed))
@@ -144,7 +155,7 @@ def weights(
 
 
 def holders(rule: SpreadRule, nodes: AbstractSet[str]) -> dict[str, int]:
-    """The weight of each node that can have connections. It ignores the ring, maintenance and readiness."""
+    """Return the weight of each node that may have open connections, regardless of its health or maintenance."""
     return {each.node: each.listed for each in rule.among(nodes)}
 
 
@@ -155,10 +166,12 @@ def shares(weights: Mapping[str, int]) -> dict[str, float]:
 
 
 def buckets(weights: Mapping[str, int], holders: Mapping[str, int], part: int, node: str) -> list[Bucket]:
-    """The buckets of one of the PARTS, as `node` sees them. `weights` is not empty, and has only nodes of `holders`.
+    """Compute the target node and relay group of each hash bucket in chunk `part`, for use on `node`.
 
-    A group has the LARGE holders that would win the bucket first. Weights choose its members, but never their order.
-    `node` always has its place in it, since others may count it. So nodes that disagree still relay in one direction.
+    `holders` has the nodes that may have open connections. `weights` has the non-empty subset that gets new ones. A
+    group consists of the bucket's top-ranked `holders`, at most LARGE. Weights choose its members, but never their
+    order. `node` is always included, because other nodes may regard it as a member. So nodes with different views
+    still relay in one direction.
     """
     names, counted = sorted(holders), sorted(weights)
     everyone = names if node in holders else [*names, node]
@@ -184,7 +197,7 @@ def _scores(
 ) -> list[tuple[float, ...]]:
     """For each bucket, the scores of these nodes. They are exponentially distributed, with the weight as the rate."""
     if len(set(weights.values())) == 1:
-        return list(zip(*[draws[name] for name in names], strict=True))  # the same order, without logarithms
+        return list(zip(*[draws[name] for name in names], strict=True))  # Equal weights need no logarithms.
     columns = (
         [log1p(draw * _MINUS_UNIT) / rate for draw in draws[name]]
         for name in names
@@ -194,10 +207,10 @@ def _scores(
 
 
 def hops(bucket: Bucket, node: str) -> tuple[str | None, str | None, str | None]:
-    """Where `node` sends a packet that it does not know. None: nowhere.
+    """Return where `node` relays a packet of an unknown connection on its first, second and later hops.
 
-    The first hop leads to the target. The second leads from there to the start of the group, where a former target
-    most likely is. All later hops go round the group.
+    None means that the hop does not apply to `node`. The first hop leads to the bucket's target. The second leads from
+    the target to the group's first member, which is the most likely former target. Later hops cycle through the group.
     """
     target, group = bucket
     if node != target:
