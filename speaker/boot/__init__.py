@@ -1,1 +1,4 @@
-"""The wait of a node that has just booted, for its service proxy and for the Pod network (docs/decisions/059-boot-wait.md)."""
+"""Delays a freshly booted node's announcements until its service proxy and the Pod network work.
+
+See docs/decisions/059-boot-wait.md.
+"""

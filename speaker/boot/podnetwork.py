@@ -20,22 +20,28 @@ MAX_NODES: Final = 16
 """The most nodes whose Pods are probed. With fewer, a few broken nodes decide the result. More cost SYNs in each
 round."""
 SYNS_A_ROUND: Final = 2
-"""For each node and IP version, until one is answered."""
+"""The number of SYN probes per round for each node and IP version, until one of them is answered."""
 OVERDUE_S: Final = 1.0
-"""An endpoint counts as silent after this long. With a lower value, one lost SYN makes a node give up its
-addresses."""
+"""How long SYN probes may go unanswered before a node's Pods count as unreachable.
+
+With a lower value, one lost SYN would make the probing node give up its addresses.
+"""
 REST_S: Final = 5.0
-"""How long the other nodes get to answer, once half have. Routes arrive one by one, but a node may also be broken."""
+"""How long to wait for the remaining nodes' Pods, once half of the probed nodes have replied.
+
+Pod routes appear one by one after a boot, but a broken node may never reply.
+"""
 
 Targets: TypeAlias = Mapping[tuple[str, int], Sequence[EndpointAddress]]
 """The endpoints to try, by node and IP version."""
 
 
 def targets(decider: DecisionState, is_up: Callable[[str], bool]) -> Targets:
-    """The endpoints of Services with policy Cluster on a sample of the other nodes that are up.
+    """Choose the Pod endpoints to probe, on a sample of the other nodes that are up.
 
-    An endpoint with a Node's own address is left out, because it answers without a Pod network.
-    Namespaces take turns in each list, so that the silent endpoints of one do not crowd out the others.
+    Only Services with externalTrafficPolicy Cluster count. Host-network endpoints are omitted, because they reply
+    without a Pod network. Each list interleaves the namespaces, so that one namespace's unreachable endpoints do not
+    crowd out the others.
     """
     own = decider.node_addresses()
     slices: dict[str, dict[str, list[EndpointSlice]]] = {}
@@ -57,7 +63,7 @@ def _pod_nodes(piece: EndpointSlice, own: AbstractSet[str]) -> set[str]:
 
 
 def _pods_on(node: str, pieces: Sequence[EndpointSlice], own: AbstractSet[str]) -> list[EndpointAddress]:
-    """A few endpoints of each slice, so that a silent Service does not hide the namespace's others."""
+    """Return Pod endpoints on `node`, only a few per slice, so that one unreachable Service cannot fill the list."""
     endpoints = (each for piece in pieces[:MAX_ENDPOINTS] for each in endpoints_to_try(node, [piece]))
     return [each for each in endpoints if str(ip_address(each.address)) not in own]
 
@@ -78,7 +84,10 @@ def _services(decider: DecisionState) -> dict[str, dict[str, None]]:
 
 
 class PodNetwork:
-    """One answer is enough for each node and IP version. Times are monotonic seconds."""
+    """Tracks which other nodes' Pods have replied to this node's SYN probes.
+
+    One reply is enough for each node and IP version. Times are monotonic seconds.
+    """
 
     def __init__(self) -> None:
         self._targets: Targets = {}
@@ -90,7 +99,10 @@ class PodNetwork:
         """When the next `probe` is due."""
 
     def probe(self, found: Targets, now: float) -> list[Probe]:
-        """Replace the targets, and return one round of SYNs. A NetworkPolicy may hide some endpoints, so they take turns."""
+        """Replace the targets, and return one round of SYN probes.
+
+        Rounds rotate through each node's endpoints, because a NetworkPolicy may block some of them.
+        """
         self._targets, self.round_at = found, now + ROUND_S
         self._first_sent = {key: self._first_sent.get(key, now) for key in found}
         if not found or 2 * len(self.unreached()) > len({node for node, _ in found}):
@@ -107,7 +119,7 @@ class PodNetwork:
         return [Probe(Kind.ECHO, each.address, 0, each) for each in chosen]
 
     def receive_reply(self, reply: Probe) -> None:
-        """A SYN was answered."""
+        """Record a reply to a SYN probe: the endpoint's node is reachable in that IP version."""
         self._reached.update(key for key, endpoints in self._targets.items() if reply.endpoint in endpoints)
 
     def works(self, now: float) -> bool:
@@ -117,7 +129,7 @@ class PodNetwork:
         return bool(self._targets) and not self.unreached()
 
     def suspects(self) -> tuple[str, ...]:
-        """The nodes whose Pods do not answer while another node's do. If none answer, the fault is probably here."""
+        """Return the nodes whose Pods do not reply. Empty if no node's do, because the fault is then probably local."""
         unreached = self.unreached()
         return unreached if any(node not in unreached for node, _ in self._targets) else ()
 
@@ -126,5 +138,5 @@ class PodNetwork:
         return tuple(sorted({node for node, _ in self._targets.keys() - self._reached}))
 
     def is_overdue(self, now: float) -> bool:
-        """Whether some target has had the time to answer, and has not."""
+        """Whether the Pods of any node have been probed for OVERDUE_S without a reply."""
         return any(now - at >= OVERDUE_S for key, at in self._first_sent.items() if key not in self._reached)

@@ -1,7 +1,8 @@
-"""Decides whether a running node has lost its service proxy, as after a firewall's reload. There is no deadline. Sans-IO.
+"""Detects that a running node has lost its service proxy's rules, as after a firewall reload. Sans-IO.
 
-The relay's process sees that kube-proxy's rules are missing. Another proxy may have replaced them, so a ClusterIP must
-be silent too (docs/decisions/079-a-node-that-cannot-forward.md).
+The relay's process reports that kube-proxy's rules are missing. Another proxy may have replaced them, so a probe of a
+ClusterIP must fail too. Unlike the wait after a boot, this state has no timeout
+(docs/decisions/079-a-node-that-cannot-forward.md).
 """
 
 from __future__ import annotations
@@ -17,11 +18,14 @@ SILENT_S: Final = 1.0
 """How long kube-proxy gets to write its rules again, and another proxy to answer a SYN. A higher value prolongs the outage.
 With a lower one, a lost packet or a change of kube-proxy's mode moves the addresses away for AGAIN_S."""
 AGAIN_S: Final = 5.0
-"""The first hold-down after a recovery. The relay must be back and proven by then, or the addresses' return resets connections."""
+"""The initial hold-down time before a node takes its addresses back after its service proxy has recovered.
+
+The relay must be running and verified by then, or moving the addresses back resets connections.
+"""
 
 
 class ProxyLoss:
-    """Times are monotonic seconds."""
+    """Tracks whether this node's service proxy has stopped working. Times are monotonic seconds."""
 
     def __init__(self) -> None:
         self._since: float | None = None
@@ -31,31 +35,41 @@ class ProxyLoss:
         self.lost = False
         """This node cannot forward the Services' packets."""
         self.leaves_to = frozenset[str]()
-        """This node announces only what none of these can."""
+        """The nodes to which this node yields its addresses. It announces only those that none of them can."""
 
     @property
     def probing(self) -> bool:
-        """Whether the rules are missing, and no other proxy has answered."""
+        """Whether a ClusterIP must be probed: kube-proxy's rules are missing, and no other proxy has replied."""
         return self._since is not None and not self._answered
 
     @property
     def unproven(self) -> bool:
-        """Whether the proxy is lost, or has only just returned. Other nodes then leave no address to this one."""
+        """Whether the service proxy is down or in hold-down. Other nodes then yield no address to this node."""
         return not self._damper.able
 
     def set_missing(self, missing: MissingRules | None, now: float, *, can_probe: bool) -> None:
-        """Take the relay's finding. Without a probe, only rules that this speaker has seen can be missed."""
+        """Record whether the relay has found kube-proxy's rules to be missing.
+
+        If no ClusterIP probe can confirm the loss, it counts only if this speaker has seen the rules before.
+        """
         if missing is None or not (missing.seen_here or can_probe):
             self._since, self._answered = None, False
         elif self._since is None:
             self._since = now
 
     def proxy_works(self) -> None:
-        """A ClusterIP has answered. That holds until kube-proxy's rules are back, so an outage of the API server moves nothing."""
+        """Record that a ClusterIP has replied, so another service proxy works.
+
+        The result is kept until kube-proxy's rules return, so that an API server outage moves no address.
+        """
         self._answered = True
 
     def update(self, now: float, *, starting: bool, others: AbstractSet[str]) -> None:
-        """Call it a few times a second. `starting`: the wait at the start, which has a deadline, still decides."""
+        """Recompute whether the service proxy is lost. Call it a few times a second.
+
+        `starting`: the time-limited startup wait for the proxy is still running, so no loss is declared. `others` are
+        the nodes that can take over addresses.
+        """
         silent = self._since is not None and not self._answered and now - self._since >= SILENT_S
         lost = silent and not starting
         if lost and not self.lost:

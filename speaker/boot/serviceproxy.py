@@ -15,14 +15,17 @@ from announcer.relay.probes import EndpointAddress, Kind, Probe, version_of
 from announcer.relay.probesocket import ProbeSocket
 
 VARIABLE: Final = "KUBERNETES_PORT_443_TCP_ADDR"
-"""The kubelet gives it to every container. Unlike KUBERNETES_SERVICE_HOST, clusters without kube-proxy leave it alone."""
+"""The environment variable with the API server's ClusterIP, which the kubelet sets in every container.
+
+Unlike KUBERNETES_SERVICE_HOST, it is not overridden in clusters without kube-proxy.
+"""
 _PORT: Final = 443
 SYN_GAP_S: Final = 0.2
-"""The shortest interval between two SYNs. Several must fit into SILENT_S of speaker/boot/proxyloss.py."""
+"""The minimum interval between SYN probes. Several must fit into the proxy's timeout, `proxyloss.SILENT_S`."""
 
 
 class ProxyProbe:
-    """`environ` is the process's environment."""
+    """Checks the service proxy by sending TCP SYNs to the API server's ClusterIP, which it reads from `environ`."""
 
     def __init__(self, environ: Mapping[str, str]) -> None:
         self._syn: Probe | None = None
@@ -38,11 +41,11 @@ class ProxyProbe:
         return version_of(self._syn.address) if self._syn is not None else None
 
     def accepted(self, now: float) -> bool:
-        """Whether a SYN was accepted. Otherwise it sends the next when that is due."""
+        """Return whether the ClusterIP has accepted a SYN probe. If not, send the next probe when it is due."""
         if self._syn is None:
             return False
         try:
-            # Without a proxy the SYN follows the default route, and a gateway may refuse it.
+            # A refusal is no proof: without a proxy, the SYN follows the default route, and a gateway may refuse it.
             self._socket = self._socket or ProbeSocket(4, refusals=False)
         except OSError:
             self._syn = None

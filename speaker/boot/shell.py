@@ -1,6 +1,7 @@
-"""The shell of the wait after a boot, and of the wait for a lost service proxy.
+"""Does the I/O for the waits that keep traffic off a node after a boot, or after it lost its service proxy.
 
-It tells a boot from a restart, sends the probes, and applies either wait to ring, Decider and relay.
+It distinguishes a node boot from a speaker restart, sends the probes, and applies the result to the ring, the Decider
+and the relay.
 """
 
 from __future__ import annotations
@@ -30,10 +31,15 @@ from speaker.state import SpeakerState
 from speaker.status import KUBE_PROXY, KUBE_PROXY_LOST, WaitStatus
 
 BOOT_S: Final = 900.0
-"""With a longer uptime, a node has not just booted.
-With a lower value, a speaker that starts late skips the wait for the Pod network."""
+"""The uptime below which a node counts as freshly booted.
+
+With a lower value, a speaker that starts late skips the wait for the Pod network.
+"""
 _MARK: Final = 253
-"""An ICMP type for experiments (RFC 4727). The kernel counts the sent messages of each type until it boots again."""
+"""The experimental ICMP type (RFC 4727) that a speaker sends to record that it has run since the node's boot.
+
+The kernel's counter of sent messages of this type survives Pod restarts, but not a reboot.
+"""
 _SO_NETNS_COOKIE: Final = 71
 
 
@@ -47,9 +53,9 @@ def has_just_booted() -> bool:
 
 
 def boot_id() -> str:
-    """A text that differs after each boot of this node. Empty if the kernel does not tell.
+    """Return an ID that differs after each boot of this node, or an empty string if it is unavailable.
 
-    Nodes in containers share one kernel, so the identity of the network namespace is added (Linux 5.14 and later).
+    Nodes in containers share one kernel, so the network namespace's cookie is appended (Linux 5.14 and later).
     """
     found = ""
     with suppress(OSError), socket.socket(socket.AF_UNIX) as probe:
@@ -59,16 +65,20 @@ def boot_id() -> str:
 
 
 def mark_started() -> None:
-    """Leave a mark for this node's later speakers: one ICMP message on the loopback interface, which the kernel ignores.
+    """Record in a kernel counter that a speaker has started since the boot, so that later ones skip the boot wait.
 
-    Speakers before 0.3.0 leave no mark, so their successor waits if the node booted within BOOT_S.
+    It sends one ICMP message over loopback, which the kernel counts and ignores. Speakers before 0.3.0 send none, so
+    their replacement waits if the node booted within BOOT_S.
     """
     with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_ICMP) as raw:
         raw.sendto(struct.pack("!BxH4x", _MARK, 0xFFFF - (_MARK << 8)), ("127.0.0.1", 0))
 
 
 class BootKeeper:
-    """Runs in the main loop, without a task. Without a ring no other node would take over, so a boot is not checked."""
+    """Keeps traffic off this node after a boot, or while its service proxy is down. The main loop drives it.
+
+    Without a ring the checks after a boot are skipped, because no other node would take over.
+    """
 
     def __init__(
         self, state: SpeakerState, ring: RingKeeper | None, write: Callable[[Line], None], *, booted: bool
@@ -88,7 +98,7 @@ class BootKeeper:
         self._keeps_addresses = False
         self._read = False
         self._at_rest = False
-        """Both waits are over, and that is applied. Only missing rules can begin another."""
+        """Whether the node waits for neither its boot nor its proxy. `update` then only checks for missing rules."""
         self._applied: object = None
         if ring is not None and booted:
             ring.set_waiting(True, None)
@@ -99,12 +109,16 @@ class BootKeeper:
         return self._wait.probing or self._loss.probing or self._loss.unproven
 
     def update(self, now: float, *, tick: bool) -> None:
-        """Call it before each batch of decisions. `tick`: the periodic work is due too."""
+        """Advance the probes, and apply their result. Call it before each batch of decisions.
+
+        `tick`: this loop iteration also does the periodic work, so the ring's members are read again.
+        """
         wait, loss = self._wait, self._loss
         missing = next(filter(None, (each.missing_rules() for each in self._prerequisites)), None)
         if self._at_rest and missing is None:
             return
-        # In another IP version, kube-proxy itself would answer.
+        # The ClusterIP must be of an IP version whose rules are missing, or kube-proxy's remaining rules would serve
+        # it.
         can_probe = missing is not None and self._proxy.version in missing.versions
         loss.set_missing(missing, now, can_probe=can_probe)
         needs_members = self.probing
@@ -140,7 +154,7 @@ class BootKeeper:
                 self._write(output)
             else:
                 with suppress(OSError):
-                    # A socket of either version sends the SYNs of both.
+                    # An IPv4 ProbeSocket can send IPv6 SYNs too.
                     self._socket = self._socket or ProbeSocket(4)
                     self._socket.send(output)
 
@@ -161,9 +175,10 @@ class BootKeeper:
         members = self._ring.table
         self._up = frozenset(members.present.values)
         self._seen_waiting = self._seen_waiting | members.waiting if self._wait.probing else set()
-        # A node that gave up during this wait has only booted earlier. One that gave up before it has been serving.
+        # Skip nodes whose boot wait timed out during ours: they are no healthier, and only booted earlier. A node that
+        # timed out before our wait began has been serving, so it can take over.
         others = members.eligible.difference(members.waiting, members.gave_up & self._seen_waiting)
-        # MetalLB reads no metadata, and would leave this node's addresses unannounced.
+        # Yield nothing if MetalLB is in the ring: it ignores our metadata, and would not take the addresses over.
         self._others = frozenset(() if members.plain else others)
 
     def _targets(self) -> Targets | None:
@@ -180,7 +195,7 @@ class BootKeeper:
         for each in self._prerequisites:
             each.set_wait(held=bool(wait.leaves_to), expired=wait.expired)
         inputs = unproven, wait.gave_up, loss.unproven, leaves_to, decider.batches if leaves_to else 0
-        # Until it knows what to keep, a booted node goes on withholding everything.
+        # A freshly booted node yields all addresses until the decisions show which ones only it can announce.
         decided = decider.config is not None and not (leaves_to and decider.pending)
         if self._ring is not None and inputs != self._applied and decided:
             self._applied = inputs
@@ -201,9 +216,10 @@ class BootKeeper:
         return status
 
     def _withhold(self, others: frozenset[str]) -> frozenset[Network] | None:
-        """The prefixes for the ring. If they do not fit, none: half an outage is better than a whole one.
+        """Return the prefixes whose addresses this node yields to `others`, or None for all addresses.
 
-        A node without a proxy serves nothing, so it withholds all addresses instead.
+        If the prefixes do not fit into the ring's metadata, it yields nothing: a partial outage is better than
+        unannounced addresses. A node that has lost its service proxy can serve nothing, so it yields all instead.
         """
         state = self._state
         prefixes = withheld(state.decider.election, state.node, others) if others else frozenset()

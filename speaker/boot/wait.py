@@ -15,21 +15,25 @@ from speaker.logevents import Line
 from speaker.status import BOOT_WAIT_S, KUBE_PROXY, POD_NETWORK, SERVICE_PROXY, WaitStatus
 
 _RESTART_WAIT_S: Final = 30
-"""A node that never gets kube-proxy waits for it at every start of its speaker.
-A higher value prolongs each of those starts."""
+"""How long a speaker waits for kube-proxy after a restart without a node boot.
+
+A node that never gets kube-proxy waits this long at every start of its speaker.
+"""
 
 
 class BootWait:
-    """`booted`: this is the node's first speaker after a boot. Any other checks neither the service proxy nor the Pod network.
+    """The state machine of a starting speaker's wait for the service proxy and the Pod network.
 
-    `targets` returns the endpoints to probe, or None while the decisions are incomplete. Times are monotonic seconds.
+    `booted`: this is the node's first speaker since its boot. Otherwise it sends no probes, and waits only for
+    kube-proxy's rules. `targets` returns the endpoints to probe, or None while decisions are pending. Times are
+    monotonic seconds.
     """
 
     def __init__(self, targets: Callable[[], Targets | None], *, booted: bool) -> None:
         self._targets = targets
         self._pods = PodNetwork() if booted else None
         self.awaits_proxy = booted
-        """Nothing has shown yet that this node forwards the Services' packets."""
+        """Whether this node's service proxy still has to be verified after a boot."""
         self._limit_s = BOOT_WAIT_S if booted else _RESTART_WAIT_S
         self._until: float | None = None
         self._lacks_kube_proxy = False
@@ -37,18 +41,21 @@ class BootWait:
         self._logged: set[str] = set()
         self._outputs: list[Probe | Line] = []
         self.expired = False
-        """The deadline has passed."""
+        """Whether the startup wait's deadline has passed."""
         self.gave_up = False
-        """It passed while this node was `unproven`."""
+        """Whether the wait timed out while the service proxy or the Pod network was still unverified."""
         self.unproven = booted
-        """The service proxy or the Pod network may not work. Other waiting nodes leave no address to this one."""
+        """Whether the service proxy or the Pod network is unverified. Other nodes then yield no address to this node."""
         self.leaves_to = frozenset[str]()
-        """This node announces only what none of these can."""
+        """The nodes to which this node yields its addresses. It announces only those that none of them can."""
 
     def update(
         self, now: float, *, configured: bool, lacks_kube_proxy: bool, others: AbstractSet[str]
     ) -> None:
-        """Take the current facts, a few times a second. `others` are the nodes that may own addresses and do not wait."""
+        """Advance the startup wait. Call it a few times a second.
+
+        `others` are the nodes that may own addresses, and are not waiting themselves.
+        """
         if self._until is None and configured:
             self._until = now + self._limit_s
         self._lacks_kube_proxy = lacks_kube_proxy and not self.expired
@@ -58,17 +65,17 @@ class BootWait:
             self._pods = None
         lacks_pods = self._pods is not None and configured and self._check(self._pods, now)
         self.unproven = lacks_pods or (self.awaits_proxy and configured)
-        # A node whose Pods are silent still serves more than one without a proxy.
+        # Do not yield to nodes with unreachable Pods, unless this node lacks a service proxy and so serves even less.
         suspects = self._pods.suspects() if self._pods is not None and not self.awaits_proxy else ()
         self.leaves_to = frozenset(others if self.unproven else ()).difference(suspects)
         self._log_beginning(now)
 
     def proxy_works(self) -> None:
-        """This node's service proxy works, or there is no way to check it."""
+        """Stop waiting for the service proxy, because it works or cannot be checked."""
         self.awaits_proxy = False
 
     def receive_reply(self, reply: Probe) -> None:
-        """A probe was answered."""
+        """Record a reply to a probe of the Pod network."""
         if self._pods is not None:
             self._pods.receive_reply(reply)
 
@@ -99,11 +106,12 @@ class BootWait:
         return None
 
     def _check(self, pods: PodNetwork, now: float) -> bool:
-        """Probe if that is due, and return whether the Pod network is in doubt."""
+        """Queue the probes that are due, and return whether the Pod network must be treated as unverified."""
         if now >= pods.round_at and (found := self._targets()) is not None:
             self._outputs += pods.probe(found, now)
             self._had_no_target |= not found
-        # A node that already announces gives way only to evidence, not to each new endpoint.
+        # A node that had nothing to probe already announces. It yields only if probes time out, not whenever a new
+        # endpoint appears.
         return pods.is_overdue(now) if self._had_no_target else True
 
     def _log_beginning(self, now: float) -> None:
@@ -117,7 +125,7 @@ class BootWait:
         elif status.nodes:
             self._outputs.append(Line("info", "waitingForPodNetwork", {"seconds": self._limit_s}))
         else:
-            return  # The first answer may be on its way, or there may be nothing to probe.
+            return  # Log nothing yet: the first reply may be in flight, or there may be nothing to probe.
         self._logged.add(status.reason)
 
     def _has_waited(self, seconds: float, now: float) -> bool:

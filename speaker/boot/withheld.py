@@ -1,4 +1,7 @@
-"""Which elected addresses a waiting node leaves to others, as prefixes that speakers of every release understand. Pure."""
+"""Computes which layer 2 addresses a node yields to others while it may be unable to forward traffic. Pure.
+
+The result is a set of prefixes for the ring's metadata, a format that earlier releases read too.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ from cluster.address import Address, Network
 from election.election import Election
 
 MAX_BYTES: Final = 240
-"""The room for these prefixes in the ring's metadata: 34 of IPv4, or 12 of IPv6."""
+"""The bytes available for yielded prefixes in the ring's metadata: enough for 34 IPv4 or 12 IPv6 prefixes."""
 
 
 def withheld(election: Election, node: str, others: AbstractSet[str]) -> frozenset[Network] | None:
@@ -33,7 +36,7 @@ def withheld(election: Election, node: str, others: AbstractSet[str]) -> frozens
 
 
 def fits(prefixes: Collection[Network], *, by_segment: bool) -> bool:
-    """Whether the ring can be told these prefixes. `by_segment`: every member understands prefixes."""
+    """Whether the prefixes fit into the ring's metadata. `by_segment`: every member understands prefixes."""
     return sum(len(each.network_address.packed) + 3 for each in prefixes) <= (MAX_BYTES if by_segment else 0)
 
 
