@@ -33,7 +33,10 @@ class _Selection(NamedTuple):
 
 
 def matching(pool: Pool | None, service: Service | None) -> list[Advertisement]:
-    """The advertisements of a pool that select a Service. If its labels are unknown, only those that select all Services."""
+    """Return the advertisements of a pool that select a Service.
+
+    If the Service's labels exceed the size limit, only advertisements without Service selectors match.
+    """
     if pool is not None and service is not None and Limit.LABELS in service.past_limits:
         return [each for each in pool.advertisements if not each.service_selectors]
     labels = service.metadata.labels if service is not None else {}
@@ -52,7 +55,7 @@ def node_label_keys(config: Config) -> frozenset[str]:
 
 
 class AdvertisementIndex:
-    """Caches which of `nodes` each set of advertisements selects, so that a Service costs the same in any cluster.
+    """Caches which `nodes` each set of advertisements selects, so that evaluating a Service does not scan them.
 
     `default_local_pref` applies to BGP advertisements without a local preference.
     """
@@ -67,7 +70,7 @@ class AdvertisementIndex:
         self._pools: dict[tuple[str, tuple[Advertisement, ...]], Pool] = {}
 
     def nodes_changed(self, names: Collection[str]) -> bool:
-        """These Nodes came, went or have other labels. Tells whether that concerns any Service."""
+        """Update the caches for added, deleted or relabelled Nodes. Return whether any node selection has changed."""
         self._routed.clear()
         self._labelled = None
         labels = {name: self._nodes[name].metadata.labels for name in names if name in self._nodes}
@@ -103,7 +106,7 @@ class AdvertisementIndex:
         return self._routed[found, version]
 
     def on_node(self, pool: Pool, services: Collection[Service | None], node: Node) -> Pool:
-        """The pool with those advertisements alone that select the node and one of the Services."""
+        """Return the pool with only the advertisements that select both the node and one of the Services."""
         meant = dict.fromkeys(each for service in services for each in matching(pool, service))
         found = tuple(each for each in meant if selected(each.node_selectors, node.metadata.labels))
         if found == pool.advertisements and not self._default_local_pref:
@@ -137,7 +140,10 @@ class AdvertisementIndex:
         return advertisement
 
     def _concerned(self, advertisements: Collection[Advertisement]) -> Iterable[str]:
-        """The nodes that `_select` has to look at: none where layer 2 treats all alike, else those that may be selected."""
+        """Return the nodes that the advertisements may select, which `_select` must examine.
+
+        The result is empty if all are layer 2 advertisements without node selectors or preferences.
+        """
         if all(
             isinstance(each, Layer2Advertisement) and not (each.node_selectors or each.preferences)
             for each in advertisements
@@ -153,11 +159,11 @@ class AdvertisementIndex:
         }
 
     def _reselect(self, key: _Key, old: _Selection, names: Collection[str]) -> _Selection:
-        """Update a selection for these changed Nodes."""
+        """Update a cached node selection by re-evaluating only the changed Nodes in `names`."""
         advertisements, version = key
         new = self._select(advertisements, version, filter(self._nodes.__contains__, names))
         if any(scope is not None and scope.reasons for scope in (old.scope, new.scope)):
-            # A conflict on one node can decide whether there is a scope at all.
+            # Recompute for all nodes: conflicting advertisements on one node can turn "all nodes" into an explicit set.
             return self._select(advertisements, version, self._concerned(advertisements))
         scope, weights = new.scope, dict(old.weights)
         if scope is not None and old.scope is not None:
@@ -190,7 +196,10 @@ class AdvertisementIndex:
 
 
 def _contradict(advertisements: Collection[Advertisement], version: int) -> bool:
-    """Whether labels bring two preferences for one route together. Without selectors only a ConfigMap has two, and the higher wins."""
+    """Whether two BGP advertisements, at least one with selectors, give the same route different preferences.
+
+    Without selectors, such a pair can come only from a ConfigMap, and the higher preference wins.
+    """
     routed = [each for each in advertisements if isinstance(each, BgpAdvertisement)]
     return len({each.preference for each in routed}) > 1 and any(
         one.contradicts(other, version)
@@ -200,7 +209,10 @@ def _contradict(advertisements: Collection[Advertisement], version: int) -> bool
 
 
 def interfaces_of(pool: Pool | None) -> frozenset[str]:
-    """The only interfaces on which a pool of `AdvertisementIndex.on_node` is answered for; empty for all."""
+    """Return the interfaces to which a pool's layer 2 advertisements are restricted. Empty means all.
+
+    `pool` must be a result of `AdvertisementIndex.on_node`.
+    """
     named = (
         [each.interfaces for each in pool.advertisements if isinstance(each, Layer2Advertisement)]
         if pool

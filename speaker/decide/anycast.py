@@ -13,11 +13,14 @@ from election.model import Reason, ServiceView
 from election.order import Order, ranks_first
 
 Alike: TypeAlias = dict[Hashable, frozenset[str]]
-"""The announcing nodes, by everything in a Service that they depend on. Valid until the next change of a node."""
+"""A cache of announcing nodes, keyed by the Service properties that determine them. Any node change voids it."""
 
 
 class AnycastAddresses:
-    """Tracks which results depend on other nodes, so that a change of a node recomputes only those."""
+    """Decides which anycast (BGP) addresses this node announces.
+
+    It tracks which results depend on other nodes, so that a node change recomputes only those.
+    """
 
     def __init__(self, election: Election, node: str) -> None:
         self._election = election
@@ -25,15 +28,15 @@ class AnycastAddresses:
         self._looked_up: set[Address] = set()
         self._depending: set[Address] = set()
         self._left_to: dict[str, set[Address]] = {}
-        """The addresses that this node does not announce, by one node that does."""
+        """The addresses that this node does not announce, each filed under one other node that announces it."""
         self._announcer: dict[Address, str] = {}
-        """The inverse."""
+        """For each address that this node does not announce, one node that does. The inverse of `_left_to`."""
         self._known: set[Address] = set()
         """Addresses that some node has announced since a Service got them."""
         self.nobodys: Final[set[Address]] = set()
         """Addresses that no node may announce."""
         self.leaves_to = frozenset[str]()
-        """This node announces only what none of these can."""
+        """The nodes to which this node yields its addresses. It announces only those that none of them can."""
 
     @property
     def lost(self) -> Collection[Address]:
@@ -63,7 +66,7 @@ class AnycastAddresses:
         return any(announcing_nodes(self._election, service, address, self.leaves_to & service.routed))
 
     def forget(self, address: Address) -> None:
-        """The address is unused, or no longer anycast."""
+        """Drop the state of an address that is unused, or no longer anycast."""
         for known in (self._looked_up, self._depending, self._known, self.nobodys):
             known.discard(address)
         self._note_announcer(address, None)
@@ -90,7 +93,7 @@ class AnycastAddresses:
             yield from announcing_nodes(self._election, service, address, self._election.eligible)
 
     def count_if_first(self, address: Address, services: Collection[ServiceView], text: str) -> int:
-        """The number of nodes that announce the address, if this node has the lowest digest of `text` among them; else 0."""
+        """Return how many nodes announce the address, or 0 unless this node ranks first among them by hash of `text`."""
         if not ranks_first(self._node, self._announcers(address, services), text):
             return 0
         nodes = set(self._announcers(address, services))
@@ -104,7 +107,7 @@ class AnycastAddresses:
         return self._depending.union(*(self._left_to[name] for name in changed))
 
     def announcing(self, address: Address, services: Iterable[ServiceView], known: Alike) -> frozenset[str]:
-        """The nodes that announce the address and have a peer for it. `known` keeps the results, which most Services share."""
+        """Return the nodes that advertise the address to a BGP peer. `known` caches results across Services."""
         found: list[frozenset[str]] = []
         for service in services:
             rule = rule_of([service], Order.CURRENT)
@@ -121,7 +124,7 @@ class AnycastAddresses:
         return found[0] if len(found) == 1 else frozenset().union(*found)
 
     def backups(self, address: Address, services: Collection[ServiceView], among: Iterable[str]) -> list[str]:
-        """Those of these nodes that announce the address, but for no Service as more than a backup."""
+        """Return the nodes in `among` that announce the address only as a backup route."""
         answers = [announces(self._election, each, address) for each in services]
 
         def is_backup(node: str) -> bool:
@@ -132,7 +135,10 @@ class AnycastAddresses:
     def nodes(
         self, address: Address, services: Collection[ServiceView], among: set[str] | None = None
     ) -> dict[str, Reason | None]:
-        """For each eligible node, or those `among` some, why it does not announce the address; None if it does."""
+        """Map each eligible node to the reason why it does not announce the address, or to None if it does.
+
+        `among` limits the result to the given nodes.
+        """
         found: dict[str, Reason | None] = {}
         answers = [announces(self._election, each, address) for each in services]
         for node in sorted(self._election.eligible if among is None else self._election.eligible & among):

@@ -48,11 +48,11 @@ class OwnerChange:
 
 @dataclass(frozen=True, slots=True)
 class Decisions:
-    """The result of one batch.
+    """The changes that result from one batch of decisions, for the announcers to carry out.
 
-    `table` has this node's addresses, or None if they are unchanged. `tables` has them for each protocol whose
-    addresses have changed. `withdrawn` has MetalLB's reason for each offer that ended. `touched` has every address
-    that was evaluated.
+    `table` has all addresses that this node must announce, or None if they are unchanged. `tables` has them for each
+    protocol whose addresses have changed. `withdrawn` has MetalLB's reason code for each Service address to withdraw.
+    `touched` has every address that was evaluated.
     """
 
     owner_changes: tuple[OwnerChange, ...]
@@ -62,10 +62,10 @@ class Decisions:
     tables: Mapping[str, frozenset[Address]] = field(default_factory=dict)
     touched: tuple[Address, ...] = ()
     peers_changed: bool = False
-    """Whether this node may have other BGP peers or next hops now."""
+    """Whether this node's BGP peers or next hops may have changed."""
 
     def by(self, protocol: str) -> Decisions:
-        """The part for one protocol."""
+        """Return a copy in which `table`, `offered` and `withdrawn` are limited to one protocol."""
         return dataclasses.replace(
             self,
             table=self.tables.get(protocol),
@@ -74,7 +74,7 @@ class Decisions:
         )
 
     def of(self, version: int) -> Decisions:
-        """The part for one IP version."""
+        """Return a copy of the decisions for the addresses of one IP version."""
         return dataclasses.replace(
             self,
             owner_changes=tuple(change for change in self.owner_changes if change.ip.version == version),

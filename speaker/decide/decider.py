@@ -32,12 +32,17 @@ from speaker.decide.views import node_view, service_view
 from speaker.decide.warmup import EndpointWarmup
 
 SERVICES_A_BATCH: Final = 100
-"""The most Services in one batch, so that a new configuration cannot delay a lease renewal. A batch also ends once
-it has read MAX_ENDPOINTS."""
+"""The maximum number of Services in one batch of decisions.
+
+It keeps a new configuration from delaying the renewal of the responders' watchdog timers. A batch also ends once it
+has read MAX_ENDPOINTS endpoints.
+"""
 
 HASHES_A_BATCH: Final = 20_000
-"""The most hashes that one batch computes for new members, and again for Services: about 30 ms.
-With many more, a join or a start would delay the heartbeats."""
+"""The election hashes allowed per batch, separately for new members and for Services. They take about 30 ms.
+
+With many more, a join or a start would delay the heartbeats.
+"""
 
 
 class _Rules(NamedTuple):
@@ -50,7 +55,10 @@ class _Rules(NamedTuple):
 
     @property
     def extensions(self) -> bool:
-        """Whether next hops and the endpoint warm-up apply. A speaker that knows the maintenance label knows these too."""
+        """Whether all speakers support floating next hops and the endpoint warm-up.
+
+        Every release that supports the maintenance label supports both.
+        """
         return self.order is Order.CURRENT and self.maintenance
 
 
@@ -220,17 +228,18 @@ class Decider(DecisionState):
     # Input from the announcers' outputs
 
     def announced(self, address: Address) -> None:
-        """This node has announced the address."""
+        """Record that this node has announced the address, so that later owner changes set `owned_before`."""
         if address in self._users:
             self._owned_once.add(address)
 
     # Input from the ring
 
     def set_members(self, live: Collection[str] | Lost | None, cause: str) -> None:
-        """Set the members that may own addresses. A mapping adds each one's lost prefixes. None: the ring is off, so all may.
+        """Set the ring members that may own addresses. None means that the ring is off, so every node may.
 
-        `take` applies the change in steps, removals first. Meanwhile this node owns only what it would own without
-        the members that are still to be added.
+        If `live` is a mapping, it has the prefixes in which each member may own no address. `take` applies the change
+        in steps, removals first. Meanwhile this node owns only what it would own without the members still to be
+        added.
         """
         if live is None:
             self._members = None
@@ -239,25 +248,28 @@ class Decider(DecisionState):
             self._stop_waiting(self.warmup.questions())
 
     def set_member(self, name: str, lost: frozenset[Network] | None, cause: str) -> None:
-        """As `set_members`, for one member and its lost prefixes. None: it may own no address."""
+        """Add or update one ring member, with the prefixes in which it may own no address. None removes it."""
         if self._steps.want_one(name, lost, cause):
             self._stop_waiting(self.warmup.questions())
 
     def leave_to(self, nodes: frozenset[str]) -> None:
-        """Announce no anycast address that one of these nodes announces. For elected addresses, the ring says the same."""
+        """Stop announcing the anycast addresses that one of `nodes` announces.
+
+        Layer 2 addresses are yielded through the ring's metadata instead.
+        """
         if nodes != self._anycast.leaves_to:
             self._anycast.leaves_to = nodes
             self._look_again(self.node, "membersChanged")
 
     def set_relay_reports(self, reports: RelayReports, changed: Iterable[str] | None = None) -> None:
-        """Set what each member, this one included, says about its relay. With `changed`, only these members are read."""
+        """Set the relay state that each member advertises, including this node. `changed` limits which are read."""
         self._relayed.set_reports(reports, changed)
 
     # Results
 
     @property
     def pending(self) -> bool:
-        """Whether `take` has work to do."""
+        """Whether there are changes that `take` has not yet turned into decisions."""
         return (
             bool(self._dirty or self._before or self._relabelled)
             or self._next_hops_due
@@ -271,14 +283,13 @@ class Decider(DecisionState):
             self._dirty.setdefault(key, "endpointsChanged")
 
     look = tick
+    """An alias of `tick`, kept for backward compatibility."""
 
     def kube_proxy_answered(self, key: str, *, lags: bool) -> None:
-        """This node's kube-proxy has answered a question of `warmup`."""
+        """Record a health check's result. `lags`: kube-proxy has not programmed the Service's new endpoint yet."""
         self.warmup.answered(key, lags=lags)
         if not lags and self.warmup.keeps_outgoing(key):
             self._dirty.setdefault(key, "endpointsChanged")
-
-    """The released name."""
 
     def take(self, now: float) -> Decisions:
         """Decide one batch of the pending changes: at most SERVICES_A_BATCH Services and HASHES_A_BATCH hashes.
@@ -287,7 +298,7 @@ class Decider(DecisionState):
         """
         self._now = now
         self.batches += 1
-        # The configuration, Nodes and rules select both the next hops and the peers.
+        # BGP peers and next hops depend on the same inputs (configuration, Nodes, rules), so one flag covers both.
         peers_changed = self._next_hops_due
         touched = self._settle()
         before = self._offered(touched)
@@ -317,7 +328,7 @@ class Decider(DecisionState):
         )
 
     def diagnose(self, key: str) -> Diagnosis:
-        """What one Service has, and what it lacks."""
+        """Explain why the Service with this key is or is not announced."""
         return diagnose(self, key)
 
     def unadvertised(self) -> list[str]:
@@ -364,12 +375,16 @@ class Decider(DecisionState):
         return list(self._before)
 
     def _work_of(self, key: str) -> int:
-        """The endpoints that were read for a Service: its own, and those of all that share an address with it."""
+        """Estimate the cost of evaluating a Service: its endpoint count, plus that of Services sharing its addresses."""
         sharing = {user for address in self.announced_for(key) for user in self._users[address]} - {key}
         return self._endpoints_of(key).size + sum(1 + len(self._views[user].endpoints) for user in sharing)
 
     def _settle_labels(self) -> None:
-        """Apply changed node labels to the selectors. For this node it also matters which advertisements select it."""
+        """Reapply the node selectors after Node labels have changed, and queue the affected Services.
+
+        A change of this node's labels may alter which advertisements apply here, even if the selected nodes stay
+        equal.
+        """
         relabelled, self._relabelled = self._relabelled, set()
         if self.config is not None and self.config.peers:
             self._look_again(None, "nodeChanged")
@@ -382,14 +397,14 @@ class Decider(DecisionState):
 
     def _settle_next_hops(self) -> None:
         self._next_hops_due = False
-        # A speaker without the extensions could be elected for a next hop, and would not answer for it.
+        # Floating next hops need support by all speakers: an older one could be elected for one, and would not answer.
         peers = self.config.peers if self.config is not None else ()
         views = ((node, self.election.node(name)) for name, node in self._nodes.items())
         nodes = (node for node, view in views if view is not None and not view.excluded)
         self._moved(self._next_hops.settle(peers, nodes, known=self._rules.extensions), "nextHopsChanged")
 
     def _settle_members(self) -> None:
-        """Apply the next steps of the membership change."""
+        """Pass a bounded number of pending membership changes to the election."""
         at_once = max(1, HASHES_A_BATCH // max(1, len(self._users)))
         self._steps.advance(at_once)
         self._members = self._steps.counted
@@ -455,7 +470,7 @@ class Decider(DecisionState):
         )
 
     def _view(self, key: str) -> ServiceView | None:
-        """The Service with only those addresses that an announcer can take."""
+        """Build the election's view of a Service, with only its advertised addresses. None if it has none."""
         service = self.services.get(key)
         reborn = key in self._reborn
         self._reborn.discard(key)
@@ -522,7 +537,7 @@ class Decider(DecisionState):
             offers[address] = {key: Offer(key, address, pool.name, protocol, pool.priority) for key in users}
 
     def _hold_next_hop(self, address: Address) -> None:
-        """Start or stop answering for a next hop. It belongs to no Service, so it has no offer."""
+        """Start or stop answering ARP or NDP for a floating next hop. It has no Service, so its entry has no `Offer`."""
         if self._owners.get(address) == self.node:
             self._offers[LAYER2][address] = {}
         else:
@@ -539,5 +554,5 @@ class Decider(DecisionState):
         return ()
 
     def _still_offered(self, offer: Offer) -> bool:
-        """Whether the Service still offers the address, with another pool name or priority."""
+        """Whether this node must still announce the Service's address, perhaps under another pool name or priority."""
         return offer.service in self._offers[offer.protocol].get(offer.ip, {})

@@ -21,15 +21,15 @@ from speaker.decide.spreading import spread_notes
 from speaker.decide.views import MAINTENANCE_LABEL, addresses_of
 
 NAMED: Final = 3
-"""Addresses or nodes that a sentence names; of the others only the number is."""
+"""The maximum number of addresses or nodes that a message lists. The rest appear as "and N more"."""
 
 
 @dataclass(frozen=True, slots=True)
 class Diagnosis:
-    """How far one service has come, for `vipring explain`. `problem` is None when it has an owner.
+    """Why a Service is or is not announced, for `vipring explain`. `problem` is None if it is announced.
 
-    `notes` are sentences on what is unusual, whether it has an owner or not. `missing_family` is IPv4 or IPv6 where it has one
-    address and is to have one of each family.
+    `notes` describe anything unusual, even for an announced Service. `missing_family` is IPv4 or IPv6 if a dual-stack
+    Service has an address of only the other family.
     """
 
     service: str
@@ -44,7 +44,7 @@ class Diagnosis:
 
 
 def diagnose(decider: DecisionState, key: str) -> Diagnosis:
-    """What one service has and what it lacks."""
+    """Explain why the Service with this key is or is not announced."""
     service = decider.services.get(key)
     counts = decider.endpoint_counts(key)
     found = [entry.ip for entry in ingress(service) if entry.ip]
@@ -64,7 +64,7 @@ def diagnose(decider: DecisionState, key: str) -> Diagnosis:
 
 
 def why_withdrawn(decider: DecisionState, offer: Offer) -> str:
-    """Why a service's address is no longer this node's to announce, in MetalLB's words."""
+    """Return MetalLB's reason code for why this node no longer announces a Service's address."""
     service = decider.services.get(offer.service)
     if service is None:
         return "serviceDeleted"
@@ -92,7 +92,7 @@ def why_withdrawn(decider: DecisionState, offer: Offer) -> str:
 
 
 def why_nobody(problem: str | None, endpoints: int) -> str:
-    """Why nobody announces a service that has an address from a pool: by `problem` and number of endpoints of its diagnosis."""
+    """Return the message for why no node announces a Service, from its `Diagnosis.problem` and endpoint count."""
     if problem == "noReadyEndpoint":
         return f"no ready endpoint ({endpoints} known); check the Service's selector and its pods"
     if problem == "noMatchingAdvertisement":
@@ -103,7 +103,7 @@ def why_nobody(problem: str | None, endpoints: int) -> str:
 
 
 def pooled_addresses(decider: DecisionState, key: str) -> list[Address]:
-    """The addresses that a Service of ours has from the pools."""
+    """Return a Service's addresses that belong to a configured pool. Empty if this speaker does not serve it."""
     service = decider.services.get(key)
     if service is None or not decider.is_ours(service):
         return []
@@ -112,7 +112,7 @@ def pooled_addresses(decider: DecisionState, key: str) -> list[Address]:
 
 
 def address_problem(decider: DecisionState, key: str, address: Address) -> str | None:
-    """Why nobody announces one of a Service's `pooled_addresses`, as in `Diagnosis.problem`; None where somebody does."""
+    """Return the `Diagnosis.problem` code for why no node announces a Service's pool address, or None if one does."""
     if address not in decider.announced_for(key):
         return "noMatchingAdvertisement"
     if decider.owner(address) is not None or decider.has_route(address):
@@ -124,7 +124,10 @@ def address_problem(decider: DecisionState, key: str, address: Address) -> str |
 
 
 def is_unserved(decider: DecisionState, key: str) -> bool:
-    """Whether a Service of ours lacks an address, an announcement of one, or an endpoint behind a shared address."""
+    """Whether a LoadBalancer Service of this speaker's class has a problem that keeps traffic from it.
+
+    It lacks an address, has an unannounced one, or shares an announced address but has no serving endpoint.
+    """
     service = decider.services.get(key)
     if service is None or not decider.is_ours(service):
         return False
@@ -146,9 +149,10 @@ def unadvertised(decider: DecisionState) -> list[str]:
 
 
 def in_maintenance(decider: DecisionState, announced: Collection[Address]) -> list[str]:
-    """How far this node has come where it is in maintenance: one sentence, or none while addresses are on their way.
+    """Return a list with one message on what this node still announces in maintenance.
 
-    `announced` is what it still answers for.
+    The list is empty outside maintenance, and while handovers are in progress. `announced` are the addresses that the
+    node currently announces.
     """
     if not decider.election.in_maintenance(decider.node) or not decider.table.issuperset(announced):
         return []
@@ -247,7 +251,7 @@ def _names_other_class(decider: DecisionState, service: Service) -> bool:
 
 
 def _pods_not_selected(decider: DecisionState, key: str) -> Iterable[str]:
-    """A sentence if nobody announces a Service of policy Local, because no advertisement selects a node of its Pods."""
+    """Yield a message if a Service with policy Local has ready Pods only on nodes that no advertisement selects."""
     service = decider.services.get(key)
     if service is None or service.spec.external_traffic_policy != "Local":
         return
@@ -268,7 +272,7 @@ def _pods_not_selected(decider: DecisionState, key: str) -> Iterable[str]:
 
 
 def _announced_for_others(decider: DecisionState, key: str) -> list[str]:
-    """The Services for whose sake alone an address is announced that this one shares with them: it has no endpoint that serves."""
+    """If a Service has no serving endpoint, return the other Services that keep its shared address announced."""
     if any(
         each.conditions.ready is not False or each.conditions.serving for each in decider.endpoint_kinds(key)
     ):
@@ -278,7 +282,10 @@ def _announced_for_others(decider: DecisionState, key: str) -> list[str]:
 
 
 def _left_behind(service: Service, found: list[str]) -> str:
-    """MetalLB up to v0.12 served Services of every class, and the class of one that is a LoadBalancer cannot be changed."""
+    """Return advice for a Service of another loadBalancerClass whose status has an address from our pools.
+
+    MetalLB up to v0.12 served Services of every class. The class is immutable while the type is LoadBalancer.
+    """
     return (
         f'its loadBalancerClass "{shown(service.spec.load_balancer_class or "")}" is another load balancer\'s, but its status '
         f"shows {_few(found)}, from a pool here: MetalLB up to v0.12 gave such addresses and announced them, vipring does not. "
@@ -294,7 +301,7 @@ def _few(texts: Iterable[str]) -> str:
 
 
 def ingress(service: Service | None) -> Iterable[LoadBalancerIngress]:
-    """What the status of a service shows."""
+    """Return a Service's `status.loadBalancer.ingress` entries, or nothing if `service` is None."""
     return service.status.load_balancer.ingress if service is not None else ()
 
 

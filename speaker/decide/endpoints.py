@@ -1,4 +1,7 @@
-"""The EndpointSlices of one Service. Past MAX_ENDPOINTS, the change of one slice costs only as much as that slice. Pure."""
+"""Stores the EndpointSlices of one Service. Pure.
+
+Above MAX_ENDPOINTS it keeps a summary, so that the cost of a slice's change depends only on that slice's size.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ from cluster.services.slim import EndpointKind, endpoint_of, folded, kind_of
 
 
 class _Tally:
-    """In how many slices each kind of endpoint is."""
+    """Counts how many EndpointSlices contain each distinct endpoint state (node, ready, serving)."""
 
     def __init__(self) -> None:
         self.kinds: Counter[EndpointKind] = Counter()
@@ -26,7 +29,10 @@ class _Tally:
 
 
 class ServiceEndpoints:
-    """`size` is the number of endpoints, where an empty slice counts as one. `nodes` is a live view of the names of all Nodes."""
+    """The EndpointSlices of one Service.
+
+    `size` is the number of endpoints, where an empty slice counts as one. `nodes` is a live view of all Node names.
+    """
 
     __slots__ = ("_folded", "_nodes", "_slices", "_tally", "size")
 
@@ -36,16 +42,19 @@ class ServiceEndpoints:
         self._slices: dict[str, EndpointSlice] = {}
         self._folded = 0
         self._tally: _Tally | None = None
-        """Made and dropped only when it is asked for, since any number of changes may cross the limit before that."""
+        """The endpoint summary of an oversized Service.
+
+        It is built and dropped lazily in `for_election`, since the size may cross the limit many times between calls.
+        """
 
     @property
     def past_limit(self) -> bool:
-        """Whether only the kinds of its endpoints count."""
+        """Whether the Service is treated as oversized, so that only distinct (node, ready, serving) states are used."""
         return self.size > MAX_ENDPOINTS or self._folded > 0
 
     @property
     def needs_list(self) -> bool:
-        """Whether it is within the limit again, but the watch has folded some of its slices."""
+        """Whether the slices must be listed again: they fit MAX_ENDPOINTS again, but some are stored only as summaries."""
         return self._folded > 0 and self.size <= MAX_ENDPOINTS
 
     def set(self, piece: EndpointSlice) -> None:
@@ -68,11 +77,15 @@ class ServiceEndpoints:
         return True
 
     def whole(self) -> Collection[EndpointSlice]:
-        """The slices with their addresses. None past the limit."""
+        """Return the full EndpointSlices, with addresses. Empty if the Service exceeds the endpoint limit."""
         return () if self.past_limit else self._slices.values()
 
     def for_election(self) -> Collection[EndpointSlice]:
-        """The slices. Past the limit, a single one with an endpoint of each kind."""
+        """Return the EndpointSlices for the election.
+
+        Above the endpoint limit, return one summary slice with an endpoint for each distinct (node, ready, serving)
+        state.
+        """
         if not self.past_limit:
             self._tally = None
             return self._slices.values()
@@ -83,6 +96,6 @@ class ServiceEndpoints:
         return [EndpointSlice(endpoints=[*map(endpoint_of, self._tally.kinds)], folded=EndpointCounts())]
 
     def counts(self) -> EndpointCounts:
-        """The exact numbers, also past the limit."""
+        """Return the total and ready endpoint counts, which are exact even above the endpoint limit."""
         counts = [piece.counts for piece in self._slices.values()]
         return EndpointCounts(sum(each.total for each in counts), sum(each.ready for each in counts))

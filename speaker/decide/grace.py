@@ -23,19 +23,22 @@ from speaker.decide.queries import DecisionState
 from speaker.decide.views import addresses_of
 
 INFERRED_S: Final = 3 * GRACE_S
-"""How long a speaker that starts announces an address whose pool it has never seen. It leaves time for a change of controllers."""
+"""How long a new speaker announces an address whose pool was deleted before the speaker started.
+
+It exceeds the normal grace period, to leave time for another controller instance to take over.
+"""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class ConfigWithGrace(Config):
-    """A configuration in which some addresses have the pool that they had before."""
+    """A configuration in which the addresses in `kept` retain their previous pool during a grace period."""
 
     kept: Mapping[Address, Pool] = dataclasses.field(default_factory=dict)
 
     @property
     @override
     def pinged(self) -> Iterator[Network]:
-        """The networks of the pools that answer ping, and the kept addresses that did."""
+        """The networks for which pings are answered, including grace-period addresses whose old pool enabled ping."""
         yield from Config(self.pools).pinged
         for address, pool in self.kept.items():
             if pool.ping and "layer2" in pool.protocols:
@@ -43,21 +46,22 @@ class ConfigWithGrace(Config):
 
     @override
     def pool_of(self, address: Address) -> Pool | None:
-        """The pool by which the address is announced."""
+        """Return the address's pool. During a grace period, that is its retained pool."""
         return self.kept.get(address) or Config.pool_of(self, address)
 
 
 class Grace:
-    """Makes the configuration for `decider` out of the one that is written. `kept` are the addresses in which they differ.
+    """Extends the cluster's configuration so that addresses outlive a deleted pool or advertisement for a while.
 
-    An address without a pool stays while its Service has it: the controller decides when that ends, so all speakers agree.
-    One whose pool has lost all advertisements of a protocol keeps them for GRACE_S.
+    `kept` maps those addresses to their retained pools. An address without a pool stays as long as its Service has it.
+    The controller decides when that ends, so all speakers agree. If a pool loses all advertisements of a protocol, its
+    addresses keep them for GRACE_S.
     """
 
     def __init__(self, decider: DecisionState) -> None:
         self.kept: Mapping[Address, Pool] = {}
         self.advertisements: Sequence[Attached[Advertisement]] = ()
-        """All that are written, also those without a pool."""
+        """All advertisements in the cluster's configuration, including those that select no pool."""
         self._decider = decider
         self._written: Config | None = None
         self._starting = True
@@ -66,17 +70,20 @@ class Grace:
         self._due = math.inf
 
     def set_config(self, written: Config, now: float, *, listed: bool) -> Config:
-        """The configuration to announce by from now on. `listed`: all Services and Nodes are known."""
+        """Take a new configuration, and return it with grace periods applied.
+
+        `listed`: the initial lists of Services and Nodes are complete.
+        """
         self._written = written
         return self._settle(written, self._decider.config or Config(), now, listed=listed)
 
     def service_changed(self) -> None:
-        """A Service came, changed or went."""
+        """Schedule a recheck of the grace periods, because a Service was added, changed or deleted."""
         if self.kept:
             self._due = -math.inf
 
     def handle_timer(self, now: float, *, listed: bool) -> Config | None:
-        """The configuration to announce by, if it is another one now."""
+        """Update the grace periods if that is due. Return the effective configuration if it has changed, else None."""
         if self._written is None or (now < self._due and not (self._starting and listed)):
             return None
         kept = self.kept
@@ -118,9 +125,10 @@ class Grace:
                 yield from ((address, service) for address in addresses)
 
     def _former_pool(self, address: Address, service: Service, written: Config) -> Pool | None:
-        """The pool that an address had before this speaker started; None for what another controller wrote.
+        """Reconstruct the pool that an address had before this speaker started.
 
-        The labels of a deleted pool are unknown. An advertisement that selects no pool now, or all, is taken to have selected it.
+        Return None if another controller assigned the address. A deleted pool's labels are unknown, so an
+        advertisement that now selects no pool, or all pools, is assumed to have selected it.
         """
         name, reserved = service.metadata.annotations.get(FROM_POOL), reserved_addresses(service)
         if name is None or address in self._decider.election.homes or (reserved and address not in reserved):

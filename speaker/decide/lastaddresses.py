@@ -13,17 +13,17 @@ from speaker.decide.views import addresses_of
 
 
 class LastAddresses:
-    """Which Services have an address that their status does not show.
+    """Remembers the pool addresses of Services whose status another controller has overwritten.
 
-    A Service keeps its addresses while its status shows only such as are in no pool. An empty status gives them up, and so does
-    another Service that shows the address, unless both may share it: no address gets two users.
+    A Service keeps them while its status has only addresses outside all pools. It loses them if its status becomes
+    empty, or if they appear in the status of a Service with which it may not share them.
     """
 
     def __init__(self) -> None:
         self._kept: dict[str, tuple[Address, ...]] = {}
 
     def kept(self, key: str) -> tuple[Address, ...]:
-        """What a Service has though its status does not show it."""
+        """Return the pool addresses that a Service keeps although another controller has overwritten its status."""
         return self._kept.get(key, ())
 
     def addresses(
@@ -34,9 +34,10 @@ class LastAddresses:
         users: Mapping[Address, Collection[str]],
         services: Mapping[str, Service],
     ) -> tuple[Address, ...]:
-        """The addresses that a service has, `before` of which it had so far. A speaker that starts learns them from an annotation.
+        """Return a Service's addresses: those in its status, or its previous ones if the status was overwritten.
 
-        `users` are the keys of the Services that have an address, `services` what is known of them.
+        `before` are its previous addresses. If that is empty, as at startup, they are read from an annotation. `users`
+        maps each address to its Services' keys, and `services` maps keys to Services.
         """
         self._kept.pop(service.metadata.key, None)
         found = addresses_of(service)
@@ -50,18 +51,18 @@ class LastAddresses:
         return free or found
 
     def forget(self, key: str) -> None:
-        """The Service has no address any more."""
+        """Drop the remembered addresses of a Service that no longer has any."""
         self._kept.pop(key, None)
 
     def losers(self, service: Service, users: Iterable[str], services: Mapping[str, Service]) -> list[str]:
-        """Of these users of an address that `service` has those that kept it and lose it by that."""
+        """Return the keys in `users` that lose a remembered address, because it is now in the status of `service`."""
         if service.metadata.key in self._kept:
             return []
         keepers = (key for key in users if key in self._kept and key in services)
         return [key for key in keepers if not may_share(service, services[key])]
 
     def _shown(self, service: Service, users: Iterable[str], services: Mapping[str, Service]) -> bool:
-        """Whether the status of one of these users shows the address, and it does not share it with the service."""
+        """Whether another Service in `users` has the address in its status, and may not share it with `service`."""
         return any(
             key != service.metadata.key
             and key not in self._kept
@@ -72,7 +73,10 @@ class LastAddresses:
 
 
 def overwritten(services: Iterable[Service], in_pool: Callable[[Address], bool], lb_class: str = "") -> bool:
-    """Whether another controller seems to write the status of one of these, and only an Event may tell its address."""
+    """Whether another controller seems to have overwritten a Service's address, and no annotation records it.
+
+    The address can then be recovered only from an Event.
+    """
     return any(
         is_announceable(service, lb_class)
         and RESERVED not in service.metadata.annotations
@@ -83,5 +87,5 @@ def overwritten(services: Iterable[Service], in_pool: Callable[[Address], bool],
 
 
 def may_share(one: Service, other: Service) -> bool:
-    """Whether both carry the same key for sharing an address."""
+    """Whether two Services have the same non-empty sharing key (allow-shared-ip), and so may share an address."""
     return sharing_key(one) == sharing_key(other) != ""

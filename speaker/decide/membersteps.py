@@ -11,15 +11,18 @@ from speaker.decide.queries import Lost
 
 
 class MemberSteps:
-    """`moved` gets the addresses whose owner changed, and the cause."""
+    """Applies membership changes to the election a few at a time.
+
+    `moved` is called with the addresses whose owner changed, and the cause.
+    """
 
     def __init__(self, election: Election, moved: Callable[[Iterable[Address], str], None]) -> None:
         self.counted: dict[str, frozenset[Network]] | None = None
-        """The members that the election has. None without a ring."""
+        """The members applied to the election, each with the prefixes that it cannot serve. None without a ring."""
         self._due: dict[str, frozenset[Network]] | None = None
-        """The members to reach."""
+        """The desired membership, which `advance` applies to the election step by step."""
         self._causes: dict[str, str] = {}
-        """The cause for each member that differs between the two."""
+        """The cause of each member's change that has not been applied to the election yet."""
         self._election = election
         self._moved = moved
 
@@ -29,13 +32,13 @@ class MemberSteps:
         return bool(self._causes) or (self.counted is None and self._due is not None)
 
     def ring_off(self, cause: str) -> None:
-        """Let every node count as a member, at once."""
+        """Make the election treat every node as having a live speaker, because the ring is disabled."""
         self.counted = self._due = None
         self._causes.clear()
         self._moved(self._election.set_members(None), cause)
 
     def want(self, live: Collection[str] | Lost, cause: str) -> bool:
-        """Set the members to reach. Returns whether one has gone."""
+        """Set the desired membership. Return whether that removes any member."""
         due = live if isinstance(live, Mapping) else dict.fromkeys(live, frozenset[Network]())
         self._due = self._due or {}
         gone = self._due.keys() - due.keys()
@@ -44,7 +47,7 @@ class MemberSteps:
         return bool(gone)
 
     def want_one(self, name: str, lost: frozenset[Network] | None, cause: str) -> bool:
-        """Set one member's lost prefixes, or remove the member with None. Returns whether it has gone."""
+        """Queue a change of the prefixes that a member cannot serve, or with None its removal. True if it is removed."""
         due = self._due = self._due or {}
         if lost == due.get(name):
             return False
@@ -59,7 +62,7 @@ class MemberSteps:
         return lost is None
 
     def advance(self, at_once: int) -> None:
-        """Take at most `at_once` steps."""
+        """Apply at most `at_once` pending membership changes to the election."""
         if self._due is None:
             return
         if self.counted is None:
@@ -80,14 +83,17 @@ class MemberSteps:
 
 
 class _Step(NamedTuple):
-    """A change of one member: the prefixes that it has lost afterwards, or None if it is gone."""
+    """One membership change. `lost` has the prefixes that the member cannot serve, or is None to remove it."""
 
     name: str
     lost: frozenset[Network] | None
 
 
 def _steps(names: Collection[str], counted: Lost, due: Lost) -> list[_Step]:
-    """The steps for these changed members. Those that take addresses from members come before those that give some."""
+    """Return the steps from the applied membership `counted` to the desired one `due`, for the given members.
+
+    Steps that take addresses away from members come before steps that give them addresses.
+    """
     gone = [_Step(name, None) for name in names if name not in due]
     changed = [_Step(name, due[name]) for name in names if name in due]
     known = [name for name, _ in changed if name in counted]

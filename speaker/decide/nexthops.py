@@ -1,7 +1,8 @@
-"""Protected BGP next hops: which one each node advertises, and which node answers for it. Pure.
+"""Floating BGP next hops: which one each node advertises, and which node answers ARP or NDP for it. Pure.
 
-A next hop is elected and claimed like a layer 2 address. The nodes of its slot rank first. While a spread Service
-under policy Local needs the holder to relay, nodes without a relay rank last.
+A next hop's owner is elected like that of a layer 2 address, and the nodes that advertise it rank first. A spread
+Service with externalTrafficPolicy Local needs the owner to relay packets. While one exists, nodes without a working
+relay rank last.
 """
 
 from __future__ import annotations
@@ -25,24 +26,27 @@ UNKNOWN: Final = (
     "next hops are not used: the ring elects by the order of v0.9, or a speaker in it does not know them"
 )
 _USER: Final = "next hop "
-"""Begins the key under which the election knows a next hop; no Service has such a name."""
+"""The key prefix of the pseudo-Service that represents a next hop in the election. No real key has a space."""
 
 
 class NextHops:
-    """Follows the configuration and the Nodes, not who is alive: a node that dies changes no route."""
+    """Assigns floating next hops to nodes, and enters them into the election.
+
+    The assignment depends on the configuration and the Nodes, not on liveness. So a node failure changes no route.
+    """
 
     def __init__(self, election: Election) -> None:
         self._election = election
         self._slots: dict[Given, Mapping[str, Address]] = {}
         self._addresses: frozenset[Address] = frozenset()
         self._views: list[tuple[ServiceView, frozenset[str]]] = []
-        """Each next hop as it ranks if all members relay, with the nodes of its segment."""
+        """Each next hop's pseudo-Service and its segment's nodes, before the penalty for nodes without a relay."""
         self._segments: dict[Given, HopSegment] = {}
         self._reports: RelayReports = {}
         self._lacking: dict[int, frozenset[str]] = {}
-        """By IP version, the members that rank last."""
+        """The members without a working relay, by IP version. They rank last in the election of next hops."""
         self.why_not = ""
-        """Why there is no next hop for some peer that is to have one, in a sentence; empty where all have."""
+        """A message that explains why configured floating next hops are not in use. Empty if all are."""
 
     @property
     def addresses(self) -> Collection[Address]:
@@ -56,11 +60,14 @@ class NextHops:
         return self._slots.get(peer.next_hops, {}).get(node)
 
     def segments(self, node: str) -> list[HopSegment]:
-        """The segments on which the node may hold a next hop."""
+        """Return the network segments on which the node may own a floating next hop."""
         return [self._segments[each] for each, found in self._slots.items() if node in found]
 
     def why_not_relayed(self, node: str, version: int) -> str:
-        """Why packets for the node's next hops might not reach it, in words; empty if they do. It may have no next hop."""
+        """Return why packets sent to a node's floating next hops might not be relayed to that node.
+
+        The message is empty if they are relayed, or if the node has no floating next hop.
+        """
         for found in self._slots.values():
             if (hop := found.get(node)) is None or hop.version != version:
                 continue
@@ -75,9 +82,10 @@ class NextHops:
         return ""
 
     def set_reports(self, reports: RelayReports, lacking: dict[int, frozenset[str]]) -> set[Address]:
-        """Set the members' reports, and by IP version the members that rank last. Returns the next hops with another holder.
+        """Set the members' relay states, and return the next hops whose owner changed.
 
-        The death of a member that relays changes no rank, so it costs nothing here.
+        `lacking` has the members without a relay by IP version, which rank last. The failure of a member with a relay
+        leaves `lacking` unchanged, so it causes no work here.
         """
         self._reports = reports
         if lacking == self._lacking:
@@ -86,8 +94,11 @@ class NextHops:
         return self._elect()
 
     def settle(self, peers: Iterable[Peer], nodes: Iterable[Node], *, known: bool) -> set[Address]:
-        """These are the peers and the Nodes that may announce. `known`: every speaker in the ring elects for next hops as this one
-        does. Returns those whose holder is another one, or that came or went."""
+        """Reassign the floating next hops for the given BGP peers and announcing Nodes.
+
+        Return the next hops that were added, were removed or changed their owner. `known`: every speaker in the ring
+        supports floating next hops. Otherwise none is used.
+        """
         given: dict[Given, list[Peer]] = {}
         for peer in peers:
             if peer.next_hops is not None:
@@ -119,7 +130,7 @@ class NextHops:
         moved: set[Address] = set()
         for view, nodes in self._views:
             last = nodes.intersection(self._lacking.get(view.addresses[0].version, ()))
-            # Among the nodes that rank last, those of the slot still come first.
+            # Among the nodes without a relay, still prefer those that advertise this next hop.
             weights = {
                 **view.weights,
                 **dict.fromkeys(last, -2),
@@ -140,23 +151,26 @@ class NextHops:
 
 
 class RelayedRoutes:
-    """The spread Services under policy Local that BGP announces. Their routes depend on the members' relays."""
+    """Tracks the Services whose routes may use a floating next hop only if its owner can relay packets.
+
+    These are the BGP Services with spreading and externalTrafficPolicy Local.
+    """
 
     def __init__(self, next_hops: NextHops, node: str) -> None:
         self.due = False
-        """Whether `settle` has new reports to apply."""
+        """Whether a member's relay state has changed since the last call of `settle`."""
         self._next_hops = next_hops
         self._node = node
         self._reports: dict[str, RelayReport | None] = {}
         self._unreported: set[str] = set()
-        """The members whose release makes no such reports."""
+        """The members whose software does not advertise a relay state."""
         self._without_relay: dict[int, set[str]] = {4: set(), 6: set()}
         self._services: dict[int, set[str]] = {4: set(), 6: set()}
         self._reached: dict[int, bool] = {}
-        """By IP version, whether the holders of this node's next hops relay to it."""
+        """For each IP version, whether the owners of this node's floating next hops can relay packets to this node."""
 
     def set_reports(self, reports: RelayReports, changed: Iterable[str] | None = None) -> None:
-        """Set what each member says about its relay. With `changed`, only these members are read."""
+        """Set the relay state that each member advertises. If `changed` is given, only those members are read."""
         for name in self._reports.keys() | reports.keys() if changed is None else changed:
             present, report = name in reports, reports.get(name)
             if (present, report) == (name in self._reports, self._reports.get(name)):
@@ -171,15 +185,18 @@ class RelayedRoutes:
                 (names.add if present and not relays(reports, name, version) else names.discard)(name)
 
     def set_service(self, key: str, versions: Collection[int]) -> None:
-        """Set the IP versions in which a Service has such routes."""
+        """Set the IP versions in which a Service's BGP routes depend on the relay. Empty removes the Service."""
         for version, keys in self._services.items():
             (keys.add if version in versions else keys.discard)(key)
 
     def settle(self) -> tuple[set[Address], list[str]]:
-        """Rank the holders. Returns the next hops that have moved, and the Services whose routes gain or lose theirs."""
+        """Re-elect the owners of the floating next hops from the members' relay states.
+
+        Return the next hops whose owner changed, and the Services whose routes gain or lose a floating next hop.
+        """
         self.due = False
         needed = [version for version, keys in self._services.items() if keys]
-        # All speakers must rank alike, so the reports count only if every member makes them.
+        # All speakers must compute the same ranking, so relay states count only if every member advertises one.
         ranked = needed if self._next_hops.addresses and not self._unreported else ()
         lacking = {each: frozenset(names) for each in ranked if (names := self._without_relay[each])}
         moved = self._next_hops.set_reports(self._reports, lacking)
@@ -190,7 +207,7 @@ class RelayedRoutes:
 
 
 def _behind(given: Given, peers: Iterable[Peer], nodes: Iterable[Node]) -> set[str]:
-    """The nodes on the segment that speak with one of these peers."""
+    """Return the nodes that have an InternalIP in the next hops' network, and that one of `peers` selects."""
     return {
         node.metadata.name
         for node in nodes
@@ -207,7 +224,7 @@ def _in(given: Given, text: str) -> bool:
 
 
 def _views(slots_: Mapping[str, Address]) -> Iterable[tuple[ServiceView, frozenset[str]]]:
-    """Each next hop as the election sees it, and its segment's nodes: a Service that only these nodes may announce."""
+    """Yield for each next hop a pseudo-Service for the election, and the nodes that may announce it."""
     scope = Scope(frozenset(slots_), Reason.NO_LOCAL_ENDPOINTS)
     endpoints = (EndpointView(None, ready=True, serving=True),)
     for hop in set(slots_.values()):

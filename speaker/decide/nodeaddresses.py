@@ -10,13 +10,13 @@ from cluster.config.model import Pool
 from cluster.text import shown
 
 NAMED: Final = 3
-"""Addresses of a pool that are named; of the others only the number is."""
+"""The maximum number of addresses that the warning about a pool lists. The rest appear as "and N more"."""
 
 
 def pools_over_nodes(
     pool_of: Callable[[Address], Pool | None], homes: Mapping[Address, Collection[str]]
 ) -> dict[str, str]:
-    """For each pool that holds a Node's own address, by its name, one sentence. `homes` names the Nodes that have an address."""
+    """Return a warning for each pool that contains a node IP, by pool name. `homes` maps node IPs to their Nodes."""
     found: dict[str, list[str]] = {}
     for address in sorted(homes, key=by_number):
         pool = pool_of(address)

@@ -11,4 +11,4 @@ ANNOUNCED: Final = frozenset({LAYER2, BGP})
 ANYCAST: Final = frozenset({BGP})
 """The protocols in which every eligible node announces an address. The others elect one node."""
 RELAYED_PORTS: Final = frozenset({"TCP", "UDP"})
-"""The protocols of the ports that can be spread."""
+"""The Service port protocols whose connections the relay can spread over several nodes."""

@@ -32,7 +32,7 @@ from speaker.decide.relayreports import HopSegment
 from speaker.decide.views import addresses_of
 
 Lost: TypeAlias = Mapping[str, frozenset[Network]]
-"""Members by name, each with the prefixes whose segments it has lost."""
+"""Maps each ring member's name to the prefixes in which it may own no address, as after a link failure."""
 
 _NO_ENDPOINTS: Final = ServiceEndpoints()
 
@@ -45,14 +45,14 @@ class DecisionState:
         self.lb_class: Final = lb_class
         self.config: Config | None = None
         self.configured_by: ObjectReference | None = None
-        """Where the configuration comes from, for Events on it."""
+        """The Kubernetes object that holds the configuration. Events about the configuration are posted on it."""
         self.in_grace: Collection[Address] = ()
-        """Addresses that `config` announces only for their grace period."""
+        """The addresses that have lost their pool or advertisement, and stay announced only for a grace period."""
         self.election: Final = Election(order)
         self.services: Final[dict[str, Service]] = {}
         self.since: Final[dict[Address, float]] = {}
         self.batches = 0
-        """The number of batches so far."""
+        """The number of decision batches computed so far. Readers compare it to detect changes."""
         self._last = LastAddresses()
         self._over_nodes: Mapping[str, str] | None = None
         self._ownerless: set[Address] = set()
@@ -63,10 +63,10 @@ class DecisionState:
         self._advertising = AdvertisementIndex(self._nodes)
         self._endpoints: dict[str, ServiceEndpoints] = {}
         self._views: dict[str, ServiceView] = {}
-        # A set takes 200 bytes more, and nearly every address has one user.
+        # The Service keys of each address. A set would take 200 bytes more, and nearly every address has one Service.
         self._users: dict[Address, tuple[str, ...]] = {}
         self._offers: dict[str, dict[Address, dict[str, Offer]]] = {protocol: {} for protocol in protocols}
-        """By protocol, address and service."""
+        """What this node must announce, keyed by protocol, then address, then Service key."""
         self._owners: dict[Address, str | None] = {}
         self._anycast = AnycastAddresses(self.election, node)
         self._next_hops = NextHops(self.election)
@@ -79,7 +79,7 @@ class DecisionState:
         return frozenset().union(*self._offers.values())
 
     def offers(self, address: Address) -> Collection[Offer]:
-        """This node's offers for one address."""
+        """Return an `Offer` for each Service and protocol for which this node must announce the address."""
         return [offer for offers in self._offers.values() for offer in offers.get(address, {}).values()]
 
     def addresses(self) -> list[Address]:
@@ -87,7 +87,7 @@ class DecisionState:
         return sorted(self.election.owners(), key=by_number)
 
     def is_elected(self, address: Address) -> bool:
-        """Whether one node is elected for the address."""
+        """Whether the address takes part in the owner election, as layer 2 addresses and floating next hops do."""
         return address in self.election.owners()
 
     def in_use(self) -> AbstractSet[Address]:
@@ -117,15 +117,18 @@ class DecisionState:
         return self.election.eligible
 
     def absent_nodes(self) -> frozenset[str]:
-        """The nodes that are not eligible, although they are not cordoned and their Node object allows it."""
+        """Return the nodes that are ineligible because of their speaker, while their Node is usable and uncordoned."""
         return frozenset(self._usable_nodes - self.election.eligible)
 
     def in_maintenance(self) -> bool:
-        """Whether this node is in maintenance, and the ring's compatibility mode allows that."""
+        """Whether this node is in maintenance. False while some speaker in the ring does not support maintenance."""
         return self.election.in_maintenance(self.node)
 
     def tells_of(self, offer: Offer) -> int:
-        """The number of nodes that announce an anycast address, if this node is the one to post the Event; else 0."""
+        """Return how many nodes announce an anycast address, for the Event `nodeAssigned`.
+
+        Only one of those nodes should post the Event, so all others get 0.
+        """
         if not self.goes_everywhere(offer.ip):
             return 0
         return self._anycast.count_if_first(offer.ip, self._services_of(offer.ip), offer.service)
@@ -149,7 +152,7 @@ class DecisionState:
         return tuple(sorted(self._users.get(address, ())))
 
     def owner(self, address: Address) -> str | None:
-        """The owner as of the last batch."""
+        """Return the node elected for the address in the last batch of decisions, or None."""
         return self._owners.get(address)
 
     def owned(self) -> list[Address]:
@@ -161,23 +164,26 @@ class DecisionState:
         return self.election.others_serve(self.node, prefix)
 
     def ranking(self, address: Address) -> Ranking:
-        """The whole ranking with reasons. It costs one hash for each node."""
+        """Return an address's candidate nodes, and why each other node is excluded. It costs one hash for each node."""
         return self.election.ranking(address)
 
     def slices(self, key: str) -> Collection[EndpointSlice]:
-        """The EndpointSlices of a service. None past the limit of endpoints."""
+        """Return a Service's EndpointSlices. Empty if the Service exceeds the endpoint limit."""
         return self._endpoints_of(key).whole()
 
     def endpoints(self, key: str) -> list[Endpoint]:
-        """The endpoints of a service, with their addresses. None past the limit of endpoints."""
+        """Return a Service's endpoints, with their addresses. Empty if the Service exceeds the endpoint limit."""
         return [endpoint for piece in self.slices(key) for endpoint in piece.endpoints or ()]
 
     def endpoint_kinds(self, key: str) -> Iterator[Endpoint]:
-        """At least one endpoint of each kind that a service has, also past the limit. They may lack addresses."""
+        """Yield at least one endpoint for each distinct (node, ready, serving) state of a Service.
+
+        This also works above the endpoint limit, where the endpoints lack addresses.
+        """
         return (each for piece in self._endpoints_of(key).for_election() for each in piece.endpoints or ())
 
     def endpoint_counts(self, key: str) -> EndpointCounts:
-        """How many endpoints a service has, also past the limit."""
+        """Return a Service's total and ready endpoint counts, which are exact even above the endpoint limit."""
         return self._endpoints_of(key).counts()
 
     def needs_slices(self, key: str) -> bool:
@@ -185,7 +191,7 @@ class DecisionState:
         return self._endpoints_of(key).needs_list
 
     def past_limits(self, key: str) -> tuple[str, ...]:
-        """Each `Limit` that a LoadBalancer is past."""
+        """Return the size limits (`Limit`) that a LoadBalancer Service exceeds."""
         if (service := self.services.get(key)) is None or service.spec.type != "LoadBalancer":
             return ()
         return service.past_limits + (Limit.ENDPOINTS,) * self._endpoints_of(key).past_limit
@@ -200,14 +206,14 @@ class DecisionState:
         return self._anycast.nodes(address, self._services_of(address), among)
 
     def backups(self, address: Address, among: Iterable[str]) -> list[str]:
-        """Those of these nodes whose routes to an anycast address are only backups, because they are cordoned."""
+        """Return the nodes in `among` that advertise an anycast address only as a backup, because they are cordoned."""
         cordoned = list(filter(self.election.cordoned, among))
         if not cordoned or not self.goes_everywhere(address):
             return []
         return self._anycast.backups(address, self._services_of(address), cordoned)
 
     def announcing(self, address: Address, known: Alike) -> frozenset[str]:
-        """The nodes that announce an anycast address to a peer. With the same `known`, it is cheap for many addresses."""
+        """Return the nodes that advertise an anycast address to a BGP peer. `known` is a cache to reuse across calls."""
         return self._anycast.announcing(address, self._services_of(address), known)
 
     def goes_everywhere(self, address: Address) -> bool:
@@ -234,7 +240,7 @@ class DecisionState:
         return view.addresses if view is not None else ()
 
     def kept(self, key: str) -> tuple[Address, ...]:
-        """The pool addresses that a Service keeps although its status shows others."""
+        """Return the pool addresses that a Service keeps although another controller has overwritten its status."""
         return self._last.kept(key)
 
     def pool_of(self, address: Address) -> Pool | None:
@@ -258,11 +264,11 @@ class DecisionState:
         return self._over_nodes
 
     def ownerless(self) -> Collection[Address]:
-        """Addresses that no node may announce now, although one did since a Service got them."""
+        """Return the addresses that were announced before, but that no node may announce now."""
         return {*self._ownerless, *self._anycast.lost}
 
     def next_hop(self, node: str, peer: Peer) -> Address | None:
-        """The protected next hop of a node's routes to a peer. None: the node's own address."""
+        """Return the floating next hop of a node's routes to a peer, or None if they use the node's own address."""
         return self._next_hops.of(node, peer)
 
     def why_no_next_hops(self) -> str:
@@ -270,11 +276,11 @@ class DecisionState:
         return self._next_hops.why_not
 
     def held_next_hops(self) -> list[Address]:
-        """The next hops that this node must answer for."""
+        """Return the floating next hops for which this node must answer ARP or NDP."""
         return [hop for hop in self._next_hops.addresses if self._owners.get(hop) == self.node]
 
     def hop_segments(self) -> list[HopSegment]:
-        """The segments on which this node may hold a next hop."""
+        """Return the network segments on which this node may own a floating next hop."""
         return self._next_hops.segments(self.node)
 
     def is_local(self, address: Address, node: str | None = None) -> bool:
@@ -282,9 +288,10 @@ class DecisionState:
         return bool(self.why_local(address)(node or self.node))
 
     def why_local(self, address: Address) -> Callable[[str], str]:
-        """Tells why a node's routes to the address cannot have a floating next hop; empty if they can.
+        """Return a function that explains why a node's routes to the address cannot use a floating next hop.
 
-        Under policy Local the holder may have no endpoint. It must then relay, so the node must be one that it relays to.
+        The explanation is empty if they can. Under externalTrafficPolicy Local, the next hop's owner may have no
+        endpoint, so it must be able to relay packets to the advertising node.
         """
         views = self._services_of(address)
         if any(view.scope is not None for view in views):
@@ -341,9 +348,10 @@ class DecisionState:
         return frozenset(node for node, _ in found if node is not None and (node, True) not in found)
 
     def spread(self, address: Address) -> Spread | None:
-        """How the address is spread. None if no Service asks for it, or if the address is a Node's own.
+        """Return how the address is spread. None if no Service enables spreading, or if the address is a node IP.
 
-        The rules exempt each port of its Services that are not spread, so it is also None if those are not all known.
+        It is also None if an unspread Service on the address exceeds the port limit, because the nftables rules must
+        list every port that is exempt from spreading.
         """
         users = self._users.get(address, ())
         if not any(self._views[key].spread for key in users) or address in self.election.homes:
@@ -360,15 +368,15 @@ class DecisionState:
         )
 
     def asks_for_spreading(self, key: str) -> bool:
-        """Whether an announced Service, or its pool, has the annotation."""
+        """Whether an announced Service has spreading enabled, by its own annotation or by its pool's."""
         return key in self._views and self._views[key].spread
 
     def maintenance_nodes(self) -> frozenset[str]:
-        """The nodes in maintenance, if the ring's compatibility mode allows that."""
+        """Return the nodes in maintenance. Empty while some speaker in the ring does not support maintenance."""
         return frozenset(self.election.maintenance_nodes)
 
     def cordoned_nodes(self) -> frozenset[str]:
-        """Those that only a cordon puts into maintenance."""
+        """Return the nodes that are in maintenance only because they are cordoned."""
         return frozenset(filter(self.election.cordoned, self.election.maintenance_nodes))
 
     def cluster_views(self, address: Address) -> list[ServiceView]:
@@ -376,7 +384,7 @@ class DecisionState:
         return [view for key in self._users.get(address, ()) if not (view := self._views[key]).local]
 
     def speaks_for_all(self, matter: str) -> bool:
-        """Whether this node reports a condition that all speakers see. All speakers choose the same node."""
+        """Whether this node is the one speaker that reports a cluster-wide condition, chosen by a hash of `matter`."""
         speakers = self._members if self._members is not None else self.election.eligible
         return self.node in speakers and ranks_first(self.node, speakers, matter)
 
@@ -390,14 +398,14 @@ class DecisionState:
         return next(found, None)
 
     def replaced(self, address: Address, config: Config) -> bool:
-        """Whether the status of each Service that uses the address shows one from a pool of `config` in its place."""
+        """Whether every Service that used the address now has another one from a pool of `config` in its status."""
         shown = [addresses_of(self.services[key]) for key in self.users(address) if key in self.services]
         return bool(shown) and all(
             address not in each and any(config.pool_of(one) is not None for one in each) for each in shown
         )
 
     def _index_node(self, name: str, before: NodeView | None) -> None:
-        """Update what the queries cache of one Node. `before` is the election's previous view of it."""
+        """Update the cached query results after a Node has changed. `before` is the election's previous view of it."""
         view = self.election.node(name)
         allowed = view is not None and node_refusal(view, self.election.order, anycast=False) is None
         usable = allowed and not self._nodes[name].spec.unschedulable
@@ -412,7 +420,7 @@ class DecisionState:
         return self._endpoints.get(key, _NO_ENDPOINTS)
 
     def _services_of(self, address: Address) -> list[ServiceView]:
-        """The Services of an address as BGP sees them."""
+        """Return the views of an address's Services, with the nodes that BGP advertisements and peers select."""
         peers = self.config.peers if self.config is not None else ()
         pool, version = self.pool_of(address), address.version
         return [

@@ -1,6 +1,7 @@
-"""What each speaker tells the ring about its relay, so that all agree on who can hold a next hop. Pure.
+"""The relay state that each speaker advertises, so that all agree on who can own a floating next hop. Pure.
 
-A holder without an endpoint loses every packet that it cannot relay. Only the holder knows which neighbours it has proven.
+An owner without a local endpoint drops every packet that it cannot relay. Only the owner itself knows which neighbours
+its relay probes have verified.
 """
 
 from __future__ import annotations
@@ -10,55 +11,62 @@ from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple, TypeAlias
 
 UNPROVEN_S: Final = 0.5
-"""How long a neighbour that says it relays may stay unproven before it is reported. Its first proof is still under way."""
+"""How long a neighbour with a relay may stay unverified before this node reports that it cannot relay there.
+
+The delay gives the first relay probe time to complete.
+"""
 MOST_UNPROVEN: Final = 16
-"""A speaker that fails to prove more neighbours lists TOO_MANY instead, and counts as a node without a relay."""
+"""The maximum number of unverified neighbours in a speaker's relay report.
+
+With more, the speaker reports TOO_MANY instead, and counts as having no relay.
+"""
 TOO_MANY: Final = frozenset({0})
 
 
 class RelayReport(NamedTuple):
-    """`versions`: the IP versions in which the node relays on its next hops' segments.
+    """The relay state that one speaker advertises in the ring.
 
-    `unproven`: the `name_hash` of each neighbour that says the same, but to which this node cannot relay.
+    `versions` are the IP versions that it relays on the segments of its floating next hops. `unproven` has the
+    `name_hash` of each neighbour that also advertises a relay, but to which this speaker cannot relay.
     """
 
     versions: frozenset[int] = frozenset()
     unproven: frozenset[int] = frozenset()
 
     def works(self, version: int) -> bool:
-        """Whether the reporting node counts as one with a relay."""
+        """Whether the reporting node has a usable relay for this IP version."""
         return version in self.versions and self.unproven != TOO_MANY
 
     def reaches(self, node: str, version: int) -> bool:
-        """Whether the reporting node relays to another one."""
+        """Whether the reporting node can relay packets of this IP version to `node`."""
         return self.works(version) and name_hash(node) not in self.unproven
 
 
 NO_RELAY: Final = RelayReport()
 
 RelayReports: TypeAlias = Mapping[str, RelayReport | None]
-"""By member of the ring. None stands for a speaker that does not know such reports."""
+"""The relay state of each ring member, by name. None for a speaker whose software does not advertise it."""
 
 
 class HopSegment(NamedTuple):
-    """A network with next hops, and the node of each packed address in it."""
+    """A network with floating next hops. `nodes` maps each packed node IP in the network to the node's name."""
 
     version: int
     nodes: Mapping[bytes, str]
 
 
 def name_hash(node: str) -> int:
-    """Stands for a node's name in the ring's metadata. A collision only costs a route its floating next hop."""
+    """Hash a node's name for the ring's metadata. A collision only keeps a route from using its floating next hop."""
     return zlib.crc32(node.encode())
 
 
 def relays(reports: RelayReports, node: str, version: int) -> bool:
-    """Whether a node says that it relays this IP version."""
+    """Whether a node advertises a usable relay for this IP version."""
     return (report := reports.get(node)) is not None and report.works(version)
 
 
 class RelayReporter:
-    """Makes this node's report. `proven` are the packed addresses of the neighbours to which it relays."""
+    """Builds the relay state that this node advertises. `proven` has the packed IPs of its verified neighbours."""
 
     def __init__(self, node: str) -> None:
         self.proven = frozenset[bytes]()
@@ -66,10 +74,10 @@ class RelayReporter:
         self._unproven_since: dict[str, float] = {}
         self._inputs: object = None
         self._unreached: list[tuple[int, set[str] | None]] = []
-        """The result of `_unreached_on` for each segment, with its IP version. It is kept because `report` runs at every tick."""
+        """Each segment's IP version and unverified neighbours, cached because `report` runs at every tick."""
 
     def report(self, segments: Iterable[HopSegment], reports: RelayReports, now: float) -> RelayReport:
-        """The report for this node's segments, given those of the others. `now` is monotonic seconds."""
+        """Build this node's relay report from its `segments` and the members' `reports`. `now` is monotonic seconds."""
         works: dict[int, bool] = {}
         unproven: set[str] = set()
         if self._inputs != (inputs := (list(segments), self.proven)):
@@ -78,7 +86,8 @@ class RelayReporter:
         for version, others in self._unreached:
             works[version] = works.get(version, True) and others is not None
             if others:
-                # Only `versions` counts here. It depends on no other report, so reports cannot oscillate.
+                # Read only `versions` from the neighbours' reports. It depends on no other report, so reports cannot
+                # oscillate.
                 unproven.update(
                     name for name in others if version in (reports.get(name) or NO_RELAY).versions
                 )
@@ -88,6 +97,6 @@ class RelayReporter:
         return RelayReport(frozenset(filter(works.get, works)), listed)
 
     def _unreached_on(self, segment: HopSegment) -> set[str] | None:
-        """The other nodes of a segment that are not proven. None if no node is."""
+        """Return the segment's other nodes to which relaying is unverified, or None if it is verified to no node."""
         reached = set(map(segment.nodes.__getitem__, self.proven.intersection(segment.nodes)))
         return set(segment.nodes.values()) - reached - {self._node} if reached else None

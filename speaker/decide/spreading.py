@@ -1,4 +1,4 @@
-"""What the decisions say about spread Services, for `vipring plan` and `vipring explain`. Pure."""
+"""Describes how Services' connections would be spread over nodes, for `vipring plan` and `explain`. Pure."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ from speaker.decide.queries import DecisionState
 def planned_shares(
     decider: DecisionState, addresses: Iterable[Address]
 ) -> Iterator[tuple[Address, dict[str, float]]]:
-    """Each node's fraction of the new connections of those addresses that are spread, if the relay reaches all eligible nodes."""
+    """Yield each spread address with every node's expected share of its new connections.
+
+    It assumes that the relay reaches all eligible nodes.
+    """
     eligible, maintenance = frozenset(decider.eligible_nodes()), decider.maintenance_nodes()
     cordoned = decider.cordoned_nodes()
     by_rule: dict[SpreadRule, dict[str, float]] = {}
@@ -28,7 +31,7 @@ def planned_shares(
 
 
 def spread_notes(decider: DecisionState, key: str) -> Iterator[str]:
-    """Sentences on what a Service does not get although it asks for spreading. They leave out the state of the relay."""
+    """Yield messages on why a Service's requested spreading is limited or ignored, apart from relay failures."""
     if (service := decider.services.get(key)) is None:
         return
     try:
@@ -51,7 +54,7 @@ def spread_notes(decider: DecisionState, key: str) -> Iterator[str]:
 
 
 def _own_next_hops(decider: DecisionState, address: Address) -> Iterable[str]:
-    """Which nodes have a floating next hop, but do not use it for the address."""
+    """Return messages on the nodes that have a floating next hop, but do not use it for the address."""
     peers = [each for each in (decider.config.peers if decider.config else ()) if each.next_hops is not None]
     if not peers or not decider.goes_everywhere(address):
         return []

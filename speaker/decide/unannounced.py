@@ -12,7 +12,7 @@ from speaker.decide.queries import DecisionState
 
 SERVICES_PER_TICK: Final = 50
 POD_START_S: Final = 50.0
-"""An address that was never announced waits this much longer for a ready endpoint: Pods take time to start."""
+"""The extra delay before a never-announced address is reported for lack of ready endpoints, so Pods can start."""
 
 
 class _Found(NamedTuple):
@@ -21,7 +21,7 @@ class _Found(NamedTuple):
 
 
 class Unannounced:
-    """Goes through all Services after each change, a few at a time. A speaker at rest does nothing."""
+    """Scans the Services for unannounced addresses after each change, a few per tick. It is idle otherwise."""
 
     def __init__(self) -> None:
         self._batches = -1
@@ -31,7 +31,10 @@ class Unannounced:
     def tick(
         self, decider: DecisionState, ownerless: Collection[Address], now: float
     ) -> dict[ServiceAddress, None]:
-        """Services and addresses. Those in `ownerless` were announced before, and count at once. `now` is monotonic seconds."""
+        """Continue the scan, and return the unannounced Service addresses as an ordered set.
+
+        The addresses in `ownerless` were announced before, and are included without delay. `now` is monotonic seconds.
+        """
         if not self._to_do and self._batches != decider.batches:
             self._batches = decider.batches
             ours = (key for key, each in decider.services.items() if each.status.load_balancer.ingress)
@@ -42,7 +45,7 @@ class Unannounced:
         return dict.fromkeys((*lost, *(each for each, _ in self.problems(now))))
 
     def problems(self, now: float) -> Iterator[tuple[ServiceAddress, str]]:
-        """What the scan has found so far and counts by now, each with its `address_problem`."""
+        """Yield each unannounced Service address whose reporting delay has passed, with its problem code."""
         for key, addresses in self._found.items():
             for address, (start, problem) in addresses.items():
                 if start <= now:

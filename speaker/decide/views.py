@@ -17,7 +17,7 @@ from cluster.services.slim import EndpointKind, is_announceable, kind_of
 from election.model import Address, EndpointView, NodeView, ServiceView
 
 SHUTTING_DOWN = "node is shutting down"
-"""What a kubelet says in its condition Ready then."""
+"""The text in a Node's Ready condition while the kubelet performs a graceful node shutdown."""
 
 
 def service_view(
@@ -28,14 +28,12 @@ def service_view(
     *,
     lb_class: str = "",
 ) -> ServiceView | None:
-    """What the election needs of a Service; None unless it is a LoadBalancer of `lb_class` with a valid address.
+    """Build the election's view of a Service. None unless it is a LoadBalancer of `lb_class` with a valid address.
 
-    `addresses` are those that it has, None for those that its status shows. `pool_of` finds their pools, which may ask
-    for spreading.
+    `addresses` defaults to those in the Service's status. `pool_of` finds their pools, which may enable spreading.
 
-    `slices` are the EndpointSlices of this Service. Endpoints that do not differ for the election
-    are folded into one, so that two equal views mean that nothing has to be decided again.
-    Folded slices lack the counts for spreading.
+    `slices` are the Service's EndpointSlices. Endpoints with the same node and conditions are merged, so equal views
+    mean that no new election is needed. Summarised (`folded`) slices lack per-node counts, and disable spreading.
     """
     if not is_announceable(service, lb_class):
         return None
@@ -65,7 +63,7 @@ def service_view(
 
 
 def wants_spreading(service: Service, pools: Iterable[Pool | None]) -> bool:
-    """What the Service's annotation says. Without a valid one, whether a pool of its addresses is spread."""
+    """Whether spreading is enabled by the Service's annotation or, without a valid one, by one of its pools."""
     with suppress(ConfigError):
         if (own := flag(service.metadata.annotations, SPREAD)) is not None:
             return own
@@ -73,7 +71,7 @@ def wants_spreading(service: Service, pools: Iterable[Pool | None]) -> bool:
 
 
 def _counted(slices: Iterable[EndpointSlice]) -> dict[EndpointKind, int]:
-    """The number of endpoints of each kind. A Pod counts once, although it may be in several slices and of both families."""
+    """Count the endpoints in each (node, ready, serving) state. A Pod counts once across slices and IP families."""
     distinct = {
         (kind_of(endpoint), piece.address_type, tuple(endpoint.addresses))
         for piece in slices
@@ -106,7 +104,7 @@ def node_view(node: Node, *, ignore_exclude_label: bool = False, heed_cordon: bo
 
 
 def _shuts_down(node: Node) -> bool:
-    """Whether its kubelet ends the pods because the machine shuts down, and says so in this way only."""
+    """Whether the node is in a graceful shutdown, which the kubelet shows only in the Ready condition's message."""
     return any(
         condition.type == "Ready" and condition.status == "False" and SHUTTING_DOWN in condition.message
         for condition in node.status.conditions
@@ -119,7 +117,7 @@ def addresses_of(service: Service) -> tuple[Address, ...]:
 
 
 def _valid(texts: Iterable[str]) -> tuple[Address, ...]:
-    """What of this is an IP address, in its order, each once."""
+    """Parse IP addresses in order, dropping invalid ones and duplicates."""
     found: dict[Address, None] = {}
     for text in texts:
         try:

@@ -10,32 +10,35 @@ from typing import Final
 from election.model import ServiceView
 
 LAG_S: Final = 15.0
-"""The longest warm-up while this node's kube-proxy lags. It also answers so when it is only unhealthy, and its rules work."""
+"""The longest wait for this node's kube-proxy to report that it has programmed a new endpoint.
+
+A limit is needed because an unhealthy kube-proxy fails the same health check, even if its rules work.
+"""
 
 
 class EndpointWarmup:
-    """Tracks the nodes on which a Service has just got a ready endpoint.
+    """Delays the move of an address to a node on which its Service has only just got a ready endpoint.
 
-    Their kube-proxy drops the Service's traffic until it has seen the endpoint. For `settle_s` seconds (0: never)
-    they therefore rank like nodes with terminating endpoints, and announce only if no other node can. If all of a
-    Service's nodes are new, the earliest ones count at once.
+    That node's kube-proxy drops the Service's traffic until it has seen the endpoint. So for `settle_s` seconds (0
+    disables this), the node ranks like one with terminating endpoints, and announces only if no other node can. If all
+    of a Service's nodes are new, the earliest ones count at once.
 
-    The own `node` also asks its kube-proxy, and waits for up to LAG_S while that lags. The other speakers elect it
-    earlier, but the owner answers until its successor takes over. In layer 2, that also holds for an owner whose Pod is
-    terminating but still serves, as in a rollout of one replica.
+    The local `node` also polls its kube-proxy, and waits for up to LAG_S while kube-proxy lags. The other speakers
+    elect it earlier, but the old owner answers until its successor takes over. In layer 2, this includes an owner
+    whose Pod is terminating but still serving, as in a rollout of one replica.
 
-    A Service whose policy changes to Cluster counts as Local for the same time. Until kube-proxy has seen that change,
-    it drops the traffic on nodes without an endpoint.
+    A Service whose externalTrafficPolicy changes to Cluster counts as Local for another `settle_s`. Until kube-proxy
+    has seen the change, it drops the traffic on nodes without an endpoint.
 
-    `newly_spread` has the Services that were announced before they became spread and Local, for the same time. The
-    holders of their next hops may not have the relay's rules yet.
+    An announced Service that becomes both spread and Local is listed in `newly_spread` for `settle_s`, because the
+    owners of its floating next hops may not have the relay's rules yet.
     """
 
     def __init__(self, settle_s: float, node: str = "") -> None:
         self._settle_s = settle_s
         self._node = node
         self._lags: dict[str, bool] = {}
-        """The Services about which kube-proxy is asked, and whether it has been found to lag."""
+        """The Services whose kube-proxy health check is polled. True once a check has shown that kube-proxy lags."""
         self._since: dict[str, dict[str, float]] = {}
         self._outgoing: set[str] = set()
         """The Services whose terminating endpoints count as ready, until kube-proxy no longer lags."""
@@ -45,9 +48,10 @@ class EndpointWarmup:
     def apply(
         self, view: ServiceView, before: ServiceView | None, now: float, *, routed: bool = False
     ) -> ServiceView:
-        """The view to elect with. `before` is the previous result, or None if the Service had no address.
+        """Return the Service's view for the election, in which endpoints that are still warming up are not ready.
 
-        `routed`: BGP announces it. The old node then withdraws its route at once, so the new one must not wait.
+        `before` is the previous result, or None if the Service had no address. `routed`: BGP announces the Service.
+        The old node then withdraws its route at once, so the new one must not wait.
         """
         since = self._since.pop(view.key, {})
         lags = self._lags.pop(view.key, None if self._node in since else False)
@@ -74,7 +78,8 @@ class EndpointWarmup:
         if outgoing:
             self._outgoing.add(view.key)
         elif fresh.keys() == ready:
-            # In a rolling update, the previous node's kube-proxy has seen its endpoint by now.
+            # All ready nodes are new, so end the earliest one's warm-up. In a rolling update, its kube-proxy has seen
+            # the endpoint by now.
             first = min(fresh.values(), default=now)
             fresh = {node: at for node, at in fresh.items() if at > first}
         if not fresh:
@@ -93,29 +98,32 @@ class EndpointWarmup:
         return dataclasses.replace(view, endpoints=endpoints)
 
     def questions(self) -> list[str]:
-        """The Services about which to ask this node's kube-proxy. Those without an answer come first."""
+        """Return the keys of the Services that need a kube-proxy health check, with the unchecked ones first."""
         return sorted(self._lags, key=self._lags.__getitem__)
 
     def answered(self, key: str, *, lags: bool) -> None:
-        """This node's kube-proxy has been asked whether it uses the Service's new endpoint."""
+        """Record a health check's result. `lags`: kube-proxy has not programmed the Service's new endpoint yet."""
         if self._lags.pop(key, None) is not None and lags:
             self._lags[key] = True
 
     @property
     def has_new_question(self) -> bool:
-        """Whether one has had no answer yet."""
+        """Whether any Service is waiting for the result of its first kube-proxy health check."""
         return not all(self._lags.values())
 
     def keeps_outgoing(self, key: str) -> bool:
-        """Whether a terminating Pod has the Service's address, so that it must move as soon as kube-proxy is ready."""
+        """Whether the Service's address is held on a terminating Pod's node, and must move once kube-proxy is ready."""
         return key in self._outgoing
 
     def stop_waiting(self, keys: Iterable[str]) -> list[str]:
-        """The owners of these Services may no longer answer. Returns those that have waited for kube-proxy."""
+        """Stop waiting for kube-proxy for these Services, because their current owners may have stopped answering.
+
+        Return the keys of those that were waiting.
+        """
         return [key for key in keys if self._lags.get(key) and self._lags.pop(key)] if self._lags else []
 
     def forget(self, key: str) -> None:
-        """The Service has no address any more."""
+        """Drop the warm-up state of a Service that no longer has an address."""
         self._since.pop(key, None)
         self._lags.pop(key, None)
         self._outgoing.discard(key)
@@ -133,7 +141,11 @@ class EndpointWarmup:
         return warm + [key for key, at in edits if now - at >= self._settle_s]
 
     def _wait_s(self, *, lags: bool | None) -> float:
-        """Other new nodes wait as long, so that the owner in this node's view changes only if it can no longer serve."""
+        """Return the warm-up time, which is longer while this node's kube-proxy lags.
+
+        It applies to all of a Service's new nodes, so that this node sees an owner change only if the owner can no
+        longer serve.
+        """
         return LAG_S if lags else self._settle_s
 
 
