@@ -85,9 +85,10 @@ if TYPE_CHECKING:
 log = structlog.get_logger()
 
 REPEAT_S: Final = 30.0
-"""The interval of gratuitous announcements for a next hop.
-A router stops resolving a next hop that had no owner for a while, so a higher value leaves it unused for
-longer."""
+"""The interval of gratuitous ARP or NDP for a floating BGP next hop.
+
+A router stops resolving a next hop that had no owner for a while, so a higher value leaves it unused for longer.
+"""
 SWEEP_S: Final = 60.0
 """The interval at which deleted Nodes are forgotten. Each sweep compares sets with the names of all Nodes."""
 _SKIPPED: Final = (PortState.FILTERED, PortState.NO_RETURN)
@@ -167,7 +168,7 @@ class Layer2(
 
     @override
     def tick(self, now: float) -> None:
-        """Renew the lease, and do what is due."""
+        """Renew the responder's watchdog timer, and do the periodic work that is due."""
         self._forget_unused((), now)
         if now >= self._sweep_at:
             self._sweep_at = now + SWEEP_S
@@ -187,16 +188,19 @@ class Layer2(
         if outputs := self._resumption.tick(now):
             self._loop.emit(outputs)
         if self.facts.told and self._restrictions_due:
-            # This looks at every restricted address, so it waits for a change.
+            # The check scans every address that is restricted to certain interfaces, so run it only after a change.
             self._restrictions_due = False
             self._warn_of_missing_interfaces()
         if self.facts.lost_links or not self.facts.interfaces:
-            # A lost link matters only while an address needs it, and that may have changed.
+            # Recheck eligibility: a failed link counts only while an address needs it, and addresses may have changed.
             self._loop.emit([LinksChanged()])
 
     @override
     def renew(self) -> None:
-        """A stalled responder is killed, which ends this speaker, so that other nodes take over."""
+        """Renew the responder's watchdog timer, and kill the responder if it has stalled.
+
+        Its exit ends this speaker, so that other nodes take over.
+        """
         if not self._awake:
             return
         if self._responder.pid and self._watchdog.look(unread(self._responder.fileno())):
@@ -209,7 +213,10 @@ class Layer2(
         self._watchdog.told(unread(self._responder.fileno()))
 
     def _forget_unused(self, changed: Iterable[Address], now: float) -> None:
-        """Both processes forget an address together. Otherwise its counters would jump, or go back while exported."""
+        """Delete the counters of long-unused addresses, in both the speaker and the responder.
+
+        If only one process deleted them, the exported counters would jump or decrease.
+        """
         expired = self._unused.update(changed, now)
         for address in expired:
             self.facts.counters.pop(address, None)
@@ -296,7 +303,7 @@ class Layer2(
 
     @override
     def links(self) -> Links:
-        """A node without an interface for IPv6 may still own IPv4 addresses."""
+        """Return which addresses the links allow this node to own. Lacking IPv6 does not affect IPv4 addresses."""
         facts, whole = self.facts, ALL[self.version]
         if self.version != 4 and facts.told and not facts.interfaces:
             return Links(usable=True, lost={whole} if self._decider.has_address_in((whole,)) else ())
@@ -312,11 +319,11 @@ class Layer2(
 
     @override
     def why_not_ready(self) -> NotReady | None:
-        """What is missing to announce, or None."""
+        """Return why this node cannot announce layer 2 addresses, or None if it is ready."""
         if self.facts.exited is not None:
             return NotReady(Unready.RESPONDER_ENDED, self.facts.exited)
         if not self._awake:
-            # No pool has addresses for it, so nothing is missing.
+            # The NDP responder is not started while nothing uses IPv6, so it cannot block readiness.
             return None
         # A node without IPv6 still announces IPv4 addresses, and must not block a rolling update.
         if not self.facts.interfaces and (self.version == 4 or not self.facts.told):
@@ -332,7 +339,7 @@ class Layer2(
 
     @override
     def status(self, address: Address, wall: Callable[[float], str]) -> WireStatus:
-        """The state of one address and its claim."""
+        """Return whether and on which interfaces this node announces an address, and its ownership state."""
         claim = self.claims.view(address)
         return WireStatus(
             announcing=self.announced.is_announcing(address),
@@ -344,7 +351,7 @@ class Layer2(
 
     @override
     def add_status(self, document: SpeakerStatus, wall: Callable[[float], str]) -> SpeakerStatus:
-        """The responder: `responder` for ARP, `ndp` for NDP."""
+        """Return /status with the responder's state filled in: the field `responder` for ARP, or `ndp` for NDP."""
         facts = self.facts
         process = ResponderStatus(
             facts.pid,
@@ -464,7 +471,7 @@ class Layer2(
     def _process(
         self, event: Counters | Exited | LeaseExpired | Stalled | Sighted | MembersHeard | PortsChanged
     ) -> None:
-        """Handle a report that changes no claim."""
+        """Handle a responder event that concerns no single address's ownership, such as counters, a stall or an exit."""
         facts = self.facts
         match event:
             case Counters():
@@ -496,10 +503,13 @@ class Layer2(
                 }:
                     log.info("interfacesSkipped", reasons=unusable)
             case Sighted():
-                pass  # Only the journal needs it.
+                pass  # Only the journal needs this event, and has already recorded it.
 
     def _link(self, event: LinkProven) -> None:
-        """A node that has lost a segment advertises that in the ring, and the next node in the ranking takes over."""
+        """Record the result of an interface's link check.
+
+        A failure is advertised in the ring, so that the next node in the ranking takes over the segment's addresses.
+        """
         if event.proven:
             self.facts.lost_links.pop(event.interface, None)
             log.info("linkProven", interface=event.interface)

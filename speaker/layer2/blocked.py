@@ -1,4 +1,7 @@
-"""Tracks the elected addresses whose clients this node's interfaces cut off, whoever owns them. Pure."""
+"""Tracks the layer 2 addresses that this node could not serve, because an interface is down or filtered. Pure.
+
+It includes addresses that other nodes own.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ from speaker.status import BlockedStatus
 
 
 class BlockedAddresses:
-    """For one IP version. It costs nothing while all interfaces are up."""
+    """The addresses of one IP version that this node's interfaces cannot serve. It is idle while all of them work."""
 
     def __init__(self, decider: DecisionView, version: int) -> None:
         self._decider = decider
@@ -20,17 +23,17 @@ class BlockedAddresses:
         self._ports: tuple[Port, ...] = ()
         self._found: dict[Address, Carriers] = {}
         self.to_move: set[Address] = set()
-        """Those that another node should announce."""
+        """The blocked addresses that another node should announce."""
         self.revision = 0
-        """It grows with every decision, from the first address in `to_move` on."""
+        """A change counter. It is 0 until an address first enters `to_move`, and then increases with every update."""
 
     def set_ports(self, ports: tuple[Port, ...]) -> None:
-        """Take the responder's report."""
+        """Store the interface states that the responder has reported, and recheck all addresses."""
         self._ports = ports
         self.touch([each for each in self._decider.in_use() if each.version == self._version])
 
     def touch(self, addresses: Iterable[Address]) -> None:
-        """These addresses were decided again."""
+        """Recheck whether an interface blocks these addresses, after they or the interfaces have changed."""
         decider = self._decider
         self.revision += bool(self.revision)
         for address in addresses if self._ports or self._found else ():
@@ -46,7 +49,7 @@ class BlockedAddresses:
                     self.revision += 1
 
     def status(self, lost_links: Container[str]) -> tuple[BlockedStatus, ...]:
-        """For /status. The readiness check reports the `lost_links` already."""
+        """Return the blocking interfaces for /status, except `lost_links`, which the readiness check already reports."""
         alike: dict[tuple[str, str, bool], list[str]] = {}
         for address, found in self._found.items():
             for port in found.blocked_by:

@@ -31,7 +31,7 @@ WIRE_ANSWERS: Final[Mapping[Answer, WireAnswer]] = {
     Answer.SILENT: WireAnswer.SILENT,
     Answer.NO_WIRE: WireAnswer.NO_WIRE,
 }
-"""Maps the result of the responder's probe of a member to the ring's type."""
+"""Converts the result of an ARP or NDP probe from the responder's enum to the failure detector's enum."""
 
 
 MAX_NAMED: Final = 1_000
@@ -64,7 +64,7 @@ class _Location(NamedTuple):
 
 
 class _Handover(NamedTuple):
-    """The successor, and when the responder first reported the handover (monotonic seconds)."""
+    """A pending handover of an address: its next owner, and when the responder first reported it (monotonic)."""
 
     to: str
     since: float | None = None
@@ -123,12 +123,12 @@ _UNSPECIFIED: Final[Mapping[int, Address]] = {4: ip_address("0.0.0.0"), 6: ip_ad
 
 
 class Claims:
-    """This node's claims as the responder knows them. One task owns it.
+    """Controls which addresses the responder claims, and mirrors each claim's state. Use it from one task only.
 
-    Only members with vipring's Meta take part. A plain member (MetalLB) neither probes nor hands over. So an
-    address is released to it at once, and is taken from it regardless of its replies.
+    Only vipring members take part in handovers. A member without vipring's metadata (`plain`, such as MetalLB) neither
+    probes nor hands over. So an address is released to it at once, and is taken from it regardless of its replies.
 
-    `foreign_answers` counts the reported replies from hosts that are not speakers.
+    `foreign_answers` counts the reported replies from foreign hosts.
     """
 
     def __init__(self, node: str, responder: Responder | IdleResponder, version: int = 4) -> None:
@@ -140,21 +140,20 @@ class Claims:
         self._ours: set[str] = set()
         self._plain: set[str] = set()
         self._ineligible: dict[str, frozenset[Network]] = {}
-        """The members in `_ours` that advertise being ineligible, with the affected prefixes.
-        An empty set means all."""
+        """The prefixes in which each restricted vipring member may own no address. An empty set means all addresses."""
         self._owned: set[Address] = set()
         self._known: set[Address] = set()
         self._priorities: dict[Address, int] = {}
         self._successors: dict[Address, _Handover] = {}
         self._views: dict[Address, ClaimView] = {}
         self._located: dict[str, _Location] = {}
-        """The members' ring addresses as they were sent to the responder, and which members are plain."""
+        """Each member's ring address as last sent to the responder, and whether it runs other software than vipring."""
         self._nodes: dict[str, str] = {}
         """The names of Kubernetes nodes by their hashes in hexadecimal, for members that were never in this ring."""
         self._met: set[str] = set()
-        """Every member that the responder may know."""
+        """The names of all members that were passed to the responder, and that it has not been told to forget."""
         self._gone_since: dict[str, float] = {}
-        """Since when each of them has been in neither the ring nor the cluster."""
+        """For each former member, the time since which it has been in neither the ring nor the cluster."""
         self._contested: dict[Address, str] = {}
         """The conflicting host's MAC, for each address that this node announces despite a conflict."""
         self._logged_macs: set[bytes] = set()
@@ -220,7 +219,7 @@ class Claims:
     @property
     def ring_is_here(self) -> bool:
         """Whether the ring has members with addresses of this IP version, which may need to be probed."""
-        # Every plain member has an entry, whatever its IP version.
+        # Non-vipring members (`_plain`) are in `_located` regardless of their IP version, so they do not count.
         return len(self._located) > len(self._plain)
 
     def set_members(self, views: Iterable[MemberView]) -> None:
@@ -241,7 +240,7 @@ class Claims:
         )
 
     def repeat_members(self) -> None:
-        """Name the live members again. The responder then checks its links, and greets members that it has never heard."""
+        """Resend the live members to the responder. It then checks its links, and discovers members not yet seen."""
         self._responder.set_members(self._ours, alive=True)
 
     def member_changed(self, view: MemberView) -> None:
@@ -268,9 +267,10 @@ class Claims:
             self._responder.set_able([view.name], able=False, lost=sorted(ineligible, key=str))
 
     def _locate(self, views: Iterable[MemberView]) -> None:
-        """Send the members' ring addresses.
+        """Send the members' changed ring addresses to the responder.
 
-        They identify a MAC if the member is plain or the network strips signatures.
+        It uses them to match a MAC to a member that runs MetalLB, or whose frames lose their signatures in the
+        network.
         """
         moved: dict[bool, dict[str, Address]] = {}
         for view in views:
@@ -281,7 +281,7 @@ class Claims:
                 if not place.plain:
                     self._lose([view.name])
                     continue
-                # This protocol does not show the plain member's address, so any MAC may belong to that member.
+                # This non-vipring member's address is of the other IP version, so any MAC seen here may belong to it.
                 place = _Location(_UNSPECIFIED[self._version], plain=True)
             if self._located.get(view.name) != place:
                 self._located[view.name] = place
@@ -290,7 +290,7 @@ class Claims:
             self._responder.locate(places, plain=plain)
 
     def _lose(self, names: Iterable[str]) -> None:
-        """Forget the plain members among `names`.
+        """Make the responder forget the addresses of the non-vipring (MetalLB) members among `names`.
 
         A vipring speaker is kept, because it may still reply during a ring partition.
         """
@@ -313,16 +313,19 @@ class Claims:
             self._responder.set_able(names, able=False, lost=sorted(lost, key=str))
 
     def doubt(self, view: MemberView) -> None:
-        """The ring has not heard a member recently. Probe it on the segment, if the ring uses this IP version."""
+        """Probe a member that has missed a heartbeat by ARP or NDP, if its ring address has this IP version."""
         if (address := ip_address(view.address)).version == self._version:
             self._responder.ask(view.name, address)
 
     def refuted(self) -> None:
-        """Announce again. A successor may have announced these addresses unheard, and may have failed since."""
+        """Repeat the gratuitous ARP or NDP for all owned addresses, after this node was wrongly suspected.
+
+        A successor may have announced them unnoticed, and may have failed since.
+        """
         self._responder.repeat(_in_order(self._owned))
 
     def _is_other(self, view: MemberView) -> bool:
-        """Whether this is another member that may be heard on the segment.
+        """Whether `view` is another live member that may send ARP or NDP frames of this IP version.
 
         A speaker of the first release never uses NDP.
         """
@@ -362,14 +365,14 @@ class Claims:
             self._successors.pop(address, None)
         for address in lost:
             self._priorities.pop(address, None)
-        # A plain member may own any of these addresses until it learns of this speaker.
+        # A MetalLB member may own any gained address until it learns of this speaker, so treat all as previously owned.
         known = gained if self._plain else gained & owned_before
         self._known = (self._known - lost) | known
         self._release(lost, owner)
         self._own(gained | (reprioritised & wanted))
 
     def own_again(self) -> None:
-        """The responder has lost its table. Claim all addresses again, including those whose handover must continue."""
+        """Claim all addresses again after the responder's watchdog timer expired, including those being handed over."""
         answered = {ip for ip, view in self._views.items() if view.answering}
         self._successors = {ip: handover for ip, handover in self._successors.items() if ip in answered}
         self._views.clear()
@@ -471,7 +474,8 @@ class Claims:
         if event.state is State.HANDING_OVER:
             self._successors[event.address] = _Handover(handover.to, since)
         elif event.state in (State.ANNOUNCING, State.HELD):
-            # This usually repeats a command. After an expired lease, the responder has not received it.
+            # Resend the handover command. It is usually redundant, but the responder loses it if its watchdog timer
+            # expires.
             self._responder.hand_over([event.address], handover.to, waited_s=now - since)
 
     def foreign(self, event: ForeignAnswer) -> Line:
@@ -499,7 +503,7 @@ class Claims:
         )
 
     def repeats(self, event: ForeignAnswer) -> bool:
-        """Whether this was logged already. A speaker with another ring secret is logged once, not for each address."""
+        """Whether a conflict was already logged. A speaker with another ring secret is logged once, not per address."""
         if event.who is not Who.OTHER_RING or event.contest is Contest.GIVEN_UP:
             return False
         known = event.mac in self._logged_macs

@@ -11,15 +11,19 @@ from announcer.layer2.ratelimit import RateLimiter
 from cluster.address import Address
 
 FOREIGN_AGAIN_S: Final = 600.0
-"""The minimum interval between Events on a Service about the same address and MAC. A margin.
-It keeps an unchanged conflict from being posted again and again."""
+"""The minimum interval between Events on a Service about the same address and MAC.
+
+It keeps an unchanged conflict from being posted repeatedly. The exact value is not critical.
+"""
 MAX_FOREIGN_TOLD: Final = 16_384
-"""The most combinations of Service, address and MAC that get an Event in that time.
-Any host on the segment can forge MACs."""
+"""The maximum number of (Service, address, MAC) combinations that get an Event within FOREIGN_AGAIN_S.
+
+A limit is needed because any host on the segment can forge MACs.
+"""
 
 
 class ConflictEvents:
-    """Rate-limits the Events. `record` is `Loop.record`."""
+    """Posts rate-limited Kubernetes Events about address conflicts, through the callback `record` (`Loop.record`)."""
 
     def __init__(self, record: Callable[[str, str, str, str], bool]) -> None:
         self._record = record

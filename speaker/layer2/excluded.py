@@ -14,9 +14,10 @@ KEY = "announcedInterfacesToExclude"
 
 
 def excluded_interfaces(path: str = FILE) -> list[str] | None:
-    """The regular expressions of the file, None without it. Raises ResponderError.
+    """Return the regular expressions for excluded interfaces, or None if the file does not exist.
 
-    A child process reads it, or the YAML library would stay in the responder for ever.
+    Raise ResponderError if it is invalid. A child process parses it, so that the responder, which is forked later,
+    does not keep the YAML library in memory.
     """
     if not os.path.exists(path):
         return None

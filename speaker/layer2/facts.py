@@ -14,16 +14,15 @@ from cluster.address import Address, Network
 from speaker.status import SegmentStatus
 
 ALL: Final = {4: ip_network("0.0.0.0/0"), 6: ip_network("::/0")}
-"""By IP version, the prefix that is lost with a link that every address needs."""
+"""The prefix that covers all addresses, by IP version. It is reported as lost if an essential link fails."""
 
 
 @dataclass(slots=True)
 class ResponderFacts:
-    """The last reports of one responder.
+    """The latest state that one ARP or NDP responder process has reported.
 
-    `told`: it has reported its interfaces. `exited` says how it ended. `lost_links` has the interfaces on which no
-    expected neighbour answers, each with the prefixes that only it has. An empty tuple means that every address needs
-    the link.
+    `told`: it has reported its interfaces. `exited` says how it ended. `lost_links` maps each interface that fails the
+    link check to the prefixes that no other interface has. An empty tuple means that every address needs the link.
     """
 
     pid: int
@@ -42,7 +41,7 @@ class ResponderFacts:
     heard: Mapping[str, tuple[Address, ...]] = field(default_factory=dict)
 
     def segments(self) -> tuple[SegmentStatus, ...]:
-        """The interfaces, with this node's addresses and those of the members that it hears."""
+        """Return each interface's status, with this node's addresses and those of the members seen on it."""
         return tuple(
             SegmentStatus(
                 view.name,
@@ -53,12 +52,12 @@ class ResponderFacts:
         )
 
     def missed(self, has_address_in: Callable[[Collection[Network]], bool]) -> list[str]:
-        """The sorted names of the lost links that some address needs."""
+        """Return the sorted names of the interfaces that fail the link check, and that some address needs."""
         lost = self.lost_links.items()
         return sorted(name for name, only in lost if not only or has_address_in(only))
 
     def lost(self, has_address_in: Callable[[Collection[Network]], bool]) -> frozenset[Network]:
-        """The prefixes of the missed links. If no link is left, every address of the IP version is lost."""
+        """Return the prefixes of the failed links that addresses need. If no link is left, they cover all addresses."""
         missed = self.missed(has_address_in)
         lost = {prefix for name in missed for prefix in self.lost_links[name] or (ALL[self.version],)}
         if missed and self.lost_links.keys() >= set(self.interfaces):

@@ -1,7 +1,7 @@
 """A stand-in for the NDP responder, which has no process until IPv6 is needed.
 
-An idle speaker sends no NDP hellos. If it is elected for an IPv6 address whose pool it does not know, the old
-owner stops answering after 75 s.
+Until then, other speakers cannot discover this one by NDP. If it is elected for an IPv6 address whose pool it does not
+know, the old owner stops answering after 75 s.
 """
 
 from __future__ import annotations

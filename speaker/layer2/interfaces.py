@@ -9,7 +9,10 @@ from speaker.decide.readonly import DecisionView
 
 
 class InterfaceRestrictions:
-    """The restrictions that the responder has. One outlasts a change of owner, since this node answers until the handover."""
+    """Mirrors the per-address interface restrictions that were sent to the responder.
+
+    A restriction outlasts a change of owner, because this node keeps answering until the handover.
+    """
 
     def __init__(self, decider: DecisionView) -> None:
         self._decider = decider
@@ -38,12 +41,12 @@ class InterfaceRestrictions:
         return gone
 
     def missing(self) -> dict[str, tuple[str, ...]]:
-        """The wanted interfaces of each address that the last call of `stranded` found."""
+        """Return the required interfaces of each address that had none available at the last call of `stranded`."""
         found = (each for each in self._stranded if each in self._restricted)
         return {str(each): tuple(sorted(self._restricted[each])) for each in found}
 
     def stranded(self, interfaces: Collection[str]) -> set[Address]:
-        """This node's addresses that may use none of these interfaces. Each is returned once while that lasts."""
+        """Return the owned addresses that are allowed on none of `interfaces`, except those found by the last call."""
         decider, before = self._decider, self._stranded
         self._stranded = {
             address

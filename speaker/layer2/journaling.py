@@ -25,13 +25,19 @@ from speaker.layer2.claims import Claims, word_of
 Write = Callable[[Journal], None]
 
 _SILENT_S: Final = EMPTY_POLLS * POLL_S + QUESTIONS * APART_S
-"""How long ago a holder last replied when it counts as silent. Derived: its missed polls, plus one probe window."""
+"""The time from an address owner's last reply until it counts as unreachable: missed polls plus a probe window."""
 _AFTER_STALL_S: Final = 1.0
-"""An expired lease or a fenced claim within this time after a stall is dated to the stall's start. A margin."""
+"""How long after a responder stall a watchdog expiry or fencing is attributed to that stall.
+
+The journal then dates the withdrawal to the stall's start. The exact value is not critical.
+"""
 
 
 class Journaling:
-    """Sees each report before the announcer applies it. Times are monotonic seconds."""
+    """Converts responder events into journal entries. Pass each event before the announcer applies it.
+
+    Times are monotonic seconds.
+    """
 
     def __init__(self, claims: Claims, announced: Announcements) -> None:
         self._claims = claims
@@ -39,13 +45,16 @@ class Journaling:
         self._stall: Stalled | None = None
 
     def of(self, event: ResponderEvent, now: float) -> Write | None:
-        """What to record of a report. The main loop records this node's own announcements."""
+        """Return a function that records a responder event in the journal, or None if there is nothing to record.
+
+        The main loop records this node's own announcements.
+        """
         match event:
             case Sighted(address, name, at):
                 return lambda journal: journal.sighted(address, self._claims.name_of(name), at)
             case ClaimChanged():
                 return lambda journal: self._changed(journal, event, now)
-            # A claim's change follows, and has the reason.
+            # If the address has a claim, a ClaimChanged event follows, and records the withdrawal with its reason.
             case Withdrawn(address) if self._claims.view(address) is None:
                 return lambda journal: journal.withdrawn(address, "notOurs", now)
             case LeaseExpired(at):
@@ -72,7 +81,7 @@ class Journaling:
             stalled_at = self._stalled_since(now) if event.reason is Reason.FENCED else None
             journal.withdrawn(event.address, reason, stalled_at or now)
             journal.claim_waits(event.address, reason)
-        # A member that only probes too has never had the address.
+        # With OTHER_ASKS, the other member is only probing for the address too, so it is not a previous owner.
         holder = self._claims.name_of(event.holder) if event.reason is not Reason.OTHER_ASKS else ""
         silent = now - _SILENT_S if event.reason is Reason.HOLDER_SILENT else None
         if holder or silent is not None or event.state in ANSWERING:

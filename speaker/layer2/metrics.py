@@ -37,7 +37,7 @@ def _claims(claims: Claims, facts: ResponderFacts, decider: DecisionView) -> Ite
         labels=["ip", "service"],
     )
     for address in claims.in_conflict():
-        # A protected next hop has no Service.
+        # A floating BGP next hop has no Service, so its `service` label is empty.
         for service in decider.users(address) or ("",):
             conflicts.add_metric([str(address), service], 1)
     yield conflicts
@@ -51,7 +51,7 @@ def _claims(claims: Claims, facts: ResponderFacts, decider: DecisionView) -> Ite
 def _responder(facts: ResponderFacts, decider: DecisionView) -> Iterator[Metric]:
     # The counters of an address that no Service uses are kept for a while, but not exported.
     used = {ip: each for ip, each in facts.counters.items() if decider.users(ip)}
-    # MetalLB's counters lack the suffix that this library insists on for counters: hence "unknown".
+    # Use the type "unknown": prometheus_client appends `_total` to counters, and MetalLB's names lack that suffix.
     for name, text in (
         ("requests_received", "ARP and NDP requests for addresses announced here."),
         ("responses_sent", "ARP and NDP replies sent."),

@@ -14,23 +14,26 @@ from cluster.address import Network
 
 
 class NodeLink:
-    """Remembers the interface that had this node's address in the ring last."""
+    """Detects the failure of the interface that last had this node's ring address."""
 
     def __init__(self, version: int) -> None:
         self._version = version
         self._link: InterfaceView | None = None
         self._shared: Collection[Network] = ()
-        """Its subnets that other interfaces have, while it is not in use."""
+        """While the node IP's interface is out of use, those of its subnets that other interfaces also have."""
         self.ports: Collection[Port] = ()
 
     @property
     def cut_off(self) -> Collection[Network]:
-        """The subnets whose addresses the node must give up. If the link is only skipped, other nodes still reach this one."""
+        """The subnets whose addresses this node must give up, because the interface of its node IP is down.
+
+        Empty if the responder only skips that interface, because other nodes then still reach this one.
+        """
         down = (port.name for port in self.ports if port.state in {PortState.DOWN, PortState.LOST})
         return self._shared if self._link is not None and self._link.name in down else ()
 
     def update(self, ring_address: str, views: Collection[InterfaceView]) -> None:
-        """Take the interfaces in use."""
+        """Update the state from `views`, the interfaces that the responder currently uses."""
         having = (view for view in views if any(str(own.ip) == ring_address for own in view.addresses))
         self._link = link = next(having, self._link)
         self._shared = ()

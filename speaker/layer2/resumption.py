@@ -1,8 +1,8 @@
-"""Keeps an expired lease from logging every address twice, as withdrawn and as announced again. Sans-IO.
+"""Avoids logging every address as withdrawn and announced after a responder's watchdog expiry. Sans-IO.
 
-The withdrawals are deferred. An address that this node simply announces again gets no line of its own. For any other,
-the withdrawal is logged late, so `serviceAnnounced` and `serviceWithdrawn` still alternate for each Service.
-Only the log is affected: status, metrics, Events and the journal show every interruption.
+The withdrawals are deferred. An address that this node simply announces again is not logged. For any other, the
+withdrawal is logged late, so `serviceAnnounced` and `serviceWithdrawn` still alternate for each Service. Only the log
+is affected: status, metrics, Events and the journal show every interruption.
 """
 
 from __future__ import annotations
@@ -17,24 +17,26 @@ from speaker.announcements import Announcements, Notice, ServiceAnnounced
 from speaker.logevents import Line
 
 RESUME_S: Final = 10.0
-"""If no address resumes for this long, the remaining ones are logged as withdrawn.
-A claim normally takes a fraction of a second. A higher value would hide for longer which addresses are down."""
+"""How long to wait for the next interrupted address to resume, before logging the rest as withdrawn.
+
+Reclaiming an address normally takes a fraction of a second. A higher value hides for longer which ones are down.
+"""
 
 
 class Resumption:
-    """The addresses that were announced when the lease expired. Times are monotonic seconds."""
+    """Tracks the addresses that were interrupted by the responder's watchdog timer. Times are monotonic seconds."""
 
     def __init__(self, announced: Announcements) -> None:
         self._announced = announced
         self._deferred: dict[Address, list[Notice]] = {}
-        """The withdrawals of each address that has not resumed yet. A next hop has none."""
+        """The unlogged withdrawal notices of each interrupted address. A floating next hop's list is empty."""
         self._interfaces: dict[Address, set[str]] = {}
-        """The interfaces on which each address was announced, and is not yet again."""
+        """For each interrupted address, the interfaces on which its announcement has not resumed yet."""
         self._resumed = 0
         self._until = 0.0
 
     def lease_expired(self, now: float) -> int:
-        """Withdraw all addresses, and defer the notices. Return the number of addresses that were announced."""
+        """Mark all addresses as withdrawn after a watchdog expiry, but defer the log lines. Return their number."""
         addresses = self._announced.addresses()
         for address in addresses:
             self._deferred.setdefault(address, [])
@@ -45,11 +47,14 @@ class Resumption:
         return len(addresses)
 
     def is_repeat(self, address: Address, interface: str) -> bool:
-        """Whether an announcement on this interface only restores what the log already says."""
+        """Whether this announcement only resumes one that the watchdog timer interrupted, and so needs no log line."""
         return interface in self._interfaces.get(address, ())
 
     def reported(self, address: Address, interface: str, now: float) -> Sequence[Notice]:
-        """Pass an announcement on. Return its notices, after the withdrawals of the Services that have not resumed."""
+        """Record that an address was announced on an interface, and return the resulting notices.
+
+        They begin with the deferred withdrawals of the address's Services that have not resumed.
+        """
         notices = self._announced.reported(address, interface)
         if address not in self._interfaces or not self._announced.is_announcing(address):
             return notices
@@ -64,7 +69,7 @@ class Resumption:
         ]
 
     def heard(self, event: ResponderEvent) -> list[Notice]:
-        """Return the withdrawals of an address if the report shows that it was lost, or that another node had it."""
+        """Return an address's deferred withdrawals if the event shows that it was lost, or that another node had it."""
         match event:
             case ClaimChanged(state=State.ASKING | State.ANNOUNCING, holder=b""):
                 return []
@@ -74,7 +79,10 @@ class Resumption:
                 return []
 
     def end(self, addresses: Iterable[Address]) -> list[Notice]:
-        """These addresses have really changed. Return their withdrawals; any later announcement is logged."""
+        """Stop waiting for these addresses to resume, and return their deferred withdrawals.
+
+        Any later announcement of them is logged as usual.
+        """
         notices: list[Notice] = []
         for address in addresses:
             self._interfaces.pop(address, None)
@@ -82,7 +90,7 @@ class Resumption:
         return notices
 
     def tick(self, now: float) -> list[Notice | Line]:
-        """Return the overdue withdrawals, and the line that announcing has resumed once no address is left."""
+        """Return the overdue withdrawals, and the log line `announcingResumed` once no address is still interrupted."""
         if not self._interfaces and not self._resumed:
             return []
         outputs: list[Notice | Line] = [*self.end(list(self._interfaces) if now >= self._until else ())]

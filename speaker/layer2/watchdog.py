@@ -8,10 +8,15 @@ import termios
 from typing import Final
 
 STALLED_CHECKS: Final = 4
-"""The responder counts as stalled after this many checks without progress. Each lease renewal makes one check.
-A margin, which amounts to 1.2 s, or to 0.9 s if the renewals come early."""
+"""The number of checks without progress after which the responder counts as stalled.
+
+Each renewal of its watchdog timer makes one check. So the tolerance is 1.2 s, or 0.9 s if the renewals come early.
+"""
 STARTUP_CHECKS: Final = 60
-"""The limit before the responder's first event. A margin: loading its code takes seconds on a busy node."""
+"""The number of checks without progress allowed before the responder's first event.
+
+It is generous, because loading the responder's code takes seconds on a busy node.
+"""
 
 
 def unread(descriptor: int) -> int:
@@ -36,12 +41,12 @@ class Watchdog:
         self._limit = STARTUP_CHECKS
 
     def look(self, waiting: int) -> bool:
-        """Check before sending, with the number of unread bytes. True if the responder is stalled."""
+        """Return whether the responder is stalled. Call it before sending, with the socket's unread bytes as `waiting`."""
         self._checks = self._checks + 1 if waiting and waiting >= self._unread else 0
         return self._checks >= self._limit
 
     def heard(self) -> None:
-        """Reset the count: the responder sent an event, so it is at most busy."""
+        """Reset the stall counter, because the responder has sent an event and so is still running."""
         self._checks = 0
         self._limit = STALLED_CHECKS
 
