@@ -23,12 +23,15 @@ from speaker.ring.index import Index
 T = TypeVar("T", bound=Pod)
 
 CURRENT_SINCE: Final = (0, 11)
-"""The first MetalLB that hashes the address (docs/internals/ring-mixed.md#election-order)."""
+"""The first MetalLB version whose election hashes the address instead of the Service's name.
+
+See docs/internals/ring-mixed.md#election-order.
+"""
 SERVING_SINCE: Final = (0, 13)
-"""The first MetalLB for which an endpoint that is ending but still serves counts like a ready one."""
+"""The first MetalLB version that treats a terminating but serving endpoint as ready."""
 
 LABEL_SINCE: Final = (0, 14)
-"""The first MetalLB for which the label node.kubernetes.io/exclude-from-external-load-balancers counts."""
+"""The first MetalLB version that honours the label node.kubernetes.io/exclude-from-external-load-balancers."""
 NOBODY_ASKS: Final = "no speaker asks for another"
 INHERITED: Final = (
     "the label exclude-from-external-load-balancers counts as it did for MetalLB, until all speakers are down at once: "
@@ -36,17 +39,20 @@ INHERITED: Final = (
 )
 
 _VERSION: Final = re.compile(r"v?(0)\.(\d{1,4})(?![0-9])")
-"""Every MetalLB so far is 0.x. What else looks like a version is a mirror's own count."""
+"""Matches a MetalLB version in an image tag. All releases are 0.x, so other numbers are a mirror's own scheme."""
 _OVER: Final = frozenset({"Succeeded", "Failed"})
 _IGNORE_FLAG: Final = "ignore-exclude-lb"
 _COMPONENT: Final = ("component", "app.kubernetes.io/component")
 
 
 class Program(NamedTuple):
-    """What the speaker of a pod runs. `version` is MetalLB's, None for vipring and where the image does not tell it; `order`
-    is the flag that the speaker was started with, `names_config` whether it was told its ConfigMap, `told_to_ignore` whether it has
-    the flag `--ignore-exclude-lb`, `always_ignores` whether with the value `always`. `heeds_cordon`: it has
-    `--cordon-is-maintenance`, as a flag or as a variable with a literal value."""
+    """The software and flags of a speaker Pod, as read from its spec.
+
+    `ours`: it runs vipring. `version` is MetalLB's version, or None for vipring or an unrecognised tag. `order` is the
+    value of `--order`. `names_config`: it has a `--config` flag. `told_to_ignore`: it has `--ignore-exclude-lb`, and
+    `always_ignores`: with the value `always`. `heeds_cordon`: it has `--cordon-is-maintenance`, as a flag or as an
+    environment variable with a literal value.
+    """
 
     image: str
     ours: bool
@@ -59,21 +65,24 @@ class Program(NamedTuple):
 
     @property
     def serves_alike(self) -> bool:
-        """Whether it is MetalLB since v0.13: where the image does not tell, by the flag that was dropped then."""
+        """Whether this is MetalLB 0.13 or later, which treats terminating but serving endpoints as ready.
+
+        If the version is unknown, it is inferred from the absence of `--config`, which 0.13 dropped.
+        """
         if self.ours or self.version is None:
             return not self.ours and not self.names_config
         return self.version >= SERVING_SINCE
 
     @property
     def ignores_label(self) -> bool:
-        """Whether the label that keeps a node from announcing counts for nothing there."""
+        """Whether this speaker ignores the node label exclude-from-external-load-balancers."""
         if self.ours or self.told_to_ignore:
             return self.told_to_ignore
         return self.names_config if self.version is None else self.version < LABEL_SINCE
 
 
 class _Settings(NamedTuple):
-    """The part of a member's metadata on which the mode depends. Most members have the same."""
+    """The fields of a member's metadata that determine the compatibility mode. Most members have equal values."""
 
     order: str
     order_given: bool
@@ -105,7 +114,7 @@ class _Finding(NamedTuple):
 
 
 class _Choice(NamedTuple):
-    """The chosen order, its reason, and the speakers that contradict this speaker's `--order`."""
+    """The chosen election algorithm, the reason for it, and the speakers that contradict this one's `--order`."""
 
     order: Order
     because: str
@@ -113,7 +122,7 @@ class _Choice(NamedTuple):
 
 
 class SpeakerGroup(NamedTuple):
-    """Speakers (`who`) that share one finding (`what`)."""
+    """A group of speakers (`who`) to which one statement (`what`) applies, such as `runs MetalLB 0.9`."""
 
     who: tuple[str, ...]
     what: str
@@ -162,21 +171,21 @@ def compatibility_mode(
     inherited: bool = False,
     heeds_cordon: bool = False,
 ) -> CompatibilityMode:
-    """What counts with these speaker pods.
+    """Determine the election rules that all speakers can follow, from their Pods and ring metadata.
 
-    The first of these that says something decides on the order: the flag `--order` here; the flag of another speaker, v0.9 before
-    current; a pod with MetalLB before v0.11; what the ring, or this speaker itself, followed so far. So whoever joins takes over what
-    the ring has, and the order stays when the last old speaker is gone.
+    The election algorithm comes from the first of these that applies: this speaker's `--order`; another speaker's
+    `--order`, where v0.9 wins; a Pod with MetalLB before v0.11; the algorithm that the ring or this speaker has used so
+    far. So a new speaker adopts the ring's algorithm, which stays active after the last old speaker is gone.
 
     Args:
         pods: the speaker pods; those that have ended do not count.
-        flag: the order that this speaker was started with, None without the flag.
+        flag: this speaker's `--order`, or None without the flag.
         ignores_label: this speaker was started with `--ignore-exclude-lb`.
-        members: what the other members that are present in the ring say of themselves, by name; None for a plain one. Without a
-            ring the pods stand for them.
-        before: the order that this speaker has followed so far.
+        members: the metadata of the other live members by name, with None for MetalLB's. If it is omitted,
+            every Pod is treated as a member.
+        before: the election algorithm that this speaker has used so far.
         always_ignores: this speaker was started with `--ignore-exclude-lb=always`.
-        inherited: `label_inherited` so far.
+        inherited: the previous result's `label_inherited`.
         heeds_cordon: this speaker was started with `--cordon-is-maintenance`.
     """
     speakers = SpeakerIndex(ring=members is not None)
@@ -194,24 +203,24 @@ def compatibility_mode(
 
 
 class SpeakerIndex:
-    """The speaker Pods and the members, grouped by what they run. The mode costs one step for each group.
+    """Groups the speaker Pods and ring members by software and settings, so that `mode` need not visit each one.
 
-    Without a `ring`, the Pods stand for the members.
+    If `ring` is false, every Pod is treated as a member.
     """
 
     def __init__(self, *, ring: bool) -> None:
         self._ring = ring
         self._running = Index[Program]()
-        """By Pod, like the next two."""
+        """The software and flags of each speaker Pod that has not terminated, by Pod name."""
         self._nodes = Index[str]()
         self._silent = Index[Program]()
-        """The Pods whose speaker advertises no order: MetalLB's, and those of the first release."""
+        """The Pods whose speaker advertises no election algorithm: MetalLB's, and those of vipring's first release."""
         self._settings = Index[_Settings]()
-        """By member."""
+        """The election settings that each vipring member advertises, by member name."""
         self._plain: set[str] = set()
 
     def set_pod(self, name: str, pod: Pod | None) -> None:
-        """A speaker Pod was added or changed, or with None deleted."""
+        """Add or update a speaker Pod, or remove it if `pod` is None."""
         self._running.put(
             name, program_of(pod) if pod is not None and pod.status.phase not in _OVER else None
         )
@@ -219,7 +228,7 @@ class SpeakerIndex:
         self._update_silent(name)
 
     def set_members(self, members: Mapping[str, Meta | None], changed: Iterable[str]) -> None:
-        """Read the `changed` names from the metadata of the other present members."""
+        """Update the index for the `changed` members. `members` has the metadata of all other live members."""
         for name in changed:
             meta = members.get(name)
             self._settings.put(name, _Settings.of(meta) if meta is not None else None)
@@ -243,9 +252,9 @@ class SpeakerIndex:
         inherited: bool,
         heeds_cordon: bool,
     ) -> CompatibilityMode:
-        """The mode for these speakers. `compatibility_mode` describes the rules and the arguments."""
+        """Compute the election rules that all speakers can follow. `compatibility_mode` documents the arguments."""
         running, silent, said = self._running.groups, self._silent.groups, self._settings.groups
-        # Speakers of the first release say no order, and MetalLB's nothing at all.
+        # vipring's first release advertises metadata without `order`. MetalLB advertises no metadata at all.
         released = any(not meta.order for meta in said)
         plain = any(not program.ours for program in silent) or bool(self._plain)
         order, because, against = _order(flag, running, said, before)
@@ -277,9 +286,10 @@ class SpeakerIndex:
 def _inherited(
     silent: Collection[Program], metas: Collection[_Settings], *, released: bool, so_far: bool
 ) -> bool:
-    """Whether the exclude label counts because it does or did for MetalLB (docs/decisions/034-the-exclude-label.md).
+    """Whether the node exclude label must be honoured because MetalLB does or did so in this cluster.
 
-    Not beside a speaker that ignores it and does not give way: MetalLB's, one of the first release, or one that was told so.
+    False if any speaker ignores the label unconditionally: one of MetalLB or of vipring's first release that ignores
+    it, or one with `--ignore-exclude-lb=always` (docs/decisions/034-the-exclude-label.md).
     """
     if any(meta.always_ignores_label for meta in metas) or any(
         one.always_ignores or (one.ignores_label and (released or not one.ours)) for one in silent
@@ -290,7 +300,7 @@ def _inherited(
 
 
 def _grouped(said: Iterable[_Finding]) -> tuple[SpeakerGroup, ...]:
-    """One group for each distinct statement, in the order of their first speakers. Members sort before Pods."""
+    """Merge findings with the same text into groups, sorted by their first speaker. Members sort before Pods."""
     found: dict[str, list[str]] = {}
     for kind, names, what in said:
         found.setdefault(what, []).extend(map(f"{kind} ".__add__, names))
@@ -303,7 +313,7 @@ def _order(
     metas: Mapping[_Settings, set[str]],
     before: Order,
 ) -> _Choice:
-    """The order, who asks for it, and who follows another one than the flag here says."""
+    """Choose the election algorithm. Also return the reason, and the speakers that contradict `flag` (--order)."""
     flagged = {order: _flagged(order, running, metas) for order in Order}
     old = [
         _Finding("pod", names, f"runs MetalLB {program.version[0]}.{program.version[1]}")
@@ -332,8 +342,11 @@ def _order(
 def _flagged(
     order: Order, running: Mapping[Program, set[str]], metas: Mapping[_Settings, set[str]]
 ) -> list[_Finding]:
-    """Other speakers that were started with this order. The ring tells it of those that have joined; released ones, which say
-    nothing there, are known by their pods, and only v0.9 differs from what they do without a flag."""
+    """Return the other speakers that were started with `--order` set to this algorithm.
+
+    Ring members advertise the flag. The first release does not, so Pod specs are read too. They are checked only for
+    v0.9, the one value that differs from that release's default.
+    """
     what = f"was started with --order={order}"
     by_ring = [
         _Finding("member", names, what)
@@ -349,12 +362,12 @@ def _flagged(
 
 
 def speaker_pods(pods: Iterable[T]) -> list[T]:
-    """Of any pods those of speakers, by the labels of MetalLB's manifests and of its chart: for `vipring plan`."""
+    """Select the speaker Pods by the labels of MetalLB's manifests and Helm chart, for `vipring plan`."""
     return [pod for pod in pods if any(pod.metadata.labels.get(label) == "speaker" for label in _COMPONENT)]
 
 
 def speaker_of(pod: Pod) -> Container | None:
-    """The container that is the speaker; None where none can be one."""
+    """Return the Pod's speaker container, or None if it cannot be identified."""
     containers = pod.spec.containers
     return (
         next(filter(_is_ours, containers), None)
@@ -365,7 +378,7 @@ def speaker_of(pod: Pod) -> Container | None:
 
 
 def program_of(pod: Pod) -> Program | None:
-    """What the speaker of a pod runs; None where no container can be one."""
+    """Return the software and flags of a Pod's speaker container, or None if it cannot be identified."""
     chosen = speaker_of(pod)
     if chosen is None:
         return None
@@ -392,11 +405,11 @@ def version_of(image: str) -> tuple[int, int] | None:
 
 
 def _name_and_tag(image: str) -> tuple[str, str]:
-    """The last part of the name, without registry and its port, and the tag."""
+    """Split an image reference into its last path component and its tag, dropping the registry and digest."""
     name, _, tag = image.partition("@")[0].rpartition("/")[2].partition(":")
     return name, tag
 
 
 def _is_ours(container: Container) -> bool:
-    """`vipring speaker`, whatever the image is called: MetalLB's speaker is a program of its own."""
+    """Whether a container runs vipring, recognised by the subcommand `speaker`, which MetalLB's binary lacks."""
     return container.args[:1] == ["speaker"] or container.command[1:2] == ["speaker"]

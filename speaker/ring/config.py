@@ -68,14 +68,17 @@ _FIELDS: Final = {
     "EnableCompression": "enable_compression",
     "UDPBufferSize": "udp_buffer_size",
 }
-"""Our name of each setting. The two that are missing size queues which this ring does not have."""
+"""Maps memberlist's setting names to `SwimConfig` fields.
+
+HandoffQueueDepth and QueueCheckInterval are omitted, because they tune queues that vipring does not have.
+"""
 
 
 def swim_config(options: RingOptions) -> SwimConfig:
-    """What the ring runs with: the file where there is one, else memberlist's profile for a LAN or a WAN.
+    """Return the ring's settings from the memberlist file or, without one, memberlist's LAN or WAN defaults.
 
     Raises:
-        ConfigError: the file cannot be read, or holds something that is not allowed; names file and field.
+        ConfigError: the file is unreadable or invalid. The message names the file and the field.
     """
     path = Path(options.config_path)
     if options.config_wanted or path.exists():

@@ -28,7 +28,7 @@ class FlapDamper:
         self._first_s = again_s
         self._stable_at = 0.0
         self.able = True
-        """The damped state, which the ring advertises."""
+        """Whether the link counts as usable after flap damping. This is the state advertised to the ring."""
         self.again_at: float | None = None
         """When the hold-down ends; None if there is none."""
         self._again_s = again_s
@@ -62,7 +62,7 @@ class FlapDamper:
 
 
 class Eligibility:
-    """One damper for the whole node, and one for each prefix whose segment it has lost.
+    """Applies flap damping to this node's eligibility, both as a whole and for each prefix whose link has failed.
 
     `others` returns whether another node may own addresses, optionally within one prefix.
     """
@@ -80,7 +80,7 @@ class Eligibility:
 
     @property
     def lost(self) -> frozenset[Network]:
-        """The prefixes whose addresses it may not own."""
+        """The prefixes in which this node may own no address, because their link is down or in hold-down."""
         return frozenset(prefix for prefix, ability in self._prefixes.items() if not ability.able)
 
     def update(self, able: bool, lost: Collection[Network], now: float) -> bool:

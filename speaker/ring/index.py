@@ -15,7 +15,7 @@ class Index(Generic[T]):
     def __init__(self) -> None:
         self.values: Final[dict[str, T]] = {}
         self.groups: Final[dict[T, set[str]]] = {}
-        """No group is empty."""
+        """The reverse mapping, from each value to the names that have it. Empty sets are removed."""
 
     def put(self, name: str, value: T | None) -> None:
         """Set the value of a name, or remove the name with None."""

@@ -19,10 +19,10 @@ _IPV6: Final = frozenset[Network]({ip_network("::/0")})
 
 
 def lost_by(meta: Meta | None) -> frozenset[Network] | None:
-    """The prefixes whose addresses a member may not own, as it says itself; None where it may own no address at all.
+    """Return the prefixes in which a member with this metadata may own no address, or None if it may own none.
 
-    Members without our Meta (MetalLB itself) may own every address. One of the first release knows of no segments, and announces no
-    IPv6 address.
+    A member without vipring's metadata (MetalLB) may own every address. vipring's first release advertises no
+    prefixes, and announces no IPv6 address.
     """
     if meta is None:
         return frozenset()
@@ -32,12 +32,15 @@ def lost_by(meta: Meta | None) -> frozenset[Network] | None:
 
 
 def seen(view: MemberView) -> frozenset[Network] | None:
-    """The same of a member as the ring shows it: one that is not present may own nothing. A suspect counts as living, as with MetalLB."""
+    """Return the prefixes in which a member may own no address, or None if it is dead, has left or is ineligible.
+
+    A suspected member counts as alive, as in MetalLB.
+    """
     return lost_by(Meta.decode(view.meta)) if view.state.present else None
 
 
 def candidates(members: Mapping[str, MemberView]) -> dict[str, frozenset[Network]]:
-    """The members that may own addresses, with the prefixes of those that each may not."""
+    """Map each member that may own addresses to the prefixes in which it may not."""
     return {name: lost for name, view in members.items() if (lost := seen(view)) is not None}
 
 
@@ -53,9 +56,9 @@ class SpeakerPods:
         self._joinable = Index[str]()
         """The address of each other speaker's Pod that has not ended."""
         self._silent: set[str] = set()
-        """Nodes of which Kubernetes hears nothing."""
+        """The nodes whose Ready condition is Unknown, because their kubelet has stopped reporting."""
         self._deleted: set[str] = set()
-        """Those of them that are deleted, but still have a pod."""
+        """The unreachable nodes whose Node object is deleted, but whose speaker Pod is still listed."""
 
     def set_node(self, node: Node) -> None:
         """A node appeared or changed."""
@@ -63,7 +66,7 @@ class SpeakerPods:
         (self._silent.add if node.silent else self._silent.discard)(node.metadata.name)
 
     def remove_node(self, name: str) -> None:
-        """A node is gone. Its last state counts as long as its pod is listed."""
+        """Handle a Node's deletion. An unreachable node is remembered as such while its speaker Pod is listed."""
         if name in self._silent:
             self._deleted.add(name)
             self._forget_if_deleted(name)
@@ -92,7 +95,7 @@ class SpeakerPods:
             self._forget_if_deleted(pod.spec.node_name)
 
     def take_changed(self) -> dict[str, Pod | None]:
-        """The Pods that have changed since the last call, by name; None for a deleted one. There is one reader."""
+        """Return and clear the changed Pods by name, with None for a deleted one. Only one consumer may call this."""
         changed, self._changed = self._changed, set()
         return {name: self._pods.get(name) for name in changed}
 
@@ -122,7 +125,10 @@ class SpeakerPods:
         return {pod.status.pod_ip for node in nodes for pod in self.pods_on(node) if self._runs(pod)}
 
     def _runs(self, pod: Pod) -> bool:
-        """The Pod of a machine without power stays Running for good, so the state of its Node counts too."""
+        """Whether the Pod is another speaker that is running on a reachable node.
+
+        The Node's state matters, because the Pods of a powered-off machine keep the phase Running indefinitely.
+        """
         other = pod.status.pod_ip not in ("", self._own)
         return other and pod.status.phase == "Running" and pod.spec.node_name not in self._silent
 
@@ -142,9 +148,10 @@ class SpeakerPods:
 
 
 class PeerComplaints:
-    """Rate limit of lines about a peer, and counts for a metric; both bounded, since peers choose the addresses.
+    """Rate-limits log lines about rejected peers, and counts the rejections for a metric.
 
-    One line a peer and reason in `interval_s`, about MAX_TOLD of them at most; the next one says how many were left out.
+    It allows one line per peer and reason in `interval_s`, for at most MAX_TOLD such pairs. The next line reports how
+    many were suppressed. Both tables are bounded, because peers can forge their source addresses.
     """
 
     MAX_TOLD: Final = 256
@@ -161,5 +168,5 @@ class PeerComplaints:
         self.totals[peer if known else self.OTHER] += times
 
     def tell(self, peer: str, reason: str, times: int, now: float) -> int | None:
-        """Number of complaints left out since the last line if one is due now, else None."""
+        """Record rejections of a peer. If a log line is due, return how many were suppressed before it, else None."""
         return self._told.tell((peer, reason), now, times=times)

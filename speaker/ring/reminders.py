@@ -1,7 +1,8 @@
-"""When the larger side of a partition announces its addresses again. Sans-IO.
+"""Schedules repeated gratuitous ARP and NDP on the larger side of a ring partition. Sans-IO.
 
-A speaker that hears no other node takes over every address, and clients follow the last announcement that they heard.
-It cannot know that it is the one cut off (docs/decisions/079-a-node-that-cannot-forward.md).
+A speaker that receives nothing from other nodes takes over every address, because it cannot know that it is the
+isolated one. Clients follow the latest gratuitous ARP, so the larger side must win them back
+(docs/decisions/079-a-node-that-cannot-forward.md).
 """
 
 from __future__ import annotations
@@ -12,15 +13,23 @@ from speaker.ring.members import SpeakerPods
 from speaker.ring.table import MemberTable
 
 FIRST_S: Final = 6.0
-"""The time from a speaker's disappearance to the first reminder. The intervals then double.
-Derived: the other side's takeover begins within about a second, and its last gratuitous frame comes 4.4 s later."""
+"""The time from a speaker's disappearance to the first repeated gratuitous ARP. Later intervals double.
+
+It outlasts an isolated speaker's takeover, which begins within about a second and sends its last frame 4.4 s later.
+"""
 LONGEST_S: Final = 30.0
-"""The longest interval. A client that asks anew may hear the wrong node first, and then uses it for up to this long.
-A lower value costs more broadcasts after each real death, until Kubernetes has noticed it."""
+"""The longest interval between repeated gratuitous ARPs during a partition.
+
+A client that resolves an address again may get the isolated node's MAC, and then uses it for up to this long. A lower
+value costs more broadcasts after each real node failure, until Kubernetes has noticed it.
+"""
 
 
 class Reminders:
-    """Times are monotonic seconds."""
+    """Decides when to repeat gratuitous ARP while running speakers are missing from the ring.
+
+    Times are monotonic seconds.
+    """
 
     def __init__(self) -> None:
         self._apart = frozenset[str]()
@@ -41,7 +50,7 @@ class Reminders:
         elif not apart:
             self.due_at = None
         self._apart = apart
-        # If both sides sent reminders, clients would keep changing between them.
+        # Only the larger side of a partition repeats its gratuitous ARP, or clients would flap between both sides.
         self._larger = len(members.present.values) > len(apart)
 
     def take(self, now: float) -> bool:

@@ -18,20 +18,21 @@ from speaker.options import MAX_SECRET_BYTES, RingOptions, secret_file
 log = structlog.get_logger()
 
 LOOK_S: Final = 10.0
-"""Between two looks at the file; kubelet itself takes a minute to bring a changed Secret to a node."""
+"""The interval at which the secret file is reread. The kubelet itself takes a minute to deliver a change."""
 
 
 class SecretKeeper:
-    """Holds the keys of the ring, and follows the file of the secret where there is one.
+    """Holds the ring's encryption keys, and rotates them when the secret file changes.
 
-    A secret gives three keys, because MetalLB changed its rule in 0.14 and in 0.16.2. All of them always count, so its speakers
-    of any version can come and go. `key_size` of the options chooses which of the first two is tried first.
+    Three keys are derived from each secret, because MetalLB changed its derivation in 0.14 and in 0.16.2. All three
+    are accepted, so that MetalLB speakers of any version can join. `options.key_size` chooses which of the first two
+    is tried first.
     """
 
     def __init__(self, secret: bytes, options: RingOptions, *, look_s: float = LOOK_S) -> None:
         self._path = secret_file(Path(options.secret_path)) if options.secret_path is not None else None
         self._sizes: tuple[Literal[16, 32], ...] = (32, 16) if options.key_size == 32 else (16, 32)
-        # The keys also change by the clock, after half of the overlap and at its end.
+        # Poll often enough for the timed steps of a key rotation, halfway through the overlap and at its end.
         self._look_s = min(look_s, options.key_overlap_s / 8)
         self._complaint: str | None = None
         self.rotation = Rotation(self._keys(secret), overlap_s=options.key_overlap_s, now=time.monotonic())
@@ -41,11 +42,14 @@ class SecretKeeper:
 
     @property
     def keys(self) -> Sequence[bytes]:
-        """The keys for the claims; the first one is ours. Other programs send no claims."""
+        """The keys that authenticate ARP and NDP frames between speakers. The first one signs.
+
+        Keys that only MetalLB uses are omitted, because it sends no signed frames.
+        """
         return tuple(key for key in self.rotation.keyring().keys if not isinstance(key, ForeignKey))
 
     async def run(self, ring: Ring, on_keys: Callable[[Sequence[bytes]], None]) -> None:
-        """Give the ring, and `on_keys`, the keys whenever they change; returns only when there is no file to follow."""
+        """Poll the secret file, and pass changed keys to the ring and to `on_keys`. Without a file, return at once."""
         while self._path is not None:
             if self._look(self._path, time.monotonic()):
                 keyring = self.rotation.keyring()
@@ -55,7 +59,7 @@ class SecretKeeper:
             await anyio.sleep(self._look_s)
 
     def _look(self, path: Path, now: float) -> bool:
-        """Read the file and do what is due; whether the keys changed."""
+        """Reread the secret file, and advance any key rotation. Return whether the keys have changed."""
         changed = self.rotation.handle_timer(now)
         try:
             with path.open("rb") as file:
@@ -70,7 +74,7 @@ class SecretKeeper:
         return self.rotation.read(self._keys(secret), now) or changed
 
     def _complain(self, text: str) -> None:
-        """Once for each kind of failure: the keys in force stay."""
+        """Log that the secret file is unusable, unless the error is unchanged. The active keys stay in use."""
         if text != self._complaint:
             log.warning("secretUnreadable", path=str(self._path), error=text)
         self._complaint = text

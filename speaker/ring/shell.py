@@ -32,30 +32,33 @@ from speaker.ring.unreachable import SURE_S, Reachability
 log = structlog.get_logger()
 
 LEAVE_S: Final = 1.0
-"""How long a goodbye may take (MetalLB's own time)."""
+"""The timeout for leaving the ring gracefully. MetalLB uses the same value."""
 FIRST_PEERS: Final = 5
-"""Peers asked at first: one answer brings the whole list of members."""
+"""How many peers each round of the initial join contacts. One reply is enough to learn all members."""
 _INSTANCE_BYTES: Final = 8
 REJOIN_PEERS: Final = 3
-"""Missing speakers asked at once, so that many dead nodes cost a bounded number of dials."""
+"""How many missing speakers each rejoin round contacts, which bounds the dials when many nodes are dead."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JoinTiming:
-    """When to join, in seconds."""
+    """The timeouts and intervals for joining the ring, in seconds."""
 
     look_patience_s: float = 30.0
     """How long to wait for the API server before joining the ring as a member that may not own addresses."""
     first_join_s: float = 2.0
-    """How long the first contact may take before this speaker acts on what it knows."""
+    """How long to try to reach other members at startup, before this speaker decides with the members known so far."""
     first_retry_s: float = 0.25
-    """Between two rounds of dialling until the first contact."""
+    """The interval between rounds of join attempts, until the first member is reached."""
     settle_s: float = 0.3
-    """How long no further member may come before the first contact counts as complete."""
+    """How long the number of members must stay unchanged before the initial join counts as complete."""
     able_again_s: float = 5.0
-    """How long an interface has to be there before this speaker may own addresses again."""
+    """The initial hold-down time after a link's recovery, before this speaker may own addresses again."""
     rejoin_s: tuple[float, float] = (4.0, 6.0)
-    """Between two looks for speakers that the ring misses: a healed partition is one ring again within 10 s."""
+    """The range of the random interval between attempts to join missing speakers.
+
+    With it, a healed partition merges within 10 s.
+    """
 
 
 def meta(
@@ -78,8 +81,12 @@ def meta(
     heeds_cordon: bool = False,
     segments: tuple[bytes, ...] = (),
 ) -> bytes:
-    """What this speaker says of itself in the ring; `instance` tells one start of it from the next. With more lost prefixes than there
-    is room for it may own no addresses. Who reads `eligible` alone announces no IPv6 address, and need not hear of lost ones."""
+    """Encode the metadata that this speaker advertises in the ring. `instance` differs for each process start.
+
+    If the `lost` prefixes do not fit, the speaker is advertised as ineligible for all addresses. A lost IPv4 prefix
+    also clears `eligible`, for older speakers that read only that flag. A lost IPv6 prefix does not, because those
+    speakers announce no IPv6 address.
+    """
     made = Meta(
         software="vipring",
         version=version,
@@ -114,9 +121,12 @@ class _Doubted(NamedTuple):
 
 
 class RingKeeper:
-    """The ring of one speaker. `on_event` hears every membership event, `on_joined` the moment from which its view of
-    the ring may be acted upon. `others` tells whether another node may own addresses, of one prefix if that is given.
-    `open_echoes` takes the ring's address and port, and may raise OSError."""
+    """Runs this speaker's ring membership: it joins, rejoins, advertises the metadata, and leaves.
+
+    `on_event` receives every membership event. `on_joined` is called once the member list can be acted on, and again
+    when this speaker's eligibility changes. `others` returns whether another node may own addresses, optionally within
+    one prefix. `open_echoes` opens the ICMP socket for the ring's address and port, and may raise OSError.
+    """
 
     def __init__(
         self,
@@ -148,7 +158,7 @@ class RingKeeper:
         self._on_keys = on_keys
         self._reach = reach or Reachability(options.port)
         self._doubted: dict[str, _Doubted] = {}
-        """Address of each member that did not answer: since when, and when it was doubted last."""
+        """The times of the first and the latest missed heartbeat, by member address."""
         self._tasks: TaskGroup | None = None
         self._joins: TaskGroup | None = None
         self._leaving = False
@@ -180,20 +190,25 @@ class RingKeeper:
 
     @property
     def eligible(self) -> bool:
-        """Whether this speaker may own addresses: it has looked at the API and has an interface to announce on."""
+        """Whether this speaker may own addresses.
+
+        It must have synced with the API server, have a usable interface, and not be yielding all addresses to others.
+        """
         return self._looked and self._eligibility.able and self._withheld is not None
 
     @property
     def said(self) -> Meta | None:
-        """What this speaker says of itself, or will as soon as it may."""
+        """The metadata that this speaker advertises in the ring, including changes that have not been gossiped yet."""
         return Meta.decode(self._meta())
 
     def set_able(self, able: bool, lost: Collection[Network] = ()) -> None:
-        """This node has a link to announce on, or has none; and it has lost the segments of these prefixes. What follows, and when, is
-        told in speaker/ring/eligibility.py."""
+        """Set whether this node has any usable link (`able`), and the prefixes whose links have failed (`lost`).
+
+        The result is advertised in the ring after flap damping (speaker/ring/eligibility.py).
+        """
         was_able, lost_before = self._eligibility.able, self._eligibility.lost
         if self._eligibility.update(able, lost, anyio.current_time()):
-            # Others take over as soon as they know of a loss.
+            # Advertise a link failure without delay, because other nodes take over only when they learn of it.
             urgent = self._eligibility.able < was_able or not self._eligibility.lost <= lost_before
             self._say_able(urgent=urgent)
 
@@ -203,29 +218,29 @@ class RingKeeper:
             self._say_able()
 
     look_at_time = tick
-    """The former name."""
+    """An alias of `tick`, kept for backward compatibility."""
 
     def set_order(self, order: str, *, given: bool) -> None:
-        """This speaker elects by this order; `given`: it was started with it, and has not taken it over."""
+        """Advertise this speaker's election algorithm. `given`: it comes from `--order`, and was not auto-detected."""
         if (order, given) != (self._order, self._order_given):
             self._order, self._order_given = order, given
             if self.ring is not None:
                 self.ring.set_meta(self._meta())
 
     def set_label_inherited(self, inherited: bool) -> None:
-        """The exclude label counts here because it did for MetalLB, or no longer."""
+        """Advertise whether this speaker honours the node exclude label because MetalLB did so in this cluster."""
         self._label_inherited = inherited
         if self.ring is not None:
             self.ring.set_meta(self._meta())
 
     def set_relay(self, versions: Collection[int], unproven: Collection[int]) -> None:
-        """Tell the ring about this node's relay, at once: all speakers elect the holders of next hops by it."""
+        """Advertise this node's relay state without delay, because the election of floating next hops depends on it."""
         self._relays, self._unproven = versions, unproven
         if self.ring is not None:
             self.ring.set_meta(self._meta(), urgent=True)
 
     def set_kube_proxy(self, versions: frozenset[int]) -> None:
-        """Tell the ring in which IP versions this node has kube-proxy, so that a booting node waits for its own."""
+        """Advertise the IP versions for which this node has kube-proxy, so that a booting node waits for its own."""
         before, self._kube_proxy = self._kube_proxy, versions
         if versions != before and self.ring is not None:
             self.ring.set_meta(self._meta())
@@ -233,13 +248,19 @@ class RingKeeper:
     def set_waiting(
         self, waiting: bool, withheld: frozenset[Network] | None, *, gave_up: bool = False
     ) -> None:
-        """Tell the ring whether this node may be unable to forward, and which prefixes it leaves to others; None for all."""
+        """Advertise whether this node may be unable to forward traffic, and which addresses it yields meanwhile.
+
+        `withheld` has their prefixes, or is None for all addresses. `gave_up`: the wait after a boot has timed out.
+        """
         if (waiting, withheld, gave_up) != (self._waiting, self._withheld, self._gave_up):
             self._waiting, self._withheld, self._gave_up = waiting, withheld, gave_up
             self._say_able(urgent=True)
 
     def set_blocked(self, segments: tuple[bytes, ...], yielded: frozenset[Network]) -> None:
-        """Tell the ring the results of speaker/ring/yielding.py. A prefix within a lost segment would add nothing."""
+        """Advertise the pools that this node's interfaces cannot serve (`segments`), and the prefixes that it yields.
+
+        speaker/ring/yielding.py computes both. A prefix inside one that is already advertised as lost is omitted.
+        """
         lost = self._eligibility.lost
         yielded = frozenset(one for one in yielded if not any(one[0] in to and one[-1] in to for to in lost))
         if (segments, yielded) != (self._blocked, self._yielded):
@@ -254,33 +275,33 @@ class RingKeeper:
 
     @property
     def encrypted(self) -> bool:
-        """Whether nothing is sent or taken in plain text."""
+        """Whether the ring encrypts all outgoing traffic, and rejects incoming plain text."""
         both = self._config.gossip_verify_incoming and self._config.gossip_verify_outgoing
         return self._secret is not None and both
 
     def members(self) -> Mapping[str, MemberView]:
-        """Every known member, this speaker included. This copies the ring's table, so events and timers read `table`."""
+        """Return a copy of all known members, including this speaker. Frequent callers should read `table` instead."""
         return self.ring.members() if self.ring is not None else {}
 
     @property
     def caught_up(self) -> bool:
-        """Whether `table` has every event of the ring. That is so while the listener waits for the next one."""
+        """Whether `table` reflects all membership events, which is the case while the listener task is waiting."""
         return self.ring is None or self.ring.events.statistics().tasks_waiting_receive > 0
 
     def watchers(self, name: str) -> tuple[str, ...]:
-        """The members that watch this one in the fast lane."""
+        """Return the peers that monitor the member `name` with heartbeats."""
         return self.ring.watchers(name) if self.ring is not None else ()
 
     def doubts(self) -> dict[str, float]:
-        """The members that miss this speaker's heartbeats now, and since when."""
+        """Return the members that currently fail to answer this speaker's heartbeats, each with the start time."""
         return self.ring.doubts() if self.ring is not None else {}
 
     def without_echoes(self) -> list[str]:
-        """The watched members that get only signed heartbeats."""
+        """Return the monitored members that get only signed heartbeats, because ICMP echoes do not work."""
         return self.ring.without_echoes() if self.ring is not None else []
 
     def loss_percent(self) -> dict[str, int]:
-        """The share of lost heartbeats, for each watched member that loses many."""
+        """Return the percentage of lost heartbeats, for each monitored member with frequent loss."""
         return self.ring.loss_percent() if self.ring is not None else {}
 
     def queue_depth(self) -> int:
@@ -288,15 +309,15 @@ class RingKeeper:
         return self.ring.queue_depth if self.ring is not None else 0
 
     def tick_near(self, at: float, within_s: float) -> float:
-        """When the ring wakes the process, next to a moment (see `SwimNode.tick_near`)."""
+        """Return a heartbeat time near `at`, so that a timer can share its wake-up (see `SwimNode.tick_near`)."""
         return self.ring.tick_near(at, within_s) if self.ring is not None else at
 
     async def run(self, looked: anyio.Event) -> None:
-        """Be in the ring until cancelled. `looked` is set after the first full look at the API.
+        """Stay in the ring until cancelled. The event `looked` is set after the initial sync with the API server.
 
-        While the API server is away, this speaker joins after some patience as a member that may not own addresses.
-        Plain members (MetalLB) cannot read that and would yield addresses to it: it leaves their ring until it has
-        looked.
+        If the sync times out, this speaker joins as a member that may own no address. MetalLB cannot read that flag,
+        and would yield addresses to it. So if the speaker meets a MetalLB member, it leaves again until the sync is
+        complete.
         """
         with anyio.move_on_after(self._timing.look_patience_s):
             await looked.wait()
@@ -310,7 +331,7 @@ class RingKeeper:
     def _echo_socket(self) -> Iterator[EchoTransport | None]:
         with contextlib.ExitStack() as stack:
             echoes = None
-            # Without NET_RAW all heartbeats are signed, and /status says so.
+            # Without NET_RAW the ICMP socket cannot be opened. Only signed heartbeats are used then, as /status shows.
             with contextlib.suppress(OSError):
                 if self._open_echoes is not None and self._config.fast_lane is not None:
                     echoes = self._open_echoes(self._options.bind_address, self._options.port)
@@ -318,16 +339,16 @@ class RingKeeper:
             yield echoes
 
     async def _live(self, looked: anyio.Event, echoes: EchoTransport | None) -> None:
-        """One stay in the ring; returns only when it must be left until the API was looked at."""
+        """Join the ring and stay in it. Return only if this speaker must leave until it has synced with the API server."""
         async with self._made(echoes) as ring, anyio.create_task_group() as tasks:
             if self._leaving:
-                return  # The goodbye was said while the sockets were opened: nobody has heard of us.
+                return  # Shutdown began while the sockets were opening, and no peer knows this member yet.
             self.ring, self._tasks = ring, tasks
             self.table.replace(ring.members().values())
             self._contact = anyio.Event()
             try:
                 tasks.start_soon(self._listen, ring, tasks)
-                # The responder must know them before it hears of an address.
+                # The responder needs the signing keys before it is given any address.
                 self._on_keys(self._secret.keys if self._secret is not None else ())
                 if self._secret is not None:
                     tasks.start_soon(self._secret.run, ring, self._on_keys)
@@ -336,7 +357,7 @@ class RingKeeper:
                 async with anyio.create_task_group() as joins:
                     self._joins = joins
                     await self._keep_joined(ring, joins, looked)
-                # A goodbye has ended that: what came in the meantime is still listened to.
+                # A graceful leave has cancelled the join tasks. Keep processing membership events until cancelled.
                 await anyio.sleep_forever()
             finally:
                 self.ring, self._tasks, self._joins, self._met = None, None, None, False
@@ -354,17 +375,20 @@ class RingKeeper:
             self._rejoin(ring, joins)
 
     def wire_evidence(self, name: str, answer: WireAnswer, *, proven: bool) -> None:
-        """Tell the ring what the wire said of a member; `proven`: somebody else answered meanwhile."""
+        """Pass the result of an ARP or NDP probe of a member to the failure detector.
+
+        `proven`: another host replied during the probe, so this node's own link works.
+        """
         if self.ring is not None and self._tasks is not None:
             self._tasks.start_soon(partial(self.ring.wire_evidence, name, answer, own_link_proven=proven))
 
     def node_gone(self, name: str) -> None:
-        """Kubernetes has no Node of this name any more: who died there is asked after no longer."""
+        """Stop probing a dead member for its return, because its Node was deleted."""
         if self.ring is not None and self._tasks is not None:
             self._tasks.start_soon(self.ring.give_up, name)
 
     async def leave(self) -> None:
-        """Say goodbye, for good: nobody is joined from now on. Takes at most a second."""
+        """Leave the ring gracefully, and stop all further join attempts. It takes at most a second."""
         self._leaving = True
         if self.ring is not None:
             await self._say_goodbye(self.ring)
@@ -408,7 +432,7 @@ class RingKeeper:
         )
 
     async def _become_eligible(self, ring: Ring, tasks: TaskGroup, looked: anyio.Event) -> None:
-        """The other speakers may only now be known: meet them before anything is decided from who is there."""
+        """Wait for the initial API sync, join the speakers that it lists, and only then become eligible for addresses."""
         await looked.wait()
         await self._first_join(ring, tasks)
         self._looked = True
@@ -417,7 +441,8 @@ class RingKeeper:
 
     async def _listen(self, ring: Ring, tasks: TaskGroup) -> None:
         async for first in ring.events:
-            # Each `await` would cost a turn of the main loop, and a death would wait behind all of them.
+            # Drain all queued events at once. An `await` for each would cost a loop iteration, and delay a failure
+            # event.
             waiting = range(ring.events.statistics().current_buffer_used)
             for event in (first, *(ring.events.receive_nowait() for _ in waiting)):
                 self._heard(ring, event)
@@ -452,10 +477,10 @@ class RingKeeper:
         self._doubted[event.view.address] = _Doubted(first, now)
 
     async def _first_join(self, ring: Ring, tasks: TaskGroup) -> None:
-        """Wait for the first contact with another member, whoever dials, and until no more come, or for the time to pass.
+        """Join the ring, and wait until the member list is stable or `first_join_s` has passed.
 
-        Peers that refuse are dialled again at once: after a power cut or a rollout all speakers start together, and
-        each would otherwise announce everything for a moment.
+        An incoming join counts as contact too. Peers that refuse are retried quickly: after a power cut or a rollout
+        all speakers start together, and each would otherwise announce every address for a moment.
         """
         with anyio.move_on_after(self._timing.first_join_s):
             while missing := self._missing():
@@ -472,8 +497,10 @@ class RingKeeper:
                     await self._contact.wait()
 
     def _rejoin(self, ring: Ring, tasks: TaskGroup) -> None:
-        """Join those that are missing, and look at members that do not answer by one of the protocols: the ring lives on by the other
-        one, and nobody would notice before the next restart."""
+        """Try to join the missing speakers, and recheck the members that fail over either TCP or UDP.
+
+        The ring keeps working over the other protocol, so a blocked port would go unnoticed until the next restart.
+        """
         now = anyio.current_time()
         self._doubted = {
             address: doubted
@@ -504,5 +531,5 @@ class RingKeeper:
             look = why or address in self._doubted or address in self._reach.failed()
             udp = await ring.ping(address, self._options.port) if look else True
             if missing and address not in self._missing():
-                return  # It has joined by itself meanwhile.
+                return  # The peer has joined the ring meanwhile, so this attempt's result is obsolete.
             self._reach.tried(address, tcp=why, udp=udp, since=begun, now=anyio.current_time())

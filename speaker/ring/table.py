@@ -12,9 +12,10 @@ from speaker.ring.members import lost_by
 
 
 class MemberTable:
-    """`node` is this speaker's name. Only the methods change the attributes.
+    """The ring's members, indexed by state and metadata. Callers must not modify the attributes.
 
-    The ring has no event for this speaker's own metadata. So `metas` and the attributes after it cover only the others.
+    `node` is this speaker's name. The ring emits no event for its own metadata, so `metas` and the indexes derived
+    from it cover only the other members.
     """
 
     def __init__(self, node: str, views: Iterable[MemberView] = ()) -> None:
@@ -25,16 +26,16 @@ class MemberTable:
         self.dead: Final[dict[str, MemberView]] = {}
         self.left: Final[dict[str, MemberView]] = {}
         self.metas: Final[dict[str, Meta | None]] = {}
-        """The metadata of each present member. None for a plain one, such as MetalLB's."""
+        """The metadata of each other live member. None for a member that does not run vipring, such as MetalLB's."""
         self.plain: Final[set[str]] = set()
         self.without_prefixes: Final[set[str]] = set()
-        """The members that do not read `Meta.lost`: MetalLB's, and those of the first release."""
+        """The members that ignore advertised lost prefixes (`Meta.lost`): MetalLB, and vipring's first release."""
         self.eligible: Final[set[str]] = set()
         """The members that may own at least some addresses."""
         self.waiting: Final[set[str]] = set()
         self.gave_up: Final[set[str]] = set()
         self.blocked: Final = Index[tuple[bytes, ...]]()
-        """The `Meta.segments` of the members that have some."""
+        """The hashes of the pools that a member's interfaces cannot serve (`Meta.segments`), for members with any."""
         self.replace(views)
 
     def update(self, view: MemberView) -> None:
@@ -55,7 +56,7 @@ class MemberTable:
                 self._store(view.name, None)
 
     def take_changed(self) -> set[str]:
-        """The members whose entry in `metas` may have changed since the last call. There is one reader."""
+        """Return and clear the names of the members whose metadata may have changed. Only one consumer may call this."""
         changed, self._changed = self._changed, set()
         return changed
 

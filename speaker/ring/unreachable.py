@@ -9,11 +9,14 @@ from collections.abc import Collection, Iterable
 from typing import Final, NamedTuple
 
 SURE_S: Final = 10.0
-"""How long attempts must fail before they count. A restart or one lost packet is no fault."""
+"""How long a speaker must be unreachable before it is reported, so that restarts and packet loss are ignored."""
 SILENT_S: Final = 60.0
-"""The same if both protocols fail. The node may be dead, which Kubernetes reports after 40 to 55 s."""
+"""How long both TCP and UDP must fail before a speaker is reported as unreachable.
+
+It is long because the node may simply be dead, which Kubernetes reports after 40 to 55 s.
+"""
 AGAIN_S: Final = 60.0
-"""The shortest interval between two reports."""
+"""The minimum interval between two log lines about unreachable speakers."""
 
 
 class UnreachableSpeaker(NamedTuple):
@@ -61,7 +64,7 @@ class Reachability:
         self._note(address, problem, since, now, sure_s)
 
     def reached(self, address: str) -> None:
-        """A speaker is reachable."""
+        """Clear the recorded failures of a speaker that is reachable again."""
         self._tried.pop(address, None)
 
     def another_secret(self, address: str, now: float) -> None:
@@ -86,7 +89,7 @@ class Reachability:
         return set(self._tried)
 
     def is_due(self, now: float) -> bool:
-        """Whether `report` may have a result."""
+        """Whether to call `report`: there are failures or recoveries to check, and the rate limit allows a report."""
         return bool(self._tried or self._reported) and now - self._reported_at >= AGAIN_S
 
     def report(self, running: Collection[str], now: float) -> list[UnreachableSpeaker] | None:

@@ -1,7 +1,7 @@
-"""Leaves the addresses that this node's interfaces block to nodes that can serve them. Sans-IO.
+"""Yields the addresses that this node's interfaces cannot serve to nodes that can. Sans-IO.
 
-A node first tells the ring for which pools it is blocked. It reports an address as lost only while a candidate is not
-blocked, so that a wrong guess leaves no address without an owner (docs/decisions/092-interfaces-that-carry.md).
+A node first advertises the pools for which it is blocked. It gives up an address only while another candidate is not
+blocked, so that a misdiagnosis leaves no address without an owner (docs/decisions/092-interfaces-that-carry.md).
 """
 
 from __future__ import annotations
@@ -21,17 +21,19 @@ from speaker.ring.eligibility import FlapDamper
 from speaker.ring.table import MemberTable
 
 SETTLE_S: Final = 0.5
-"""How long other nodes get to say that they are blocked too. A higher value delays the failover.
-With a lower one, a fault of all nodes moves the addresses back and forth."""
+"""How long to wait before yielding addresses, so that other nodes can advertise the same interface fault.
+
+A higher value delays the failover. With a lower one, a fault of all nodes moves the addresses back and forth.
+"""
 AGAIN_S: Final = 5.0
-"""The first hold-down time after a recovery."""
+"""The initial hold-down time before this node takes addresses back after its interface has recovered."""
 MAX_POOLS: Final = 12
 MAX_PREFIXES: Final = {4: 14, 6: 5}
-"""The room in the ring's metadata. Further addresses stay with their owner."""
+"""How many yielded prefixes fit into the ring's metadata, by IP version. Further addresses are not yielded."""
 
 
 def pool_hash(pool: str, version: int) -> bytes:
-    """How `Meta.segments` names the segment of a pool's addresses of one IP version."""
+    """Return the short hash that identifies a pool and IP version in the ring's metadata (`Meta.segments`)."""
     return crc32(f"{version}/{pool}".encode()).to_bytes(SEGMENT_SIZE)
 
 
@@ -40,18 +42,22 @@ class _Pool:
     addresses: Collection[Address] = ()
     damper: FlapDamper = field(default_factory=lambda: FlapDamper(AGAIN_S))
     takers: set[str] = field(default_factory=set)
-    """The other members that have not been blocked for SETTLE_S."""
+    """The other members that may take over the pool's addresses, because they have been unblocked for SETTLE_S."""
     able_since: dict[str, float] = field(default_factory=dict)
-    """The other members that are not blocked, and are no takers yet."""
+    """When each other member was first seen able to serve the pool. After SETTLE_S it moves to `takers`."""
 
     def set_able(self, able: set[str], now: float) -> None:
-        """Set the other members that are not blocked now. `takers` is a new set afterwards."""
+        """Set the other members that can serve the pool. It rebinds `takers`, so callers may keep the old set."""
         self.able_since = {name: self.able_since.get(name, now) for name in able - self.takers}
         self.takers = able - {name for name, since in self.able_since.items() if now < since + SETTLE_S}
 
 
 class Yielding:
-    """`segments` and `lost` are for this node's metadata. Times are monotonic seconds."""
+    """Decides which addresses this node yields to other nodes, because its interfaces cannot serve them.
+
+    The results go into its ring metadata: `segments` has the blocked pools' hashes, and `lost` the yielded prefixes.
+    Times are monotonic seconds.
+    """
 
     def __init__(self) -> None:
         self.segments: tuple[bytes, ...] = ()
@@ -60,7 +66,7 @@ class Yielding:
         self._members = MemberTable("")
         self._pools: dict[bytes, _Pool] = {}
         self._takers: dict[bytes, set[str]] | None = None
-        """The nodes from which `lost` was computed. None if it is outdated."""
+        """The nodes that could take over each pool when `lost` was last computed. None forces a recomputation."""
 
     def set_blocked(self, blocked: Mapping[bytes, Collection[Address]]) -> None:
         """Set the blocked addresses, by `pool_hash`. Call it also when their candidates may have changed."""
@@ -73,7 +79,7 @@ class Yielding:
         self._takers = None
 
     def _able(self, key: bytes, election: Election) -> set[str]:
-        """The other members that can serve a pool. Nothing is yielded beside a member that reads no prefixes."""
+        """Return the other members that can serve a pool. Empty if any member would ignore yielded prefixes."""
         members = self._members
         if members.without_prefixes:
             return set()
@@ -81,7 +87,7 @@ class Yielding:
         return (members.metas.keys() & election.eligible).difference(members.waiting, *blocked)
 
     def tick(self, election: Election, now: float) -> None:
-        """Bring `segments` and `lost` up to date."""
+        """Recompute the blocked pools (`segments`) and the yielded prefixes (`lost`)."""
         for key, addresses in self._blocked.items():
             self._pools.setdefault(key, _Pool()).addresses = addresses
         takers: dict[bytes, set[str]] = {}
@@ -115,7 +121,7 @@ def _prefixes(left: Collection[Address], kept: Collection[Address]) -> frozenset
 
 
 def _narrow_cover(addresses: list[Address], avoided: list[int]) -> Iterable[Network]:
-    """The fewest prefixes with these sorted addresses and no avoided one. Each is as long as possible."""
+    """Yield the fewest prefixes that cover the sorted `addresses` but none of `avoided`, each of minimal size."""
     first = addresses[0]
     bits = (int(first) ^ int(addresses[-1])).bit_length()
     prefix = ip_network((first, first.max_prefixlen - bits), strict=False)
