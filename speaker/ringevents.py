@@ -86,7 +86,8 @@ class RingEventHandler:
             if ring.ring is self._synced_with:
                 self._own_eligibility_changed(ring)
                 return
-            self._synced_with = ring.ring
+            # The relay ignores members whose Node it does not know, so it needs them again after the first lists.
+            self._synced_with = ring.ring if ring.api_synced else None
             state.ring_counters = ring.ring.counters
         self._resync()
         self.update_mode()

@@ -284,6 +284,11 @@ class RingKeeper:
         return self.ring.members() if self.ring is not None else {}
 
     @property
+    def api_synced(self) -> bool:
+        """Whether the speaker has its first lists from the API server, and has contacted the speakers in them."""
+        return self._looked
+
+    @property
     def caught_up(self) -> bool:
         """Whether `table` reflects all membership events, which is the case while the listener task is waiting."""
         return self.ring is None or self.ring.events.statistics().tasks_waiting_receive > 0
@@ -440,6 +445,7 @@ class RingKeeper:
         self._on_joined()
 
     async def _listen(self, ring: Ring, tasks: TaskGroup) -> None:
+        known_lost = 0
         async for first in ring.events:
             # Drain all queued events at once. An `await` for each would cost a loop iteration, and delay a failure
             # event.
@@ -459,6 +465,10 @@ class RingKeeper:
                     await self._say_goodbye(ring)
                     tasks.cancel_scope.cancel()
                     return
+            # The ring reports lost events only with its next event, which may take long.
+            if lost := ring.counters.events_lost - known_lost:
+                known_lost += lost
+                self._heard(ring, EventsLost(lost))
 
     def _heard(self, ring: Ring, event: MembershipEvent) -> None:
         if isinstance(event, EventsLost):
