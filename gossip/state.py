@@ -59,7 +59,7 @@ class Membership:
         self._awareness = awareness
         self.members: dict[str, Member] = {}
         self.order: list[Member] = []
-        """Every member in random order: probing walks it, gossip draws from it."""
+        """Every member in random order: probing walks it, and gossip draws from it unless partners are in use."""
         self.former: OrderedDict[str, MemberView] = OrderedDict()
         """Members that died and were forgotten, the latest last."""
         self.partners = Partners(name)
