@@ -198,7 +198,7 @@ async def _obey(line: str, members: Members, responders: Responders, pages: Page
         case ["join", *names]:
             members.silent.difference_update(names)
             for name in names:
-                responders.hello(name, flags=signed.FLAG_GO)
+                responders.hello(name, flags=signed.FLAG_GO | signed.FLAG_STARTING)
             # A speaker's responder starts before its ring member does.
             await asyncio.sleep(0.1)
             for name in names:
