@@ -14,6 +14,7 @@ from gossip.config import SwimConfig
 from gossip.context import Context
 from gossip.counters import Counters
 from gossip.delegate import Delegate
+from gossip.diagnostics import RingDiagnostics
 from gossip.errors import RejectReason, UsageError
 from gossip.exchange import Exchanges
 from gossip.fastlane.lane import FastLane
@@ -175,17 +176,21 @@ class SwimNode:
         """The members that watch this one in the fast lane; empty for one that has none, and without a fast lane."""
         return self._lane.watchers(name) if self._lane is not None else ()
 
+    def diagnostics(self, now: float) -> RingDiagnostics:
+        """Return a snapshot of the heartbeat failure detector, for status pages."""
+        return self._lane.diagnostics(now) if self._lane is not None else RingDiagnostics()
+
     def doubts(self) -> dict[str, float]:
         """The members that miss this node's heartbeats now, and since when."""
         return self._lane.doubts() if self._lane is not None else {}
 
     def without_echoes(self) -> list[str]:
         """The watched members that get only signed heartbeats, because echoes are lost or cannot be sent."""
-        return self._lane.without_echoes() if self._lane is not None else []
+        return list(self.diagnostics(now=0.0).without_echoes)  # This field does not depend on the time.
 
     def loss_percent(self, now: float) -> dict[str, int]:
         """The watched members whose signed heartbeats often get lost, each with the recent share of those."""
-        return self._lane.loss_percent(now) if self._lane is not None else {}
+        return self.diagnostics(now).loss_percent
 
     def health_score(self) -> int:
         """0 for a healthy node, up to one less than `awareness_max_multiplier`."""

@@ -23,6 +23,7 @@ from anyio.streams.memory import MemoryObjectReceiveStream, MemoryObjectSendStre
 from gossip.config import SwimConfig
 from gossip.connections import Connections, Join, JoinResult, endpoint_of, open_sockets, resolved
 from gossip.counters import Counters
+from gossip.diagnostics import RingDiagnostics
 from gossip.driver import Driver
 from gossip.errors import ConfigError, UsageError
 from gossip.fastlane.watch import WireAnswer
@@ -250,6 +251,10 @@ class Ring:
     def watchers(self, name: str) -> tuple[str, ...]:
         """The members that watch this one in the fast lane; empty for one that has none, and without a fast lane."""
         return self._running().watchers(name)
+
+    def diagnostics(self) -> RingDiagnostics:
+        """Return a snapshot of the heartbeat failure detector, for status pages."""
+        return self._running().diagnostics(time.monotonic())
 
     def doubts(self) -> dict[str, float]:
         """The members that miss this node's heartbeats now, and since when."""

@@ -35,6 +35,7 @@ from cluster.errors import ApiError, ClusterError
 from cluster.services.recall import contested_addresses
 from cluster.times import timestamp
 from election.order import Order
+from gossip.diagnostics import RingDiagnostics
 from gossip.member import MemberView
 from gossip.outputs import MembershipEvent
 from speaker.announcements import ServiceAnnounced, ServiceWithdrawn
@@ -213,9 +214,7 @@ class Speaker:
             ring_selector=f"{ring.labels} in {ring.namespace}" if ring is not None and ring.in_pod else "",
             members=keeper.members if keeper is not None else None,
             watchers=keeper.watchers if keeper is not None else lambda _: (),
-            doubts=keeper.doubts if keeper is not None else dict,
-            without_echoes=keeper.without_echoes if keeper is not None else list,
-            loss_percent=keeper.loss_percent if keeper is not None else dict,
+            ring_diagnostics=keeper.diagnostics if keeper is not None else RingDiagnostics,
             node_gone=keeper.node_gone if keeper is not None else lambda _: None,
             ring_queue=keeper.queue_depth if keeper is not None else None,
             last_turn=started,

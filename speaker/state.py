@@ -14,6 +14,7 @@ from cluster.api.errorlog import ApiTroubles
 from cluster.config.model import Config
 from cluster.config.reading import MISSING, ConfigGate, Refusal, without_room
 from gossip.counters import Counters as RingCounters
+from gossip.diagnostics import RingDiagnostics
 from gossip.member import MemberState, MemberView
 from gossip.meta import Meta
 from speaker.announcer import (
@@ -86,8 +87,8 @@ class SpeakerState:
     """The state that a speaker's main loop shares with /status, the metrics and the health checks.
 
     Times are monotonic seconds, and `wall` formats them as RFC 3339. `awaited` names the Kubernetes resource kinds
-    that the speaker needs, and `synced` those whose initial list is complete. `members`, `watchers`, `doubts`,
-    `node_gone` and `ring_queue` are bound methods of `RingKeeper`.
+    that the speaker needs, and `synced` those whose initial list is complete. `members`, `watchers`,
+    `ring_diagnostics`, `node_gone` and `ring_queue` are bound methods of `RingKeeper`.
     """
 
     node: str
@@ -104,9 +105,7 @@ class SpeakerState:
     announcers: Final[Sequence[Announcer]] = ()
     members: Final[Callable[[], Mapping[str, MemberView]] | None] = None
     watchers: Final[Callable[[str], tuple[str, ...]]] = lambda _: ()
-    doubts: Final[Callable[[], Mapping[str, float]]] = dict
-    without_echoes: Final[Callable[[], Sequence[str]]] = list
-    loss_percent: Final[Callable[[], dict[str, int]]] = dict
+    ring_diagnostics: Final[Callable[[], RingDiagnostics]] = RingDiagnostics
     node_gone: Final[Callable[[str], None]] = lambda _: None
     ring_queue: Final[Callable[[], int] | None] = None
     ring_counters: RingCounters | None = None
@@ -259,6 +258,7 @@ class SpeakerState:
             views = [view for view in views if view.name == self.node or view.name not in alive]
         expected = {pod.spec.node_name for pod in self.peers.pods() if self.ring_enabled}
         outsiders = self.outsiders()
+        diagnostics = self.ring_diagnostics()
         return RingStatus(
             encrypted=self.ring_encrypted,
             enabled=self.ring_enabled,
@@ -273,9 +273,11 @@ class SpeakerState:
             order_reason=self.dialect.because,
             alive=len(alive),
             missing=tuple(sorted(expected - alive - {""})),
-            doubts=tuple(DoubtStatus(name, self.wall(at)) for name, at in sorted(self.doubts().items())),
-            without_echoes=tuple(self.without_echoes()),
-            loss_percent=self.loss_percent(),
+            doubts=tuple(
+                DoubtStatus(name, self.wall(at)) for name, at in sorted(diagnostics.silent_since.items())
+            ),
+            without_echoes=diagnostics.without_echoes,
+            loss_percent=diagnostics.loss_percent,
         )
 
     def config_status(self) -> ConfigStatus:

@@ -12,6 +12,7 @@ from itertools import islice
 from typing import Final
 
 from gossip.context import Context
+from gossip.diagnostics import RingDiagnostics
 from gossip.exchange import Exchanges
 from gossip.fastconfig import MISSES_MAX, QUICK_RETRY_S, FastLaneConfig
 from gossip.fastlane.circle import WATCHERS, Circle, is_later
@@ -259,14 +260,17 @@ class FastLane:
             # Watchers tick together, so the request can overtake the echo's reply. That reply must not hide the hang.
             self._ask(watch, now)
 
-    def without_echoes(self) -> list[str]:
-        """As `SwimNode.without_echoes`."""
-        watched = (self._watches[name] for name in sorted(self._targets & self._watches.keys()))
-        return [each.name for each in watched if each.echoes.filtered or self._entropy is None]
-
-    def loss_percent(self, now: float) -> dict[str, int]:
-        """As `SwimNode.loss_percent`."""
-        return {name: percent for name, each in self._watches.items() if (percent := each.loss.percent(now))}
+    def diagnostics(self, now: float) -> RingDiagnostics:
+        """Return a snapshot of the monitored members' heartbeats."""
+        watches = self._watches
+        regular = (watches[name] for name in sorted(self._targets & watches.keys()))
+        return RingDiagnostics(
+            silent_since=self.doubts(),
+            without_echoes=tuple(
+                each.name for each in regular if each.echoes.filtered or self._entropy is None
+            ),
+            loss_percent={name: lost for name, each in watches.items() if (lost := each.loss.percent(now))},
+        )
 
     def acked(self, sequence: int, now: float) -> bool:
         """An ack has arrived. False if it answers no probe of the detector."""

@@ -15,6 +15,7 @@ from anyio.abc import TaskGroup
 
 from cluster.address import Network
 from election.order import Order
+from gossip.diagnostics import RingDiagnostics
 from gossip.errors import UsageError
 from gossip.fastlane.watch import WireAnswer
 from gossip.member import MemberState, MemberView
@@ -301,13 +302,9 @@ class RingKeeper:
         """Return the members that currently fail to answer this speaker's heartbeats, each with the start time."""
         return self.ring.doubts() if self.ring is not None else {}
 
-    def without_echoes(self) -> list[str]:
-        """Return the monitored members that get only signed heartbeats, because ICMP echoes do not work."""
-        return self.ring.without_echoes() if self.ring is not None else []
-
-    def loss_percent(self) -> dict[str, int]:
-        """Return the percentage of lost heartbeats, for each monitored member with frequent loss."""
-        return self.ring.loss_percent() if self.ring is not None else {}
+    def diagnostics(self) -> RingDiagnostics:
+        """Return a snapshot of the heartbeat failure detector, for /status."""
+        return self.ring.diagnostics() if self.ring is not None else RingDiagnostics()
 
     def queue_depth(self) -> int:
         """Messages waiting to be gossiped."""

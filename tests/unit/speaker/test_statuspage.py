@@ -6,6 +6,7 @@ from dataclasses import replace
 from ipaddress import ip_address, ip_network
 
 from cluster.config.model import Peer, Pool
+from gossip.diagnostics import RingDiagnostics
 from speaker.announcer import NotReady
 from speaker.state import SpeakerState
 from speaker.status import BRIEF, RANKED, TABLE, DoubtStatus, Unready
@@ -18,7 +19,9 @@ NODES = [f"n{number}" for number in range(1, 7)]
 def busy() -> SpeakerState:
     """Six nodes, and Services on layer 2 and BGP: with both policies, without endpoints, and without an address."""
     made = replace(
-        state(), members=lambda: MEMBERS | {"n3": view("n3", "198.18.0.13")}, doubts=lambda: {"n3": 4.0}
+        state(),
+        members=lambda: MEMBERS | {"n3": view("n3", "198.18.0.13")},
+        ring_diagnostics=lambda: RingDiagnostics(silent_since={"n3": 4.0}),
     )
     decider = made.decider
     decider.set_config(

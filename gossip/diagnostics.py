@@ -1,0 +1,14 @@
+"""What a ring member reports about its heartbeats, as one value that the application passes on unchanged."""
+
+import msgspec
+
+
+class RingDiagnostics(msgspec.Struct, frozen=True, kw_only=True):
+    """A snapshot of the heartbeat failure detector, for status pages. The defaults mean that it does not run."""
+
+    silent_since: dict[str, float] = {}
+    """For each member that currently misses heartbeats, the monotonic time of the first missed one."""
+    without_echoes: tuple[str, ...] = ()
+    """The monitored members that get only signed heartbeats, because ICMP echoes are lost or cannot be sent."""
+    loss_percent: dict[str, int] = {}
+    """The percentage of recent signed heartbeats that were lost, for each monitored member with frequent loss."""
