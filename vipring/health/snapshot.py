@@ -18,6 +18,7 @@ from controller.status import ControllerStatus
 from reporter.status import ReporterStatus
 from speaker.status import SpeakerStatus
 from vipring.health.inspection import Inspection
+from vipring.kube.scale import is_large
 from vipring.manifests import NAMESPACE
 
 INVENTORY: Final = "the controller's Services"
@@ -25,7 +26,7 @@ INVENTORY: Final = "the controller's Services"
 RESOURCES: Final = "metallb.io resources"
 """The key in `Snapshot.unread` for a failure to list the metallb.io resources."""
 RECENT_S: Final = 0.5
-"""Only statuses received within this time of the newest one are used to decide which members are alive."""
+"""Statuses received within this time of the newest one count as recent, and decide which members are alive."""
 
 
 class PodFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -248,7 +249,7 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, di
 
     @cached_property
     def _missed(self) -> dict[str, str]:
-        witnesses = {node: each.ring for node, each in self._recent.items() if each.ring.enabled}
+        witnesses = {node: each.ring for node, each in self._voters().items() if each.ring.enabled}
         said: dict[str, Counter[str]] = defaultdict(Counter)
         for ring in witnesses.values():
             states = dict.fromkeys(ring.missing, "absent") | {each.name: each.state for each in ring.members}
@@ -295,6 +296,18 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, di
         ]
         newest_s = min((age_s for age_s, _, _ in answers), default=0.0)
         return {node: status for age_s, node, status in answers if age_s <= newest_s + RECENT_S}
+
+    def _voters(self) -> dict[str, SpeakerStatus]:
+        """Return the statuses that decide which members are alive.
+
+        Polling a large cluster takes seconds, so a single late answer may be the only recent one. The newer half of
+        all answers therefore votes too.
+        """
+        if not is_large(len(self.speakers)):
+            return self._recent
+        newest_first = sorted(self.speakers, key=lambda each: self.age_s(each.answered))
+        answers = [(each.node, each.status) for each in newest_first if each.status]
+        return dict(answers[: len(answers) // 2]) | self._recent
 
     def leader(self) -> ControllerStatus | None:
         """Return the status of the leading controller, or None if no leader responded."""

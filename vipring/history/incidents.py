@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from datetime import datetime, tzinfo
 from itertools import pairwise
 from typing import Final, NamedTuple, TypeVar
@@ -25,6 +25,7 @@ from vipring.history.model import (
     Timeline,
     Wait,
 )
+from vipring.history.recovery import unrecovered_members, unrecovered_sessions
 from vipring.history.reports import UNKNOWN, spared_in_words
 from vipring.kube.scale import is_large
 from vipring.tables import FEW, conclude, footnote, say, some
@@ -44,7 +45,17 @@ STAGGERED_S: Final = 1.0
 SERIES_S: Final = 120.0
 """In a large cluster, routine events of one kind share a line until they pause for longer than this."""
 
-_ROUTINE_EVENTS: Final = frozenset({"started", "joined", "left", "limited", "restored"})
+_ROUTINE_EVENTS: Final = {
+    "started": "speaker started",
+    "joined": "joined the ring",
+    "left": "left the ring for a while",
+    "limited": "lacked a link, the configuration or kube-proxy for a while",
+    "restored": "could announce again",
+}
+_UNRECOVERED: Final = {
+    "left": "left the ring, with no return on record",
+    "limited": "lost a link, the configuration or kube-proxy, with no recovery on record",
+}
 _PLANNED_MOVES: Final[dict[str, str]] = {
     Cause.SPEAKER_LEFT: "handed over addresses to shut down",
     Cause.SPEAKER_JOINED: "took over addresses after joining",
@@ -153,17 +164,23 @@ def incidents(timeline: Timeline, *, everything: bool = False) -> list[Incident]
             groups.setdefault(move.group, []).append(move)
     # Skip "suspect" events: each ends in a refutation or a death, which has its own line.
     members = [each for each in timeline.members if each.event != "suspect" and each not in told]
+    summarise = is_large(len(timeline.speakers)) and not everything
+    unrecovered = unrecovered_members(timeline) if summarise else set()
+    died = {each.node for each in members if each.event == "dead"}
+    failed = {(each.node, each.peer) for each in timeline.sessions if each.event != "up"}
+    member_groups = _alike(members, lambda each: (each.event, each in unrecovered))
+    session_groups = _alike(timeline.sessions, lambda each: (each.peer, each.event, each.detail))
     found = [
         *(_of_interruption(each, moves, len(timeline.speakers)) for each, (_, moves) in folded.items()),
         *(_of_gap(gap) for gap in timeline.unwitnessed if gap.node is None),
-        *map(_of_members, _alike(members, lambda each: (each.event,))),
-        *map(_of_sessions, _alike(timeline.sessions, lambda each: (each.peer, each.event, each.detail))),
+        *(_of_members(group, unrecovered, died) for group in member_groups),
+        *(_of_sessions(group, failed) for group in session_groups),
         *map(_of_moves, groups.values()),
         *map(_of_report, timeline.reports),
         *map(_of_resets, timeline.resets),
         *_two_owners(timeline),
     ]
-    if is_large(len(timeline.speakers)) and not everything:
+    if summarise:
         found = [
             *(each for each in found if not each.routine),
             *_combined(each for each in found if each.routine),
@@ -190,10 +207,10 @@ def _combined(routine: Iterable[Incident]) -> Iterator[Incident]:
         yield Incident(first.at, first.kind, text, moves=moves, nodes=nodes, until=series[-1].at)
 
 
-def _alike(events: Iterable[Event], key: Callable[[Event], tuple[str, ...]]) -> list[list[Event]]:
+def _alike(events: Iterable[Event], key: Callable[[Event], tuple[object, ...]]) -> list[list[Event]]:
     """Group events of different nodes that have the same `key` and occur within one second."""
     found: list[list[Event]] = []
-    last: dict[tuple[str, ...], list[Event]] = {}
+    last: dict[tuple[object, ...], list[Event]] = {}
     for event in events:
         group = last.get(key(event))
         if group is None or event.at - group[0].at > 1.0 or any(each.node == event.node for each in group):
@@ -255,19 +272,26 @@ def _addresses(moves: Sequence[Move]) -> str:
     return f"{first.address} ({some(first.services, ', ')})" if first.services else first.address
 
 
-def _of_members(events: Sequence[MemberEvent]) -> Incident:
-    first = events[0]
+def _of_members(
+    events: Sequence[MemberEvent], unrecovered: Container[MemberEvent], died: set[str]
+) -> Incident:
+    """Describe simultaneous equal events. They are not routine if `unrecovered`, or if one of their nodes `died`."""
+    first, nodes = events[0], tuple(each.node for each in events)
+    if first in unrecovered:
+        return Incident(first.at, "member", f"{_nodes(nodes)}: {_UNRECOVERED[first.event]}", nodes=nodes)
     detail = f" ({first.detail})" if first.detail and len(events) == 1 else ""
-    text = f"{_nodes(each.node for each in events)}: {_MEMBERS.get(first.event, first.event)}{detail}"
-    routine = _MEMBERS[first.event] if first.event in _ROUTINE_EVENTS else ""
-    return Incident(first.at, "member", text, nodes=tuple(each.node for each in events), routine=routine)
+    text = f"{_nodes(nodes)}: {_MEMBERS.get(first.event, first.event)}{detail}"
+    routine = _ROUTINE_EVENTS.get(first.event, "") if died.isdisjoint(nodes) else ""
+    return Incident(first.at, "member", text, nodes=nodes, routine=routine)
 
 
-def _of_sessions(events: Sequence[SessionEvent]) -> Incident:
+def _of_sessions(events: Sequence[SessionEvent], failed: Container[tuple[str, str]]) -> Incident:
+    """Describe simultaneous equal events. No event is routine for a session whose node and peer are in `failed`."""
     first = events[0]
     why = f": {first.detail}" if first.detail else ""
     what, nodes = f"BGP session with {first.peer} {first.event}{why}", tuple(each.node for each in events)
-    return Incident(first.at, "session", f"{_nodes(nodes)}: {what}", nodes=nodes, routine=what)
+    routine = "" if any((node, first.peer) in failed for node in nodes) else what
+    return Incident(first.at, "session", f"{_nodes(nodes)}: {what}", nodes=nodes, routine=routine)
 
 
 def _of_report(report: DeathReport) -> Incident:
@@ -444,6 +468,23 @@ def _faults(timeline: Timeline) -> Iterator[str]:
         yield f"{some(sorted({move.address for move in gaps}), ', ')} without an owner for up to {longest}"
     if lost := {move.address for move in timeline.moves if not move.owner and move.cause != Cause.RELEASED}:
         yield f"{some(sorted(lost), ', ')} left for no node"
+    if shared := [
+        (each.address, period.end - period.start)
+        for each in timeline.addresses
+        for period in each.periods
+        if len(period.owners or ()) > 1
+    ]:
+        addresses, seconds = zip(*shared, strict=True)
+        yield f"{some(sorted(set(addresses)), ', ')} with two owners for up to {_seconds(max(seconds))}"
+    unrecovered = unrecovered_members(timeline) - explained
+    for event, text in _UNRECOVERED.items():
+        if nodes := _nodes(each.node for each in unrecovered if each.event == event):
+            yield f"{nodes} {text}"
+    if failed := _nodes(each.node for each in timeline.sessions if each.event != "up"):
+        down = _nodes(each.node for each in unrecovered_sessions(timeline))
+        yield f"BGP sessions failed on {failed}" + (
+            f", with no recovery on record for {down}" if down else ""
+        )
 
 
 def _notes(timeline: Timeline) -> Iterator[str]:

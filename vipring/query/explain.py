@@ -143,7 +143,7 @@ def explain(
         renderexplain.explain(console, key, status, vips, layer2)
         # Show the relay status of the address's owner, because clients' packets arrive there.
         viewer = next((vip.owner for vip in vips if vip.owner in relays), None) or status.node
-        unknown = unknown_groups(heard.get(viewer))
+        unknown = unknown_groups(heard.get(viewer), len(snapshot.nodes))
         for line in (*spread_lines(spread), *relay_lines(relays, viewer, unknown)) if vips or routes else ():
             say(console, line)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -21,6 +21,7 @@ from vipring.health.wording.relaylines import (
     state_line,
     unknown_groups,
 )
+from vipring.kube.fanout import AT_ONCE
 from vipring.kube.scale import is_large
 
 ADDRESS: Final = "address"
@@ -65,7 +66,7 @@ def of_address(
     statuses are used.
     """
     heard = asked or {node: _with_only(status, row) for node, status in snapshot.heard().items()}
-    sections = [*_layer2(row, heard), *_bgp(row, heard), _relay(row, heard)]
+    sections = [*_layer2(row, heard), *_bgp(row, heard, snapshot), _relay(row, heard, len(snapshot.nodes))]
     diagnosis = next((each.service for each in asked.values()), None)
     facts = {"Service": ", ".join(row.services), "Pool": row.pool}
     if diagnosis is not None:
@@ -107,7 +108,15 @@ def _layer2(row: AddressRow, heard: Mapping[str, SpeakerStatus]) -> Iterator[Sec
         )
 
 
-def _bgp(row: AddressRow, heard: Mapping[str, SpeakerStatus]) -> Iterator[Section]:
+def nodes_to_ask(nodes: Sequence[str]) -> Sequence[str]:
+    """Return which of a BGP address's announcing nodes to query: all, or a sample if there are many.
+
+    Each response lists all members, so the total size of all responses would grow quadratically.
+    """
+    return nodes[:: len(nodes) // AT_ONCE] if is_large(len(nodes)) else nodes
+
+
+def _bgp(row: AddressRow, heard: Mapping[str, SpeakerStatus], snapshot: Snapshot) -> Iterator[Section]:
     views: dict[str, RouteStatus] = {
         node: route
         for node, status in heard.items()
@@ -128,7 +137,10 @@ def _bgp(row: AddressRow, heard: Mapping[str, SpeakerStatus]) -> Iterator[Sectio
     sample = []
     if is_large(len(route.nodes)):
         sample.append(f"a sample of the {len(route.nodes)} announcing nodes")
-        known = msgspec.structs.replace(known, unknown=())
+        # Omit only the responsive speakers outside the sample. Silent ones and MetalLB's nodes stay listed.
+        skipped = snapshot.heard().keys() - nodes_to_ask(route.nodes)
+        unknown = tuple(node for node in known.unknown if node not in skipped)
+        known = msgspec.structs.replace(known, unknown=unknown)
     yield Section("BGP routes", (*sample, *backups), ("Node", "Peer", "Prefix", "Next hop"), sent)
     others = without_route(route, known, metallb_nodes(heard[first]))
     yield Section(
@@ -136,12 +148,12 @@ def _bgp(row: AddressRow, heard: Mapping[str, SpeakerStatus]) -> Iterator[Sectio
     )
 
 
-def _relay(row: AddressRow, heard: Mapping[str, SpeakerStatus]) -> Section:
+def _relay(row: AddressRow, heard: Mapping[str, SpeakerStatus], nodes: int) -> Section:
     relays = {node: each.relay for node, each in heard.items() if each.relay is not None}
     # Prefer the relay status of the address's owner, because clients' packets arrive there.
     viewer = next((node for node in (row.owner, *row.nodes, *relays) if node and node in relays), "")
     spread = spread_lines({node: each.spread for node, each in heard.items()})
-    return Section("Relay", (*spread, *relay_lines(relays, viewer, unknown_groups(heard.get(viewer)))))
+    return Section("Relay", (*spread, *relay_lines(relays, viewer, unknown_groups(heard.get(viewer), nodes))))
 
 
 def of_node(row: SpeakerRow, snapshot: Snapshot, overview: Overview) -> Details:

@@ -12,9 +12,8 @@ from speaker.status import SpeakerStatus
 from vipring.health.overview import AddressRow, Overview
 from vipring.health.snapshot import Snapshot
 from vipring.kube.client import Where, proxied
-from vipring.kube.fanout import AT_ONCE, Fanout, Silence, side_by_side
-from vipring.kube.scale import is_large
-from vipring.ui.details import NODE, Details, of_address, of_node
+from vipring.kube.fanout import Fanout, Silence, side_by_side
+from vipring.ui.details import NODE, Details, nodes_to_ask, of_address, of_node
 
 if TYPE_CHECKING:
     from cluster.api.client import ApiClient
@@ -47,10 +46,7 @@ class Inspector:
         fanout, key = Fanout(self.client), row.services[0]
         heard = await self._ask(fanout, key, (self.snapshot.table.node, row.owner))
         routes = (route for each in heard.values() for route in each.routes if route.address == row.address)
-        nodes = list(dict.fromkeys(node for each in routes for node in each.nodes))
-        if is_large(len(nodes)):
-            # Query only a sample. Each response lists all members, so the total size would grow quadratically.
-            nodes = nodes[:: len(nodes) // AT_ONCE]
+        nodes = [node for each in routes for node in nodes_to_ask(each.nodes)]
         return heard | await self._ask(fanout, key, (node for node in nodes if node not in heard))
 
     async def _ask(self, fanout: Fanout, key: str, nodes: Iterable[str | None]) -> dict[str, SpeakerStatus]:

@@ -2,7 +2,7 @@
 
 import io
 import time
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -13,18 +13,19 @@ from rich.console import Console
 
 from cluster.objects import ObjectMeta
 from speaker.journal.entries import JournalPage
+from speaker.relay.probing.selection import ALL_UP_TO
 from speaker.status import TABLE, RelayAddressStatus, RelayPart, RelayPartStatus, RelayStatus, RouteStatus
 from tests.clusterapi import served
 from tests.clusters import Cluster, snapshot
 from tests.simulation.controller.clock import run_virtually
 from tests.unit.vipring.health.snapshots import each_of, says
 from vipring.health.checks.mistakes import check_taints
-from vipring.health.collecting.collect import collector
+from vipring.health.collecting.collect import HEAD_START_S, Collector, collector
 from vipring.health.overview import overview
 from vipring.health.snapshot import NodeFacts, Snapshot
 from vipring.history import collect as journals
 from vipring.history import incidents
-from vipring.history.model import MemberEvent, Move, Timeline, Witness
+from vipring.history.model import AddressHistory, MemberEvent, Move, Period, SessionEvent, Timeline, Witness
 from vipring.kube import fanout
 from vipring.kube.client import Where
 from vipring.kube.pods import RunningPod, RunningSpec, RunningStatus
@@ -135,6 +136,7 @@ def test_most_journals_are_read_once_and_the_queue_does_not_blur_their_clocks(mo
 def rolling_update(nodes):
     """A speaker restarts every 10 s. Only the handover from n7 has a gap, and n9 dies."""
     members = [MemberEvent(at=10.0 * place, node=node, event="left") for place, node in enumerate(nodes)]
+    joins = [replace(each, at=each.at + 5, event="joined") for each in members]
     handover = Move(at=0, address="198.19.1.1", services=(), previous="", owner="n0", cause="speakerLeft")
     moves = (
         replace(handover, at=each.at, previous=each.node, group=group, ownerless_s=0.5 * (each.node == "n7"))
@@ -144,7 +146,10 @@ def rolling_update(nodes):
         since=0,
         until=2000,
         moves=tuple(moves),
-        members=(*members, MemberEvent(at=1500, node="n9", event="dead")),
+        members=(
+            *sorted(members + joins, key=lambda each: each.at),
+            MemberEvent(at=1500, node="n9", event="dead"),
+        ),
         speakers=tuple(Witness(node=node) for node in nodes),
     )
 
@@ -154,29 +159,33 @@ def test_the_timeline_leads_with_faults_and_combines_a_rolling_update():
     assert lines[0] == "In this period: n9 declared dead; 198.19.1.1 without an owner for up to 0.50 s."
     assert [line.partition("  ")[2] for line in lines[2:-2]] == [
         "n1, n10, n100 and 96 more: handed over addresses to shut down (99 times in 16 min)",
-        "n1, n10, n100 and 97 more: left the ring (100 times in 16 min)",
+        "n1, n10, n100 and 96 more: left the ring for a while (99 times in 16 min)",
+        "n1, n10, n100 and 96 more: joined the ring (99 times in 16 min)",
         "198.19.1.1 moved from n7 to n0: the speaker on n7 shut down; 0.50 s without an owner",
+        "n9: left the ring",
+        "n9: joined the ring",
         "n9: declared dead",
     ]
     assert len(printed(incidents.show, rolling_update(NODES), everything=True)) > 2 * len(NODES)
-    assert len(incidents.incidents(rolling_update(NODES[:SMALL_NODES]))) == 2 * SMALL_NODES + 1
+    assert len(incidents.incidents(rolling_update(NODES[:SMALL_NODES]))) == 3 * SMALL_NODES + 1
 
 
 def test_the_page_dates_a_series_by_its_last_event():
-    assert [each.at for each in history(rolling_update(NODES)).lines] == [60, 990, 990, 1500]
+    assert [each.at for each in history(rolling_update(NODES)).lines] == [60, 80, 85, 990, 990, 995, 1500]
 
 
-def test_a_node_that_no_speaker_needs_to_probe_does_not_count_as_unwatched():
+def test_a_node_that_no_speaker_needs_to_probe_is_neither_watched_nor_unwatched():
     relay = RelayStatus("auto", "active", parts={RelayPart.SECOND_CHOICE: RelayPartStatus(True)})
     known = says(snapshot(100), *NODES, relay=relay)
     (found,) = check_taints(
         replace(known, nodes=(*known.nodes, NodeFacts(name="gpu", taint="gpu:NoSchedule")))
     )
-    assert "new connections avoid its Pods" in found.cause
+    assert "avoided only if it has answered their pings" in found.cause
 
 
-def test_only_the_owner_can_tell_that_an_address_has_no_relay_group():
-    known = snapshot(100, 1)
+@pytest.mark.parametrize(("speakers", "listed"), [(100, NODES), (5, NODES), (100, [])])
+def test_only_the_owner_can_tell_that_an_address_has_no_relay_group(speakers, listed):
+    known = replace(snapshot(speakers, 1), nodes=tuple(NodeFacts(name=node) for node in listed))
     (row,) = (seen := overview(known)).addresses
     relay = RelayStatus("auto", "active", addresses=(RelayAddressStatus(row.address),))
     for node, status in known.heard().items():
@@ -202,3 +211,84 @@ async def test_a_tab_gets_the_progress_until_there_is_a_document(monkeypatch):
     assert (await board.news({})).progress == {OVERVIEW: "a step"}
     board.post(OVERVIEW, {}, good_for_s=1)
     assert (await board.news({})).progress == {}
+
+
+def test_the_commands_and_the_relay_agree_on_which_clusters_are_large():
+    assert SMALL_NODES == ALL_UP_TO
+
+
+def test_one_late_speaker_does_not_outvote_the_others():
+    known = says(snapshot(100, dead=["n50"]), "n1", ring=lambda ring: replace(ring, missing=tuple(NODES[1:])))
+    isolated, *others = known.speakers
+    later = (datetime.fromisoformat(isolated.answered) + timedelta(seconds=1)).isoformat()
+    known = replace(known, taken=later, speakers=(replace(isolated, answered=later), *others))
+    assert known.missed() == {"n50": "dead"}
+
+
+def timeline_of(**events):
+    return replace(rolling_update(NODES), **{"moves": (), "members": (), **events})
+
+
+def test_a_flapping_session_keeps_its_lines_and_ends_down():
+    changes = [("up", ""), ("down", "hold timer expired")] * 5
+    flaps = [
+        SessionEvent(at=10.0 * place, node="n1", peer="router", event=event, detail=detail)
+        for place, (event, detail) in enumerate(changes)
+    ]
+    starts = [replace(flaps[0], at=100.0 + 2 * place, node=node) for place, node in enumerate(NODES[1:])]
+    timeline = timeline_of(sessions=(*flaps, *starts))
+    *own, combined = (each.text for each in incidents.incidents(timeline))
+    assert (
+        own == ["n1: BGP session with router up", "n1: BGP session with router down: hold timer expired"] * 5
+    )
+    assert "up (99 times" in combined
+    assert printed(incidents.show, timeline)[0].endswith("failed on n1, with no recovery on record for n1.")
+    assert printed(incidents.show, timeline_of(sessions=tuple(flaps[:-1])))[0].endswith("failed on n1.")
+
+
+@pytest.mark.parametrize("step_s", [0.01, 10])
+@pytest.mark.parametrize(("loss", "recovery"), [("limited", "restored"), ("left", "joined")])
+def test_the_timeline_names_the_node_that_never_recovered(loss, recovery, step_s):
+    losses = [MemberEvent(at=step_s * place, node=node, event=loss) for place, node in enumerate(NODES[:50])]
+    recoveries = [replace(each, at=each.at + 500, event=recovery) for each in losses if each.node != "n37"]
+    timeline = timeline_of(members=(*losses, *recoveries))
+    _, lasting, _ = incidents.incidents(timeline)
+    assert lasting.nodes == ("n37",)
+    assert lasting.text.endswith("on record")
+    assert printed(incidents.show, timeline)[0].startswith("In this period: n37 ")
+
+
+def test_the_headline_names_an_address_with_two_owners():
+    address = AddressHistory("198.19.1.1", (), (Period(0, 10, None), Period(10, 490, ("n1", "n2"))))
+    lines = printed(incidents.show, timeline_of(addresses=(address,)))
+    assert lines[0] == "In this period: 198.19.1.1 with two owners for up to 8 min."
+
+
+def test_the_speakers_are_asked_while_a_list_hangs():
+    async def collect():
+        began, steps, cluster = anyio.current_time(), {}, Cluster(100)
+        client = answering(cluster.status)
+        client.shown, client.list = "lab", lambda *_, **__: anyio.sleep_forever()
+        async with anyio.create_task_group() as tasks:
+            reader = Collector(Where(), client, tasks)
+            reader._list_pods = reader._list_services = anyio.lowlevel.checkpoint
+            reader._speakers = {each.pod.name: each for each in cluster.snapshot().speakers}
+            known = await reader.snapshot(lambda step: steps.setdefault(step, anyio.current_time() - began))
+        assert steps["asking the Pods: 0 of 100"] == pytest.approx(HEAD_START_S, abs=0.1)
+        assert list(known.unread) == ["nodes"]
+
+    run_virtually(collect)
+
+
+def test_the_page_lists_sampled_speakers_that_did_not_respond_and_metallbs_nodes():
+    cluster = Cluster(100, 1, routed=1)
+    known = cluster.snapshot()
+    (row,) = (seen := overview(known)).addresses
+    known = replace(known, speakers=tuple(each for each in known.speakers if each.node != "n3"))
+    status = cluster.status("n1", TABLE)
+    members = tuple(replace(each, version="" if each.name == "n3" else "1") for each in status.ring.members)
+    route = RouteStatus(row.address, row.services, tuple(NODES), True)
+    status = replace(status, routes=(route,), ring=replace(status.ring, members=members))
+    details = of_address(row, known, seen, {node: status for node in NODES[::5] if node != "n6"})
+    (rows,) = (each.rows for each in details.sections if each.title == "No route from")
+    assert {node: "MetalLB" in why for node, why in rows if "unknown" in why} == {"n3": True, "n6": False}

@@ -27,6 +27,9 @@ _LACKING: Final = {
 }
 """For each resource kind, the problem codes that a Service gets when such a resource is missing."""
 _WATCHED: Final = "if it dies, new connections avoid its Pods, but open ones hang"
+_UNPROBED: Final = (
+    "no speaker pings it yet; after its death, its Pods are avoided only if it has answered their pings"
+)
 _UNWATCHED: Final = "not every speaker can watch it by ping, so its Pods get connections after its death until Kubernetes notices"
 
 
@@ -177,23 +180,23 @@ def check_unused(snapshot: Snapshot) -> Iterator[Finding]:
         yield finding("ConfigUnused", "the configuration", snapshot.table.config.unused, remedy)
 
 
-def _watched_nodes(snapshot: Snapshot) -> dict[str, bool]:
+def _watched_nodes(snapshot: Snapshot) -> dict[str, bool | None]:
     """Map each node to whether all speakers would avoid its Pods after its death, even if it runs no speaker.
 
-    Nodes for which this is unknown are omitted.
+    None means that no speaker needs to probe the node yet. Other nodes for which this is unknown are omitted.
     """
     relays = [status.relay if status.ring.enabled else None for status in snapshot.heard().values()]
     avoiding = [
         each for each in relays if each and (part := each.parts.get(RelayPart.SECOND_CHOICE)) and part.on
     ]
-    watched: dict[str, bool] = {}
+    watched: dict[str, bool | None] = {}
     for each in (each for relay in avoiding for each in relay.neighbours if each.state != "probing"):
         if each.watched is not None:
             watched[each.node] = watched.get(each.node, len(avoiding) == len(relays)) and each.watched
     if is_large(len(snapshot.nodes)) and avoiding and len(avoiding) == len(relays):
-        # In a large cluster, a node without a speaker is probed only once it has an endpoint, so assume that works.
+        # In a large cluster, a node without a speaker is probed only once it has an endpoint.
         probed = {each.node for relay in avoiding for each in relay.neighbours}
-        watched |= {each.name: True for each in snapshot.nodes if each.name not in probed}
+        watched |= {each.name: None for each in snapshot.nodes if each.name not in probed}
     return watched
 
 
@@ -206,10 +209,9 @@ def check_taints(snapshot: Snapshot) -> Iterator[Finding]:
     remedy = "unless that is meant, add a toleration to the speakers (Helm: speaker.tolerations)"
     tainted = [each for each in snapshot.nodes if each.taint]
     watched = _watched_nodes(snapshot)
+    outlooks = {True: _WATCHED, False: _UNWATCHED, None: _UNPROBED}
     for taint, nodes in grouped((each.taint, each.name) for each in tainted if each.name not in having):
-        for outlook, alike in grouped(
-            (_WATCHED if watched.get(name) else _UNWATCHED, name) for name in nodes
-        ):
+        for outlook, alike in grouped((outlooks[watched.get(name, False)], name) for name in nodes):
             yield of_nodes(
                 "NodeWithoutSpeaker",
                 alike,

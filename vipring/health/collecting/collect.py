@@ -70,6 +70,12 @@ CHOICE_S: Final = 0.3
 
 It applies to the first snapshot. A higher value slows every command while a speaker is unreachable.
 """
+HEAD_START_S: Final = 3.0
+"""In a large cluster, how long the first requests to speakers wait for the lists of Kubernetes objects.
+
+With a lower value, long lists compete with those requests and may time out. With a higher one, a hanging list delays
+the command more.
+"""
 BRIEFS_PER_S: Final = 25
 """How many speakers per second are polled for their brief status. Large clusters are polled round-robin."""
 SWEEP_S: Final = 5.0
@@ -167,13 +173,13 @@ class Collector:
         if self._failure:
             return
         if is_large(len(self._speakers)):
-            # Finish the lists first, because they could time out while competing with requests to all speakers.
-            await _all(lists)
+            with anyio.move_on_after(HEAD_START_S):
+                await _all(lists)
             await self._ask_many(progress)
         else:
             progress("asking the speakers")
             await self._ask_few()
-            await _all(lists)
+        await _all(lists)
         await _all(self._compare())
         if down_nodes(self._assembled()) != self._down:
             await _all(self._ask_endpoints())

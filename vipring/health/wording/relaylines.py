@@ -29,12 +29,15 @@ def spread_lines(spread: Mapping[str, Sequence[SpreadStatus]]) -> Iterator[str]:
         yield f"{address}  spread by {few(names)} on {interface}: {line}"
 
 
-def unknown_groups(status: SpeakerStatus | None) -> set[str]:
+def unknown_groups(status: SpeakerStatus | None, nodes: int) -> set[str]:
     """Return the addresses for which this speaker's list of relay nodes (relay group) may be incomplete.
 
-    In a large cluster, a speaker probes only the relay groups of addresses that it announces.
+    In a large cluster, a speaker probes only the relay groups of addresses that it announces. All Nodes count
+    towards that size, including those without a live speaker. `nodes` is their number, or 0 if they were not listed.
     """
-    if status is None or not is_large(status.ring.alive):
+    if status is None or not status.ring.enabled:
+        return set()
+    if not is_large(nodes or status.ring.alive + len(status.ring.missing)):
         return set()
     own = {each.address for each in status.vips if each.owner == status.node}
     own |= {each.address for each in status.routes if each.announcing}
