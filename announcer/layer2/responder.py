@@ -11,35 +11,36 @@ Three fences keep it from answering for an address that another node may own by 
 
 After `Introduce`, the responder probes before it answers for an address (announcer/layer2/claims/book.py). It
 also signs its replies to members' probes.
+
+In this folder, lease.py has the lease, addresstable.py changes the table, and links.py follows the interfaces.
 """
 
 from collections.abc import Callable, Iterable, Mapping
 from math import inf
 from types import MappingProxyType
 
+from announcer.layer2.addresstable import AddressTable
 from announcer.layer2.announcements import Announcements
 from announcer.layer2.answered import AnsweredRequests
 from announcer.layer2.claims.book import ClaimBook
 from announcer.layer2.claims.healprobes import HealProbes
-from announcer.layer2.claims.states import Alarm, Announce, Changed, Reannounce, Silence, State, TellMembers
 from announcer.layer2.conflictdetection import ConflictDetector
-from announcer.layer2.counts import Counts, Tally
+from announcer.layer2.counts import Counts
 from announcer.layer2.gratuitous import FRAMES_PER_S, Due, GratuitousSchedule
 from announcer.layer2.heard import HeardMembers
-from announcer.layer2.lostlinks import LostLinks
+from announcer.layer2.lease import Lease
+from announcer.layer2.links import Links
 from announcer.layer2.members import MemberFrames
 from announcer.layer2.messages import (
     Able,
     Add,
     Ask,
-    ClaimChanged,
     Command,
     Confine,
     ForgetAddresses,
     ForgetMembers,
     HandOver,
     InterfaceFailed,
-    InterfacesChanged,
     Introduce,
     LeaseExpired,
     Locate,
@@ -55,7 +56,6 @@ from announcer.layer2.messages import (
     ResponderEvent,
     Sighted,
     Stalled,
-    Withdrawn,
 )
 from announcer.layer2.periodic import PeriodicAnnouncements
 from announcer.layer2.pings import Pings
@@ -63,7 +63,7 @@ from announcer.layer2.priority import Priorities
 from announcer.layer2.segment.carriers import PortState
 from announcer.layer2.segment.evidence import MemberQuestions
 from announcer.layer2.segment.gateways import Gateway
-from announcer.layer2.segment.interfaces import MAX_INTERFACES, InterfaceView
+from announcer.layer2.segment.interfaces import InterfaceView
 from announcer.layer2.segment.linkproof import CHECK_S, LinkProof
 from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.segment.places import Places
@@ -124,20 +124,14 @@ class ResponderCore:
         self._link_probe = b""
         """A member's latest probe for this node's own address, which has no counter."""
         self._quiet_until = -inf
-        self._lease_s = lease_s
+        self._lease = Lease(lease_s)
         self._gap_s = gap_s
         self._ran = now
-        self._epoch = 0
-        self._lease_ends: float | None = None
-        self._table: dict[bytes, Tally] = {}
         self._counts = Counts(now)
-        self._interfaces: dict[int, InterfaceView] = {}
-        self._interfaces_reported = False
         self._schedule = GratuitousSchedule(
             frames_per_s=frames_per_s, burst=frames_at_once, now=now, forms=wire.announced_as
         )
         self._outputs: list[ResponderEvent] = []
-        self._renewed = float("-inf")
         self._neighbours = neighbours = Neighbours(wire)
         self._groups = None
         if wire.version == 6:
@@ -146,23 +140,15 @@ class ResponderCore:
             from announcer.layer2.wire.mld import parse_query
 
             self._groups, self._parse_query = Groups(neighbours.selection, neighbours.sender), parse_query
-        self._priorities = Priorities()
-        self._claims = ClaimBook(neighbours, self._priorities, entropy, now=now)
+        priorities = Priorities()
+        self._claims = ClaimBook(neighbours, priorities, entropy, now=now)
         self._member_probes = MemberQuestions(
             neighbours.members, neighbours.sender, neighbours.witnesses, entropy
         )
         self._link = LinkProof(neighbours.selection, neighbours.members, neighbours.witnesses, entropy)
         self._watch_at = now
-        self._lost = LostLinks(neighbours.selection, neighbours.members)
         self._heard = HeardMembers(neighbours.selection, neighbours.members, neighbours.sender)
         self._requesters = Requesters()
-        self._periodic = PeriodicAnnouncements(
-            self._schedule,
-            forms=wire.announced_as,
-            addresses=self._table,
-            interfaces=lambda: self._interfaces,
-            may_send=self._owns_on,
-        )
         self._heal_probes = HealProbes(neighbours.ring, neighbours.members, neighbours.sender, entropy)
         self._places = Places()
         self._conflicts = ConflictDetector(neighbours, self._places, entropy, now=now)
@@ -190,7 +176,42 @@ class ResponderCore:
             neighbours=neighbours,
             requesters=self._requesters,
             settle=self._answered.count,
-            turns=self._priorities,
+            turns=priorities,
+        )
+        self._addresses = AddressTable(
+            neighbours=neighbours,
+            claims=self._claims,
+            priorities=priorities,
+            announcing=self._announcing,
+            conflicts=self._conflicts,
+            counts=self._counts,
+            requesters=self._requesters,
+            sightings=self._members.sightings,
+            pings=self.pings,
+            groups=self._groups,
+            outputs=self._outputs,
+        )
+        self._links = Links(
+            neighbours=neighbours,
+            link=self._link,
+            claims=self._claims,
+            table=self._addresses.announced,
+            announcing=self._announcing,
+            answered=self._answered,
+            requesters=self._requesters,
+            groups=self._groups,
+            outputs=self._outputs,
+        )
+        # `receive_frame` reads these live views for every request, so it gets direct references.
+        self._table = self._addresses.announced
+        self._interfaces = self._links.interfaces
+        self._confined = neighbours.selection.confined
+        self._periodic = PeriodicAnnouncements(
+            self._schedule,
+            forms=wire.announced_as,
+            addresses=self._table,
+            interfaces=lambda: self._interfaces,
+            may_send=self._addresses.owns_on,
         )
 
     def observe(self, now: float) -> bool:
@@ -243,9 +264,9 @@ class ResponderCore:
                 self._set(command, now)
             case Ask(name=member, address=address):
                 self._member_probes.ask(member, address, now)
-            case Renew() | Add() | Remove() | HandOver() if command.epoch == self._epoch:
+            case Renew() | Add() | Remove() | HandOver() if command.epoch == self._lease.epoch:
                 if self._renew(command, now):
-                    self._change_table(command, now)
+                    self._addresses.change(command, now)
                 self._outputs += self._heard.news(now)
             case _:
                 pass
@@ -257,7 +278,7 @@ class ResponderCore:
         True if nothing is left to do, and the last deadline still holds. Otherwise pass the command to
         `receive_command`: applying a renewal twice does no harm.
         """
-        if type(command) is not Renew or command.epoch != self._epoch or now >= self._quiet_until:
+        if type(command) is not Renew or command.epoch != self._lease.epoch or now >= self._quiet_until:
             return False
         self._renew(command, now)
         self._outputs += self._heard.news(now)
@@ -272,12 +293,7 @@ class ResponderCore:
             case Ping(more=more, networks=networks):
                 self.pings.choose(networks, self._table, more=more)
             case Confine(addresses=addresses, interfaces=names):
-                for address in addresses:
-                    self._neighbours.selection.confine(address, names)
-                    if address in self._table:
-                        self._announcing.anew(address, now)
-                if any(address in self._claims for address in addresses):
-                    self._claims.interfaces_changed(now)
+                self._addresses.confine(addresses, names, now)
 
     def _forget(self, command: Lose | ForgetMembers | ForgetAddresses) -> None:
         match command:
@@ -287,47 +303,18 @@ class ResponderCore:
                 self._places.forget(set(names))
                 self._neighbours.members.forget_members(set(names))
             case ForgetAddresses(addresses=addresses):
-                for address in addresses:
-                    if address not in self._table:
-                        self._counts.forget(address)
-                        self._requesters.unshare(address)
-                        self._neighbours.selection.forget_home(address)
+                self._addresses.forget(addresses)
 
     def _set_members(self, command: Members, now: float) -> None:
         self._neighbours.ring.set_alive(command.names, alive=command.alive)
         if command.alive:
             self._neighbours.hellos.meet(command.names, now)
-            self._lost.look()
-            self._report_vanished_links()
-            self._outputs += self._lost.tell_ports(self._link.is_lost)
+            self._links.members_joined()
             if self._heal_probes.back(command.names, now):
                 self._claims.cut_ended(now)
         else:
             self._neighbours.repeated.forget(*command.names)
             self._heal_probes.gone(command.names, now, left=command.left)
-
-    def _change_table(self, command: Renew | Add | Remove | HandOver, now: float) -> None:
-        match command:
-            case Add(addresses=addresses, known=known, turn=turn):
-                self._priorities.give(addresses, turn)
-                for address in addresses:
-                    if self._neighbours.sender.signer is not None:
-                        self._claims.want(address, now, known=known)
-                    else:
-                        self._add(address, now)
-            case HandOver(to=to, addresses=addresses, waited_s=waited_s):
-                for address in addresses:
-                    if address in self._claims:
-                        self._claims.hand_over(address, to, now, waited_s=waited_s)
-                    else:
-                        self._remove(address)
-            case Remove(addresses=addresses):
-                for address in addresses:
-                    self._claims.drop(address)
-                    self._remove(address)
-                    self._priorities.forget(address)
-            case Renew():
-                pass
 
     def set_interfaces(
         self,
@@ -340,37 +327,8 @@ class ResponderCore:
 
         `successors` maps the name of a replaced interface to that of its replacement.
         """
-        qualified = tuple(interfaces)
-        wanted = {view.index: view for view in qualified[:MAX_INTERFACES]}
-        succeeded = self._neighbours.replace(successors)
-        if wanted == self._interfaces and self._interfaces_reported and not succeeded:
-            return
-        for view in qualified[MAX_INTERFACES:]:
-            self.interface_failed(view.name, f"more than {MAX_INTERFACES} interfaces qualify")
-        self._interfaces_reported = True
-        self._answered.count(now)
-        before, self._interfaces = self._interfaces, wanted
-        if any(self._neighbours.members.members_on(index) for index in before.keys() - wanted.keys()):
-            # Clients may have learnt the MAC of the interface that is gone, and another may be on their segment.
-            self._claims.repeat(self._table, now)
-        # This comes first, because it selects the interfaces for each address.
-        self._neighbours.set_interfaces(wanted, now)
-        self._lost.look()
-        if self._groups is not None:
-            self._groups.report_all()
-        for index in before.keys() - wanted.keys():
-            self._requesters.stop_interface(index)
-        self._outputs += self._announcing.set_interfaces(wanted, self._table.keys(), now)
-        self._outputs.append(InterfacesChanged(tuple(wanted.values())))
-        # Report the links even if none came or went, because an interface may have taken another's name.
-        # Lost links come first, so that this node never seems eligible in between.
-        for index, view in sorted(wanted.items(), key=lambda item: not self._link.is_lost(item[0])):
-            self._outputs += self._lost.tell(view.name, proven=not self._link.is_lost(index))
-        self._outputs += self._lost.tell_down()
-        self._claims.interfaces_changed(now)
-        self._report_vanished_links()
-        self._link.watch(self._claims.sole_homes(), now)
-        self._drain_outputs(now)
+        if self._links.set_interfaces(interfaces, successors, now):
+            self._drain_outputs(now)
 
     def set_down(self, interfaces: Iterable[InterfaceView], *, now: float) -> None:
         """Set the interfaces without a carrier. No address of their subnets is claimed on another segment."""
@@ -381,18 +339,10 @@ class ResponderCore:
     def set_links(
         self, names: Iterable[str], *, now: float, unusable: Mapping[str, PortState] = MappingProxyType({})
     ) -> None:
-        """Set the names of all the kernel's links, in use or not, and why some are `unusable`.
-
-        No address waits for a deleted link, unless members were heard on it. Those members can announce the
-        address.
-        """
-        kept = {*names, *self._neighbours.members.left_behind(living=False)}
-        self._outputs += self._lost.forget(but=kept)
-        if self._neighbours.selection.forget_prefixes(but=kept):
-            self._claims.interfaces_changed(now)
+        """Set the names of all the kernel's links, in use or not, and why some are `unusable`."""
+        if self._links.forget_deleted(names, now):
             self._drain_outputs(now)
-        self._lost.unusable = unusable
-        self._outputs += self._lost.tell_ports(self._link.is_lost)
+        self._links.set_unusable(unusable)
 
     def set_gateways(self, gateways: Mapping[int, Gateway], *, now: float) -> None:
         """Set the default gateway of each interface that has one."""
@@ -415,7 +365,7 @@ class ResponderCore:
         if now > self._ran + self._gap_s:
             self.observe(now)
         self._ran = now
-        if self._lease_ends is not None and now > self._lease_ends:
+        if now > self._lease.ends:
             self._expire(now)
         view = self._interfaces.get(interface)
         if view is None:
@@ -425,7 +375,7 @@ class ResponderCore:
         else:
             reply = self._wire.answer(frame, view.mac, self._table)
             if (
-                self._neighbours.selection.confined
+                self._confined
                 and isinstance(reply, bytes)
                 and not self._neighbours.selection.allows(interface, self._wire.target_ip(frame))
             ):
@@ -494,11 +444,6 @@ class ResponderCore:
             return []
         return self._announcing.take(now) + self._announcing.encode(self._periodic.take(now))
 
-    def _owns_on(self, address: bytes, interface: int) -> bool:
-        """Whether this node answers for the address there, and is not handing it over. Without a ring there are no claims."""
-        owned = self._claims.announces(address) if address in self._claims else address in self._table
-        return owned and self._neighbours.selection.allows(interface, address)
-
     def take_questions(self) -> list[Outgoing]:
         """Return the frames to send now for claims, hellos and member probes.
 
@@ -531,7 +476,7 @@ class ResponderCore:
         """Return when `handle_timer` or `take_frames` has something to do, None for never."""
         report_at = None if self._outputs else self._counts.report_at
         deadlines = (
-            self._lease_ends,
+            self._lease.next_deadline(),
             report_at,
             self._schedule.next_deadline(),
             self._periodic.next_deadline(),
@@ -582,24 +527,13 @@ class ResponderCore:
                 self._conflicts.ask(self._table, now)
         if not self.stalled:
             self._link.handle_timer(now)
-        for index, proven in self._link.take_changes():
-            if proven:
-                self._neighbours.hellos.request_greetings(index, now)
-            else:
-                self._claims.link_lost(index, now)
-            self._outputs += self._lost.tell(self._interfaces[index].name, proven=proven)
-            self._outputs += self._lost.tell_ports(self._link.is_lost)
-
-    def _report_vanished_links(self) -> None:
-        """Report a vanished interface as lost if members were heard on it.
-
-        They can announce its segment's addresses.
-        """
-        self._outputs += self._lost.tell(*sorted(self._lost.left), proven=False)
+        self._links.apply_check_results(now)
 
     def take_outputs(self) -> list[ResponderEvent]:
         """Return what happened since the last call, oldest first."""
-        outputs, self._outputs = self._outputs, []
+        # Other objects append to the same list, so it is emptied in place.
+        outputs = self._outputs.copy()
+        self._outputs.clear()
         return outputs
 
     def _slow_path(
@@ -628,7 +562,7 @@ class ResponderCore:
                     reply,
                     trailer,
                     now,
-                    lives=now <= self._renewed + self._lease_s,
+                    lives=self._lease.speaker_is_alive(now),
                 )
             else:
                 self.busy |= self._members.receive(interface, frame, heard, trailer, now)
@@ -652,30 +586,7 @@ class ResponderCore:
 
     def _drain_outputs(self, now: float) -> None:
         """Apply the claims' outputs, and collect the events for the speaker."""
-        for output in self._claims.take_outputs():
-            match output:
-                case Announce(address):
-                    self._add(address, now)
-                case Silence(address):
-                    self._remove(address)
-                case Reannounce(address):
-                    self._announcing.repeat(address, now)
-                case TellMembers(address):
-                    self._announcing.tell_members(address, now)
-                case Changed(address, state, reason, holder, mac):
-                    if state is State.IDLE:
-                        self._priorities.forget(address)
-                    elif state is State.HANDING_OVER:
-                        # The successor may be the former owner, whose last frame crossed our first.
-                        self._members.sightings.forget(address)
-                    if self._groups is not None:
-                        (self._groups.leave if state is State.IDLE else self._groups.join)(address)
-                    self._outputs.append(ClaimChanged(unpacked(address), state, reason, holder, mac))
-                case Alarm():
-                    self._conflicts.alarm(output, now)
-        self._outputs += self._conflicts.take_events()
-        for address in self._conflicts.take_defended():
-            self._neighbours.sender.announce(address, self._neighbours.hellos.listeners)
+        self._addresses.apply_decisions(now)
         self._outputs += [
             MemberEvidence(name, answer, proven)
             for name, answer, proven in self._member_probes.take_results()
@@ -683,62 +594,23 @@ class ResponderCore:
         for address, name, at in self._members.sightings.take():
             self._outputs.append(Sighted(unpacked(address), name, at))
         if not self._table and not len(self._claims):
-            self._lease_ends = None
+            self._lease.stop()
 
     def _renew(self, command: Renew | Add | Remove | HandOver, now: float) -> bool:
-        """Extend the lease, counting from the time when the command was sent.
-
-        False if the lease had expired by then.
-        """
-        self._renewed = max(self._renewed, command.at)
+        """Extend the lease by a command. Return False if the lease is not running afterwards."""
         self._members.sightings.expire(now)
         # An empty table needs no lease, and only `Add` fills it.
-        if self._lease_ends is None:
-            if not isinstance(command, Add):
-                return False
-            self._lease_ends = command.at + self._lease_s
-            return True
-        if command.at > self._lease_ends:
+        renewed = self._lease.renew(command.at, start=isinstance(command, Add))
+        if command.at > self._lease.ends:
             self._expire(now)
-            return False
-        self._lease_ends = max(self._lease_ends, command.at + self._lease_s)
-        return True
+        return renewed
 
     def _expire_if_due(self, now: float) -> None:
-        if self._lease_ends is not None and now > self._lease_ends:
+        if now > self._lease.ends:
             self._expire(now)
 
     def _expire(self, now: float) -> None:
         self.busy = True
-        self._epoch += 1
-        self._lease_ends = None
-        self.pings.silenced(*self._table)
-        self._table.clear()
-        self._claims.clear()
-        self._priorities.clear()
-        self._announcing.clear()
-        if self._groups is not None:
-            self._groups.clear()
-        self._outputs.append(LeaseExpired(now, self._epoch))
-
-    def _add(self, address: bytes, now: float) -> None:
-        if address in self._table:
-            return
-        self._table[address] = self._counts.tally(address, self._table)
-        self._neighbours.hellos.answering()
-        self.pings.announced(address)
-        self._members.sightings.forget(address)
-        self._requesters.share(address)
-        if self._groups is not None:
-            self._groups.join(address)
-        self._announcing.add(address, now)
-
-    def _remove(self, address: bytes) -> None:
-        if self._table.pop(address, None) is None:
-            return
-        if self._groups is not None and address not in self._claims:
-            self._groups.leave(address)
-        self.pings.silenced(address)
-        self._announcing.remove(address)
-        self._conflicts.forget(address)
-        self._outputs.append(Withdrawn(unpacked(address)))
+        self._lease.expire()
+        self._addresses.clear()
+        self._outputs.append(LeaseExpired(now, self._lease.epoch))

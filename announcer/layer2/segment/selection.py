@@ -18,7 +18,7 @@ class InterfaceSelection:
     def __init__(self, version: int = 4) -> None:
         self._version = version
         self.interfaces: dict[int, InterfaceView] = {}
-        self.confined: dict[bytes, frozenset[str]] = {}
+        self.confined: Final[dict[bytes, frozenset[str]]] = {}
         """The addresses that are restricted to certain interfaces, with the names of those."""
         self.homes_revision = 0
         """It grows whenever `home` may give another result for some address."""
