@@ -43,7 +43,7 @@ class _Contest:
     due: float
     seen: float
     others: frozenset[str] = frozenset()
-    told: float = -math.inf
+    reported_at: float = -math.inf
 
 
 class WriteConflicts:
@@ -83,11 +83,11 @@ class WriteConflicts:
         known[key] = contest
         if not others and contest.due <= now:
             return contest.due, None, None
-        new = contest.told == -math.inf or not contest.others.issuperset(others)
+        new = contest.reported_at == -math.inf or not contest.others.issuperset(others)
         contest.others |= frozenset(others)
-        if not new and now - contest.told < REMIND_S:
+        if not new and now - contest.reported_at < REMIND_S:
             return contest.due, None, None
-        contest.told = now
+        contest.reported_at = now
         names = _names(sorted(contest.others))
         fields = {"service": key, "ip": ",".join(addresses), "others": names}
         fact = LogFact(REASON, fields | {"annotations": ",".join(annotations)} if annotations else fields)
@@ -102,7 +102,7 @@ class WriteConflicts:
         return {
             key: sorted(contest.others)
             for key, contest in sorted(self._statuses.items())
-            if now - contest.seen < 2 * AGAIN_S and contest.told > -math.inf
+            if now - contest.seen < 2 * AGAIN_S and contest.reported_at > -math.inf
         }
 
     def remove(self, key: str) -> None:

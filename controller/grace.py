@@ -17,7 +17,7 @@ from cluster.objects import Service
 from controller.outcome import EventFact, LogFact, Outcome
 
 
-class Grace:
+class AllocationGrace:
     """Tracks the grace periods of Services whose address has lost its pool. A `period_s` of 0 disables them.
 
     `waiting` maps the key of each such Service to the reason.

@@ -52,7 +52,7 @@ WRITERS: Final = 4
 
 Fewer slow down the assignment of many addresses, and more load the API server.
 """
-STEPS_A_TURN: Final = 10
+STEPS_PER_ITERATION: Final = 10
 """How many Services are reconciled before yielding to the event loop.
 
 It is small, because one status write needs dozens of loop iterations.
@@ -146,7 +146,7 @@ class Leader:
         self._namespace = self._options.namespace or client.namespace
         last_valid = LastValidWriter(client, self._namespace, self._lease, self._rng)
         config = self._config_watch(client, last_valid)
-        verdicts = ResourceStatusWriter(
+        status_writer = ResourceStatusWriter(
             client,
             config,
             events,
@@ -160,7 +160,7 @@ class Leader:
             tasks.start_soon(self._watch_services, client, config)
             tasks.start_soon(self._watch_namespaces, client)
             tasks.start_soon(config.run)
-            tasks.start_soon(verdicts.run, self._statuses)
+            tasks.start_soon(status_writer.run, self._statuses)
             tasks.start_soon(self._note_expiries)
             tasks.start_soon(last_valid.run)
             tasks.start_soon(self._decide, events)
@@ -258,7 +258,7 @@ class Leader:
                 await anyio.sleep(backoff.next_delay())
         if error is not None or patience.cancelled_caught:
             log.warning("contested addresses unknown", op="listEvents", error=str(error or "no answer"))
-        self._tell(self.core.set_synced())
+        self._log(self.core.set_synced())
         self._news.set()
 
     def _config_watch(self, client: ApiClient, last_valid: LastValidWriter) -> ConfigWatch:
@@ -282,11 +282,11 @@ class Leader:
                 self._counts.updates += 1
                 if change.old is not None and predates(change.obj, change.old):
                     self.contests.remove(change.obj.metadata.key)
-                self._tell(self.core.set_service(change.obj))
+                self._log(self.core.set_service(change.obj))
             case Deleted():
                 self._counts.updates += 1
                 self.contests.remove(change.obj.metadata.key)
-                self._tell(self.core.remove_service(change.obj.metadata.key))
+                self._log(self.core.remove_service(change.obj.metadata.key))
             case Synced():
                 self._listed.set()
         self._news.set()
@@ -299,7 +299,7 @@ class Leader:
         self._about = reading.about or self._about
         self._named = {"configmap": self._options.config_name} if reading.source == "configmap" else {}
         self.core.no_pool = no_pool(self._namespace) if reading.source == "resources" else ""
-        self._tell([*self.core.take_config(reading.found), *self.core.set_unused(reading.unused)])
+        self._log([*self.core.take_config(reading.found), *self.core.set_unused(reading.unused)])
         if self.core.allocator.reservations.needs_labels:
             self._needs_namespaces.set()
         self._news.set()
@@ -314,7 +314,7 @@ class Leader:
             await self._may_act()
             self._statuses.changed()
             self.core.handle_timer(time.monotonic())
-            for _ in range(STEPS_A_TURN):
+            for _ in range(STEPS_PER_ITERATION):
                 self._last_step = time.monotonic()
                 step = self.core.step()
                 if step is None:
@@ -330,7 +330,7 @@ class Leader:
         Acting on stale Services would overwrite addresses that were restored from an etcd backup.
         """
         await self._lease.until(self._may_write)
-        while self._services is not None and self._services.in_doubt:
+        while self._services is not None and self._services.restore_suspected:
             self._last_step = time.monotonic()
             await anyio.sleep(TIMER_S)
             await self._rest_of_list()
@@ -378,12 +378,12 @@ class Leader:
         if step.write:
             # Wake the writers first, so that the status does not wait behind the Events.
             self._write_news.set()
-        self._tell(facts)
+        self._log(facts)
         ref = reference("Service", step.service.metadata)
         for post in posts:
             events.event(ref, post.type, post.reason, post.message)
 
-    def _tell(self, facts: Iterable[LogFact]) -> None:
+    def _log(self, facts: Iterable[LogFact]) -> None:
         for fact in facts:
             if fact.op:
                 log.error(fact.name, op=fact.op, **fact.fields)
@@ -425,7 +425,7 @@ class Leader:
         if (stored := await writer.write(service, ingress, annotations)) is not None:
             self._counts.status_writes += 1
             self._unconfirmed.changed()
-            self._tell(self.core.written(service, ingress, annotations, slim_service(stored)))
+            self._log(self.core.written(service, ingress, annotations, slim_service(stored)))
             self._news.set()
 
     async def _wait_for_writes(self) -> None:

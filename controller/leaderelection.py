@@ -106,7 +106,7 @@ class LeaderElection:
                 else:
                     await self._perform(client, request)
                 if before != (core.record.holder, core.term, core.unguarded):
-                    self._tell()
+                    self._log()
             for scope in self._writes:
                 scope.deadline = self._deadline()
             self._news.set()
@@ -126,7 +126,7 @@ class LeaderElection:
     def _deadline(self) -> float:
         return anyio.current_time() + self.candidate.write_until - time.monotonic()
 
-    def _tell(self) -> None:
+    def _log(self) -> None:
         if self.candidate.unguarded:
             log.warning("withoutLease", lease=self._name)
         elif self.candidate.standing_by:

@@ -18,9 +18,9 @@ WRITE_S: Final = 7.0
 """How long the holder may write after it sent a successful renewal. The rest of LEASE_S is for writes in flight."""
 RENEW_S: Final = 2.0
 """The interval between renewals, and the longest backoff after failed requests."""
-LOOK_S: Final = 1.0
+POLL_S: Final = 1.0
 """The interval at which a standby controller reads the Lease, while no watch shows renewals."""
-QUIET_S: Final = RENEW_S + LOOK_S
+QUIET_S: Final = RENEW_S + POLL_S
 """A Lease watch is closed after this long without a renewal.
 
 A GET follows, because only that distinguishes a dead leader from a dead API server.
@@ -136,7 +136,7 @@ class Candidate:
         watched_s = min(now - self._read_at, self._longest_gap_s)
         renewed = bool(record.version) and record != self.record
         self._unchanged_s = self._unchanged_s + watched_s if record == self.record else 0.0
-        self.record, self._read_at, self._longest_gap_s = record, now, 2 * LOOK_S
+        self.record, self._read_at, self._longest_gap_s = record, now, 2 * POLL_S
         if record.holder != self.identity and (record.version or now >= self.write_until):
             self.term, self.write_until = None, -math.inf
         if first and self.holder == self._name:
@@ -148,7 +148,7 @@ class Candidate:
             if renewed and now >= self._watch_at:
                 self._next, self._due, self._watch_at = Watch(record.version), now, now + UNWATCHED_S
             else:
-                self._next, self._due = Read(), now + LOOK_S
+                self._next, self._due = Read(), now + POLL_S
         else:
             self._next, self._due = Claim(record.version), now
 

@@ -22,11 +22,11 @@ from cluster.api.errorlog import ApiTroubles
 from cluster.api.events import EventRecorder
 from cluster.api.watch import ObjectSkipped, Recovered, Trouble
 from cluster.errors import ApiError, ClusterError, UnreachableError
-from cluster.services.inventory import VIEW, Inventory, inventory_in_turns
+from cluster.services.inventory import VIEW, Inventory, inventory_in_batches
 from controller.leader import Leader
 from controller.leaderelection import ANSWER_S, LeaderElection
 from controller.lease import LOOK_S
-from controller.metrics import Counts, Duty, EventCounts, registry
+from controller.metrics import Counts, EventCounts, LeaderState, registry
 from controller.options import ControllerOptions
 from controller.predecessors import OF_DEPLOYMENTS, OwnedPod, predecessors, why_waiting
 from controller.status import controller_status
@@ -63,14 +63,14 @@ class Controller:
 
     def registry(self) -> CollectorRegistry:
         """The metrics of this process."""
-        return registry(self._duty, self._counts, self._event_counts)
+        return registry(self._leader_state, self._counts, self._event_counts)
 
     def _event_counts(self) -> EventCounts:
         events = self._events
         return EventCounts() if events is None else EventCounts(events.posted, events.pending, events.dropped)
 
-    def _duty(self) -> Duty:
-        return Duty(
+    def _leader_state(self) -> LeaderState:
+        return LeaderState(
             self._term.core, self._lease.may_write(), self._standing_by(), self._lease.candidate.holder
         )
 
@@ -105,7 +105,7 @@ class Controller:
             return msgspec.json.encode(await self._inventory())
         return msgspec.json.encode(
             controller_status(
-                self._duty(),
+                self._leader_state(),
                 version=self._options.version,
                 ready=self.ready() is None,
                 waiting_writes=len(self._term.writes),
@@ -120,8 +120,8 @@ class Controller:
         core = self._term.core
         if not (core.services_synced and self._lease.may_write()):
             return Inventory()
-        turns = inventory_in_turns(core.all_services(), core.config, self._options.lb_class)
-        while (done := next(turns)) is None:
+        steps = inventory_in_batches(core.all_services(), core.config, self._options.lb_class)
+        while (done := next(steps)) is None:
             await anyio.lowlevel.checkpoint()
         return done
 

@@ -25,7 +25,7 @@ class Counts:
 
 
 @dataclass(frozen=True, slots=True)
-class Duty:
+class LeaderState:
     """The process's reconciler (`core`) and its role in the leader election, for metrics and /status.
 
     `at_work` is true for the leader. A standby's reconciler is empty. `holder` is the Pod that holds the Lease.
@@ -48,24 +48,26 @@ class EventCounts(msgspec.Struct, frozen=True):
 class ControllerCollector(Collector):
     """Turns the reconciler's state into samples; keeps nothing itself, so a vanished pool leaves no series."""
 
-    def __init__(self, duty: Callable[[], Duty], counts: Counts, events: Callable[[], EventCounts]) -> None:
-        self._duty = duty
+    def __init__(
+        self, leader_state: Callable[[], LeaderState], counts: Counts, events: Callable[[], EventCounts]
+    ) -> None:
+        self._leader_state = leader_state
         self._events = events
         self._counts = counts
 
     @override
     def collect(self) -> Iterator[Metric]:
         """Yield the controller's metrics for one scrape."""
-        duty = self._duty()
+        leader_state = self._leader_state()
         yield GaugeMetricFamily(
             "vipring_controller_at_work",
             "1 while this controller is the leader and may assign addresses.",
-            value=int(duty.at_work),
+            value=int(leader_state.at_work),
         )
         yield from self._counted()
         # A standby omits the pool and configuration metrics. It loads no configuration, and zeros would fire alerts.
-        if not duty.standing_by:
-            yield from self._decided(duty.core)
+        if not leader_state.standing_by:
+            yield from self._decided(leader_state.core)
 
     def _decided(self, core: Reconciler) -> Iterator[Metric]:
         total = GaugeMetricFamily(
@@ -161,11 +163,11 @@ def _by_family(usages: Sequence[PoolUsage]) -> Iterator[Metric]:
 
 
 def registry(
-    duty: Callable[[], Duty], counts: Counts, events: Callable[[], EventCounts] = EventCounts
+    leader_state: Callable[[], LeaderState], counts: Counts, events: Callable[[], EventCounts] = EventCounts
 ) -> CollectorRegistry:
     """All collectors of a controller process."""
     made = CollectorRegistry()
-    made.register(ControllerCollector(duty, counts, events))
+    made.register(ControllerCollector(leader_state, counts, events))
     ProcessCollector(registry=made)
     PlatformCollector(registry=made)
     return made

@@ -22,7 +22,7 @@ class Notices:
         self._allocator = allocator
         self.pending: dict[str, Pending] = {}
         self.lacking: dict[str, str] = {}
-        self._said: dict[str, frozenset[EventFact]] = {}
+        self._reported: dict[str, frozenset[EventFact]] = {}
         """The Events about persistent problems from each Service's last reconciliation, to suppress repeats.
 
         Failed allocations are tracked in `pending` instead.
@@ -41,13 +41,13 @@ class Notices:
         """
         key = service.metadata.key
         lasting = frozenset(event for event in outcome.events if event.lasting)
-        said = self._said.pop(key, frozenset())
+        reported = self._reported.pop(key, frozenset())
         self._note_lack(key, outcome)
         if outcome.error is None:
             self.pending.pop(key, None)
             if lasting:
-                self._said[key] = lasting
-            return True, tuple(event for event in outcome.events if event not in said)
+                self._reported[key] = lasting
+            return True, tuple(event for event in outcome.events if event not in reported)
         if self._repeats(Pending(service, outcome.error + stale, outcome.error_code)):
             return False, ()
         return True, tuple(
@@ -63,7 +63,7 @@ class Notices:
 
     def forget(self, key: str) -> None:
         """Drop the recorded problems of a deleted Service."""
-        for known in (self.pending, self.lacking, self._hopeful, self._said):
+        for known in (self.pending, self.lacking, self._hopeful, self._reported):
             known.pop(key, None)
 
     @property
@@ -71,16 +71,16 @@ class Notices:
         """The current warning messages by Service key, except for Services that are still waiting for an address."""
         return {
             key: warnings
-            for key, said in sorted(self._said.items())
-            if (warnings := sorted(event.message for event in said if event.type == "Warning"))
+            for key, reported in sorted(self._reported.items())
+            if (warnings := sorted(event.message for event in reported if event.type == "Warning"))
         }
 
     def reminders(self) -> Iterator[tuple[str, EventFact]]:
         """The warnings that still hold, with the key of their service."""
         for key, pending in self.pending.items():
             yield key, _failed(key, pending.error)
-        for key, said in self._said.items():
-            yield from ((key, event) for event in said if event.type == "Warning")
+        for key, reported in self._reported.items():
+            yield from ((key, event) for event in reported if event.type == "Warning")
 
     def _repeats(self, pending: Pending) -> bool:
         """Note that a service is pending. Returns whether it was so before, for the same reason."""

@@ -23,7 +23,7 @@ from controller.clashes import clash_warning, predates, seniority, set_uses, use
 from controller.configwords import no_config, stale_event, stale_pools, unused_event
 from controller.errors import AllocationError
 from controller.former import former_addresses, with_former
-from controller.grace import Grace
+from controller.grace import AllocationGrace
 from controller.notices import Notices
 from controller.outcome import EventFact, LogFact, Outcome, Pending, Step, ingress_of
 from controller.pools import Terms
@@ -71,7 +71,7 @@ class Reconciler:
         self._expects_namespaces = False
         self.config_name = "config"
         self.no_pool = ""
-        self.grace = Grace(grace_s)
+        self.grace = AllocationGrace(grace_s)
         self.allocator = Allocator()
         self._notices = Notices(self.allocator)
         self.pending: dict[str, Pending] = self._notices.pending
@@ -234,7 +234,7 @@ class Reconciler:
             ):
                 continue
             if self.config is not None:
-                return self._look(service)
+                return self._reconcile_service(service)
             if service.is_of_class(self._lb_class) and _wants_address(service):
                 return self._wait(service)
             self.pending.pop(key, None)
@@ -245,7 +245,7 @@ class Reconciler:
         former = former_addresses(service, self._writes.open.get(key))
         return request_of(service, former, self.allocator) if service.is_of_class(self._lb_class) else None
 
-    def _look(self, service: Service) -> Step:
+    def _reconcile_service(self, service: Service) -> Step:
         key = service.metadata.key
         before, held = self.allocator.releases, self.allocator.addresses_of(key)
         self.allocator.stop_keeping(key)
@@ -267,7 +267,7 @@ class Reconciler:
             self._queue.update(dict.fromkeys(self.allocator.external_uses.examined(address)))
         if self.allocator.external_uses.by_address and (warning := clash_warning(key, self.allocator)):
             outcome = dataclasses.replace(outcome, events=outcome.events + warning)
-        told, events = self._notices.news(service, outcome, stale_pools(self.refusal, self.config_name))
+        to_log, events = self._notices.news(service, outcome, stale_pools(self.refusal, self.config_name))
         if outcome.address is None:
             # This controller empties the status itself, so that must not count as a write conflict.
             self._writes.stood.pop(key, None)
@@ -275,7 +275,7 @@ class Reconciler:
         if ours:
             step = plan_write(service, outcome, self._writes, self.allocator)
         self._statuses.note(service)
-        facts = (*unclear, *(outcome.facts if told else ()), *self._after_release(before))
+        facts = (*unclear, *(outcome.facts if to_log else ()), *self._after_release(before))
         return Step(service, step.outcome, events + step.events, facts, step.write, step.others, step.undone)
 
     def _decide(self, service: Service, current: tuple[Address, ...]) -> Outcome:
@@ -327,7 +327,7 @@ class Reconciler:
         if (
             write is None
             or service is None
-            or (write.written_for is service and not write.doubted)
+            or (write.written_for is service and not write.resend)
             or not service.is_of_class(self._lb_class)
         ):
             return None
@@ -353,7 +353,7 @@ class Reconciler:
         write = self._writes.open.get(key)
         if (
             write is None
-            or (write.written_for is service and not write.doubted)
+            or (write.written_for is service and not write.resend)
             or write.outcome.ingress != ingress
         ):
             return []
@@ -369,7 +369,7 @@ class Reconciler:
         if stored is not None and not stored.metadata.has_annotations(annotations or {}):
             # The server dropped the annotations. If the write changed nothing else, no watch event would queue the Service.
             self._queue[key] = None
-        write.written_for, write.stored, write.doubted = service, stored, False
+        write.written_for, write.stored, write.resend = service, stored, False
         write.sent = frozenset(write.outcome.addresses)
         self._writes.confirm(self._services[key])
         before = self.allocator.releases

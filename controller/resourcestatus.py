@@ -22,7 +22,7 @@ from cluster.errors import ApiError, ClusterError
 from cluster.statusobjects import Failures, Report, StatusObjects, status_patch
 from controller.usage import FamilyUsage, PoolUsage
 
-LOOK_S: Final = 0.25
+BATCH_S: Final = 0.25
 """The interval at which changes are batched before the resources' statuses are updated."""
 COUNT_S: Final = 2.0
 """The shortest interval at which the pools' usage is written. Each new status of a pool is sent to every speaker."""
@@ -41,13 +41,15 @@ def statuses(
     )
     for kind, objects in resources.items():
         for name, resource in objects.items():
-            said = {
+            messages = {
                 "ConfigurationError": errors.get((kind, name)),
                 "NotInForce": unused,
                 "Waiting": refused,
                 "NoEffect": remarks.get((kind, name)),
             }
-            reason, message = next(((word, text) for word, text in said.items() if text), ("Reconciled", ""))
+            reason, message = next(
+                ((word, text) for word, text in messages.items() if text), ("Reconciled", "")
+            )
             valid = Condition(
                 "Valid",
                 str((kind, name) not in errors),

@@ -8,7 +8,7 @@ import msgspec
 
 from cluster.config.reading import MISSING
 from controller.allocator import FamilyUsage
-from controller.metrics import Duty, EventCounts
+from controller.metrics import EventCounts, LeaderState
 
 SHOWN_HOST_BITS: Final = 16
 
@@ -79,7 +79,7 @@ class ControllerStatus(msgspec.Struct, frozen=True):
 
 
 def controller_status(
-    duty: Duty,
+    leader_state: LeaderState,
     *,
     version: str,
     ready: bool,
@@ -90,7 +90,7 @@ def controller_status(
     blocked: str = "",
 ) -> ControllerStatus:
     """Build the controller's /status document. `api_errors` has the current API failures by kind of object."""
-    core = duty.core
+    core = leader_state.core
     return ControllerStatus(
         version=version,
         ready=ready,
@@ -117,8 +117,8 @@ def controller_status(
         events=events,
         warnings=core.warnings,
         lacking=dict(sorted(core.lacking.items())),
-        at_work=duty.at_work,
-        holder=duty.holder,
+        at_work=leader_state.at_work,
+        holder=leader_state.holder,
         waiting=dict(sorted(core.grace.waiting.items())),
         blocked=blocked,
         pending_codes={key: pending.code for key, pending in sorted(core.pending.items())},

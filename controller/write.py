@@ -10,7 +10,7 @@ from cluster.objects import Service
 from cluster.services.status import displaced, shows
 from controller.outcome import Outcome, ingress_of
 
-_DOUBTS_APART: Final = 20
+_RESEND_EVERY_CHECKS: Final = 20
 """A status write that the watch never confirms is resent once in this many calls of `Writes.overdue`."""
 
 _Content: TypeAlias = tuple[tuple[Address, ...], str | None]
@@ -23,7 +23,7 @@ class Write:
 
     `sent` are the addresses that the server may have stored. `echoes` are all statuses sent since the watch was last
     up to date. `written_for` is the version of the Service on which the last write was based, and `stored` is the
-    server's response. `doubts` counts the calls of `Writes.overdue` since then. `doubted` marks an overdue write,
+    server's response. `overdue_checks` counts the calls of `Writes.overdue` since then. `resend` marks an overdue write,
     which is sent again.
     """
 
@@ -32,8 +32,8 @@ class Write:
     echoes: frozenset[tuple[Address, ...]] = frozenset()
     written_for: Service | None = None
     stored: Service | None = None
-    doubts: int = 0
-    doubted: bool = False
+    overdue_checks: int = 0
+    resend: bool = False
     stripped: bool = False
     """Whether the API server accepted the write but stored a different status, as a mutating webhook can cause."""
 
@@ -107,9 +107,9 @@ class Writes:
         found = []
         for key, write in self.open.items():
             if write.written_for is not None:
-                write.doubts += 1
-                if write.doubts % _DOUBTS_APART == 2:
-                    write.doubted = True
+                write.overdue_checks += 1
+                if write.overdue_checks % _RESEND_EVERY_CHECKS == 2:
+                    write.resend = True
                     found.append(key)
         return found
 

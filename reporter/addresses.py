@@ -57,7 +57,7 @@ def of_node(view: ClusterView, node: str) -> list[Entry]:
                 for address in pod.addresses
                 if view.holders(address) == (1, set())
             )
-    return list(islice(_in_turns((each.group, each) for each in entries), MAX_ADDRESSES))
+    return list(islice(_interleaved((each.group, each) for each in entries), MAX_ADDRESSES))
 
 
 def _of_host(view: ClusterView, node: str, marked: Sequence[Pod]) -> Iterator[MarkedAddress]:
@@ -77,7 +77,7 @@ def _of_host(view: ClusterView, node: str, marked: Sequence[Pod]) -> Iterator[Ma
             served.setdefault(address, set()).update((pod.metadata.namespace, port) for port in ports)
     for address, pairs in sorted(served.items()):
         if pairs and address in view.nodes[node].addresses and view.holders(address) == (0, {node}):
-            chosen = islice(dict.fromkeys(_in_turns(sorted(pairs))), MAX_PORTS)
+            chosen = islice(dict.fromkeys(_interleaved(sorted(pairs))), MAX_PORTS)
             yield MarkedAddress(address, tuple(sorted(chosen)), host_network=True)
 
 
@@ -90,7 +90,7 @@ def data(entries: Mapping[str, Sequence[Entry]]) -> dict[str, str]:
     everything = ((each.group, each) for node in sorted(entries) for each in entries[node])
     chosen: dict[tuple[str, str], list[MarkedAddress]] = {}
     size = 0
-    for node, boot, _, address in _in_turns(everything):
+    for node, boot, _, address in _interleaved(everything):
         size += len(msgspec.json.encode(address)) + 1 + (0 if (node, boot) in chosen else _NODE_BYTES)
         if size > MAX_BYTES:
             break
@@ -101,10 +101,10 @@ def data(entries: Mapping[str, Sequence[Entry]]) -> dict[str, str]:
     }
 
 
-def _in_turns(items: Iterable[tuple[str, T]]) -> Iterator[T]:
+def _interleaved(items: Iterable[tuple[str, T]]) -> Iterator[T]:
     """The first item of each group, then the second of each, and so on."""
     groups: dict[str, list[T]] = {}
     for group, item in items:
         groups.setdefault(group, []).append(item)
-    turns = zip_longest(*(groups[group] for group in sorted(groups)))
-    return (item for item in chain.from_iterable(turns) if item is not None)
+    rounds = zip_longest(*(groups[group] for group in sorted(groups)))
+    return (item for item in chain.from_iterable(rounds) if item is not None)

@@ -18,14 +18,14 @@ from http import HTTPStatus
 from typing import Final, TypeAlias
 
 from reporter import obstacles, planner, writes
-from reporter.delivery import Outlook
-from reporter.detector import FAST_S, Detector, Request, Verdicts
+from reporter.delivery import RetryDecision
+from reporter.detector import FAST_S, Detector, DetectorResult, Request
 from reporter.objects import TERMINATING, ConfigMap, Node, Pod, Service, Slice
 from reporter.probes import Answer, Probe
 from reporter.publisher import Publisher
 from reporter.reports import NodeReport
 from reporter.selection import Selection
-from reporter.speakers import Ask, Opinion
+from reporter.speakers import Ask, MemberList
 from reporter.status import Ending, Obstacle, ObstacleStatus, ReportStatus
 from reporter.throttle import NO_ANSWER, STALE, Throttle
 from reporter.view import ClusterView
@@ -131,7 +131,7 @@ class ReporterCore:
         self._order = rng.getrandbits(32)
         self._throttle = Throttle()
         self._publisher = Publisher(self.view)
-        self._verdicts = Verdicts(frozenset(), {}, frozenset())
+        self._detected = DetectorResult(frozenset(), {}, frozenset())
         self._reports: dict[str, NodeReport] = {}
         self._history: deque[NodeReport] = deque(maxlen=KEPT_REPORTS)
         self._removed: Counter[str] = Counter()
@@ -234,9 +234,9 @@ class ReporterCore:
         elif was_marked and new.ready and report is not None:
             report.mark_removed(uid, now, by_reporter=new.unmarked)
 
-    def receive_opinion(self, ask: Ask, opinion: Opinion, now: float) -> None:
+    def receive_member_list(self, ask: Ask, member_list: MemberList, now: float) -> None:
         """Process a speaker's response, which lists the nodes that it considers alive and dead."""
-        self.detector.receive_opinion(ask, opinion, now)
+        self.detector.receive_member_list(ask, member_list, now)
         self._wake(now)
 
     def ask_failed(self, ask: Ask, error: str, now: float) -> None:
@@ -251,23 +251,23 @@ class ReporterCore:
 
     # Callbacks for `Delivery`, which retries a write
 
-    def outlook(self, write: Write, now: float) -> Outlook:
+    def retry_decision(self, write: Write, now: float) -> RetryDecision:
         """Decide whether an unanswered write may be retried, which requires that it would still be planned now."""
         self.handle_timer(now)
         if write.kind == "configmap":
-            return self._publisher.outlook(write, now) if self._may_write(now) else Outlook.HELD
+            return self._publisher.retry_decision(write, now) if self._may_write(now) else RetryDecision.HELD
         if not planner.is_current(self.view, write):
-            return Outlook.REPLACED
-        if write.node in self._verdicts.dead if write.ready else write.node not in self._reports:
-            return Outlook.WITHDRAWN
+            return RetryDecision.REPLACED
+        if write.node in self._detected.dead if write.ready else write.node not in self._reports:
+            return RetryDecision.WITHDRAWN
         namespace, steps = write.namespace, self.view.steps
         if not (
             self._may_write(now) and self._throttle.is_open(now) and self._throttle.has_budget(namespace, now)
         ):
-            return Outlook.HELD
+            return RetryDecision.HELD
         wanted = any(each.includes(write) for each in self._wanted(namespace, now))
         self._throttle.planned(namespace, self.view.steps - steps, now)
-        return Outlook.WANTED if wanted else Outlook.HELD
+        return RetryDecision.WANTED if wanted else RetryDecision.HELD
 
     def write_repeated(self, write: Write, now: float) -> None:
         """Count a write's retry, and charge it to the same rate limits as a new write."""
@@ -326,13 +326,13 @@ class ReporterCore:
         if now < self._due:
             return
         if self._started:
-            before, self._verdicts = (
-                self._verdicts,
+            before, self._detected = (
+                self._detected,
                 self.detector.step({*self._reports, *self.view.marked}, now),
             )
-            if self._verdicts != before:
+            if self._detected != before:
                 self._planned.clear()
-        for node in sorted(self._verdicts.dead - self._reports.keys()):
+        for node in sorted(self._detected.dead - self._reports.keys()):
             self._begin(node, now)
         for report in list(self._reports.values()):
             self._follow(report, now)
@@ -362,10 +362,10 @@ class ReporterCore:
         self.handle_timer(now)
         if not self._may_write(now) or not self._throttle.is_open(now):
             return None
-        nodes = (*self._verdicts.dead, *self._verdicts.returned)
+        nodes = (*self._detected.dead, *self._detected.returned)
         namespaces = {name for node in nodes for name in self.view.pods_on(node)}
         due = (name for name in namespaces if now >= self._planned.get(name, now))
-        for namespace in self._throttle.in_turn(due, now):
+        for namespace in self._throttle.by_priority(due, now):
             steps, wanted = self.view.steps, self._wanted(namespace, now)
             write = next((each for each in wanted if self._throttle.allows(each, now)), None)
             self._throttle.planned(namespace, self.view.steps - steps, now)
@@ -422,7 +422,7 @@ class ReporterCore:
         )
         serving = [pod for pod in pods if (pod.ready or pod.mark) and self.view.memberships(pod)]
         reasons = Counter(
-            filter(None, map(Selection(self.view, node, self._verdicts.doubted).spared, serving))
+            filter(None, map(Selection(self.view, node, self._detected.suspected).spared, serving))
         )
         report = self._reports[node] = NodeReport(node, now, self.detector.speakers.boot(node) or "", reasons)
         for uid in self.view.marked.get(node, ()):
@@ -439,7 +439,7 @@ class ReporterCore:
             # In a partitioned two-node cluster, only the other node's replica can have marked this node's Pods.
             report.overrule(now)
         ending = None
-        if (boot := self._verdicts.returned.get(node)) is not None:
+        if (boot := self._detected.returned.get(node)) is not None:
             ending = Ending.RETURNED if boot == report.boot else Ending.REBOOTED
         elif node not in speakers or self.view.ready_since(node) is None:
             ending = Ending.CONFIRMED
@@ -457,7 +457,7 @@ class ReporterCore:
             self._news.append(Ended(node, ending))
 
     def _wanted(self, namespace: str, now: float) -> Iterator[Write]:
-        for node in sorted(self._verdicts.dead):
+        for node in sorted(self._detected.dead):
             report, node_since = self._reports[node], self.view.ready_since(node)
             pods = self._shuffled(node, namespace)
             if pods and report.overruled_at is None and node_since is not None:
@@ -465,11 +465,11 @@ class ReporterCore:
                 boot = self.detector.speakers.boot(node) or ""
                 boot_id, wall = self.view.nodes[node].boot_id, self._wall(now)
                 mark = partial(writes.mark, boot=boot, node_since=node_since, wall=wall, boot_id=boot_id)
-                selection = Selection(self.view, node, self._verdicts.doubted)
+                selection = Selection(self.view, node, self._detected.suspected)
                 two_nodes = len(self.detector.speakers) == 2
                 yield from planner.for_dead(self.view, pods, mark, selection, two_nodes=two_nodes)
-        for node, boot in self._verdicts.returned.items():
-            if (node, namespace) not in self._verdicts.too_new:
+        for node, boot in self._detected.returned.items():
+            if (node, namespace) not in self._detected.too_new:
                 yield from planner.for_returned(self.view, self._shuffled(node, namespace), boot)
 
     def _covered(self, node: str, pods: list[Pod]) -> list[Pod]:

@@ -30,7 +30,7 @@ With a higher value, slow writes keep the others waiting for longer.
 """
 
 
-class Outlook(Enum):
+class RetryDecision(Enum):
     """Whether an unanswered API write is still needed and may be retried."""
 
     WANTED = auto()
@@ -44,7 +44,7 @@ class Outlook(Enum):
 class Owner(Protocol):
     """The methods of `ReporterCore` that a `Delivery` calls while it retries a write."""
 
-    def outlook(self, write: Write, now: float) -> Outlook:
+    def retry_decision(self, write: Write, now: float) -> RetryDecision:
         """Decide whether the write may be retried now."""
 
     def write_repeated(self, write: Write, now: float) -> None:
@@ -119,13 +119,13 @@ class Delivery:
     def _may_repeat(self, now: float) -> bool:
         if self.over:
             return False
-        outlook = self._owner.outlook(self.write, now)
-        if outlook is Outlook.WANTED and self._repeats < MAX_REPEATS:
+        retry_decision = self._owner.retry_decision(self.write, now)
+        if retry_decision is RetryDecision.WANTED and self._repeats < MAX_REPEATS:
             return True
         self._repeat_at = now + FIRST_PAUSE_S
-        if outlook is Outlook.REPLACED:
+        if retry_decision is RetryDecision.REPLACED:
             self._end(HTTPStatus.CONFLICT, now)
-        elif outlook is Outlook.WITHDRAWN or not self._open:
+        elif retry_decision is RetryDecision.WITHDRAWN or not self._open:
             self.give_up(now)
         return False
 

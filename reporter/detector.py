@@ -19,7 +19,7 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple, TypeAlias
 
 from reporter.probes import NO_PORT, Answer, Probe, Probes
-from reporter.speakers import Ask, Opinion, Speakers
+from reporter.speakers import Ask, MemberList, Speakers
 from reporter.view import ClusterView
 
 FAST_S: Final = 0.1
@@ -64,17 +64,17 @@ class Reconnect:
 Request: TypeAlias = Probe | Ask | Reconnect
 
 
-class Verdicts(NamedTuple):
+class DetectorResult(NamedTuple):
     """The failure detector's current results: which nodes are dead, have returned, or are suspected.
 
-    `returned` maps each node that answers again to its boot ID. `doubted` are the nodes that some speaker declares
+    `returned` maps each node that answers again to its boot ID. `suspected` are the nodes that some speaker declares
     dead. `too_new` has each returned node and namespace in which a Pod was marked later than the evidence of the
     return.
     """
 
     dead: frozenset[str]
     returned: dict[str, str]
-    doubted: frozenset[str]
+    suspected: frozenset[str]
     too_new: frozenset[tuple[str, str]] = frozenset()
 
 
@@ -128,14 +128,14 @@ class Detector:
         """Whether any node is suspected."""
         return bool(self._suspects)
 
-    def receive_opinion(self, ask: Ask, opinion: Opinion, now: float) -> None:
+    def receive_member_list(self, ask: Ask, member_list: MemberList, now: float) -> None:
         """Process a speaker's member list, and probe sooner the nodes whose state has changed in it."""
-        before = self.speakers.receive_opinion(ask, opinion, now)
+        before = self.speakers.receive_member_list(ask, member_list, now)
         if before is None or ask.node not in self.speakers.followed:
             return
-        for node in opinion.alive - before.alive:
+        for node in member_list.alive - before.alive:
             self.probes.recheck(node)
-        for node in (opinion.alive ^ before.alive) & self._suspects.keys():
+        for node in (member_list.alive ^ before.alive) & self._suspects.keys():
             suspect = self._suspects[node]
             suspect.next_round = min(suspect.next_round, suspect.round_at + FAST_S)
 
@@ -164,19 +164,19 @@ class Detector:
         """When `step` has a request to send, apart from routine probes."""
         return min([self.speakers.next_poll(), *(each.next_round for each in self._suspects.values())])
 
-    def step(self, reported: Collection[str], now: float) -> Verdicts:
+    def step(self, reported: Collection[str], now: float) -> DetectorResult:
         """Queue due probes and requests, and evaluate the suspected nodes. `reported` nodes are checked for recovery."""
         if (addresses := self._view.speakers()) != self._addresses:
             self._addresses = addresses
             self.speakers.set_nodes(addresses)
             self.probes.set_nodes(addresses)
         self.requests += self.speakers.follow(now)
-        doubted = frozenset(self.speakers.accused())
+        suspected = frozenset(self.speakers.accused())
         down = {node for node in addresses if self._view.ready_since(node) is None}
         self._suspects = {
             node: self._suspects.get(node)
             or _Suspect(now, patience_s=min(PATIENT_S, 2 * self.probes.round_trip_s(node)))
-            for node in sorted({*doubted, *reported})
+            for node in sorted({*suspected, *reported})
             if node in addresses and node not in down
         }
         routine = self.probes.routine({*down, *self._suspects}, now)
@@ -199,7 +199,7 @@ class Detector:
         for node, suspect in self._suspects.items():
             if now >= suspect.next_round:
                 self._round(node, suspect, now, reported=node in reported)
-        return Verdicts(dead, returned, doubted, too_new)
+        return DetectorResult(dead, returned, suspected, too_new)
 
     def unreachable(self) -> tuple[list[str], list[str]]:
         """Return the Ready nodes that accept no probe, and the Ready nodes whose Pods accept none."""

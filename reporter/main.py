@@ -79,7 +79,7 @@ class Reporter:
         self._stop = anyio.Event()
         self._input = anyio.Event()
         self._turned = anyio.Event()
-        self._last_turn = time.monotonic()
+        self._last_iteration = time.monotonic()
 
     # HTTP endpoints, served by vipring/daemon/server.py
 
@@ -101,7 +101,7 @@ class Reporter:
 
     def healthy(self) -> str | None:
         """Return an error message if the main loop has stalled, and otherwise None."""
-        silent_s = time.monotonic() - self._last_turn
+        silent_s = time.monotonic() - self._last_iteration
         return f"the main loop has not run for {silent_s:.1f} s" if silent_s > STALLED_S else None
 
     async def status(self, _params: Mapping[str, str]) -> bytes:
@@ -160,8 +160,8 @@ class Reporter:
         try:
             async with network.speaker_client() as http, anyio.create_task_group() as asks:
                 while True:
-                    self._input, self._last_turn = anyio.Event(), time.monotonic()
-                    core.handle_timer(self._last_turn)
+                    self._input, self._last_iteration = anyio.Event(), time.monotonic()
+                    core.handle_timer(self._last_iteration)
                     for output in core.take_outputs():
                         match output:
                             case Probe():
@@ -171,7 +171,7 @@ class Reporter:
                             case Reconnect():
                                 urgent.renew()
                             case _:
-                                news.tell(output, events)
+                                news.log_and_post(output, events)
                     self._turned.set()
                     self._turned = anyio.Event()
                     with anyio.move_on_after(core.next_deadline() - time.monotonic()):
@@ -190,7 +190,7 @@ class Reporter:
         if isinstance(found, str):
             self.core.ask_failed(ask, found, time.monotonic())
         else:
-            self.core.receive_opinion(ask, found, time.monotonic())
+            self.core.receive_member_list(ask, found, time.monotonic())
         self._input.set()
 
     # The API server

@@ -19,7 +19,7 @@ from announcer.relay.probettl import PROBE_TTL, TTL_OPTIONS
 from cluster.api.tls import client_context
 from reporter.detector import FAST_S
 from reporter.probes import Answer, Probe
-from reporter.speakers import ASK_TIMEOUT_S, POLL_TIMEOUT_S, Ask, Opinion
+from reporter.speakers import ASK_TIMEOUT_S, POLL_TIMEOUT_S, Ask, MemberList
 
 PROBE_TIMEOUT_S: Final = 0.9
 """The timeout of a TCP probe. It is below the kernel's first SYN retransmission, so each probe is one packet."""
@@ -30,7 +30,7 @@ NODES_SHARE: Final = 5 / 6
 
 Declaring a node dead needs replies from most nodes at once.
 """
-MAX_OPINION_BYTES: Final = 2**20
+MAX_MEMBER_LIST_BYTES: Final = 2**20
 _RESET_ON_CLOSE: Final = struct.pack("ii", 1, 0)
 _RECEIVE_ERRORS: Final = {socket.AF_INET: (socket.IPPROTO_IP, 11), socket.AF_INET6: (socket.IPPROTO_IPV6, 25)}
 """IP_RECVERR and IPV6_RECVERR, which Python lacks. With them, an ICMP refusal is kept in the socket's error queue."""
@@ -129,7 +129,7 @@ def speaker_client() -> httpx2.AsyncClient:
     return httpx2.AsyncClient(limits=limits, timeout=None, trust_env=False, verify=client_context())
 
 
-async def fetch(client: httpx2.AsyncClient, ask: Ask, port: int) -> Opinion | str:
+async def fetch(client: httpx2.AsyncClient, ask: Ask, port: int) -> MemberList | str:
     """GET a speaker's /members, and return the decoded response or an error message."""
     host = f"[{ask.address}]" if ":" in ask.address else ask.address
     params, body = {"after": ask.after} if ask.after else {}, bytearray()
@@ -142,9 +142,9 @@ async def fetch(client: httpx2.AsyncClient, ask: Ask, port: int) -> Opinion | st
                     )
                 async for chunk in response.aiter_raw():
                     body += chunk
-                    if len(body) > MAX_OPINION_BYTES:
-                        return f"its answer is larger than {MAX_OPINION_BYTES} bytes"
-        return msgspec.json.decode(body, type=Opinion)
+                    if len(body) > MAX_MEMBER_LIST_BYTES:
+                        return f"its answer is larger than {MAX_MEMBER_LIST_BYTES} bytes"
+        return msgspec.json.decode(body, type=MemberList)
     except TimeoutError:
         return f"no answer from {host}:{port}"
     except (httpx2.HTTPError, httpx2.InvalidURL, OSError) as error:

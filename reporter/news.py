@@ -14,7 +14,7 @@ from reporter.status import ObstacleStatus
 log = structlog.get_logger()
 
 
-def tell(news: News, events: EventRecorder) -> None:
+def log_and_post(news: News, events: EventRecorder) -> None:
     """Log a notification. Also post an Event when a node is declared dead, or when its Pods are restored."""
     match news:
         case Reported(report=report):

@@ -61,7 +61,7 @@ def _of_votes(speakers: Speakers, nodes: list[str], unreachable: Collection[str]
     found: dict[Obstacle, list[str]] = {}
     for node in nodes:
         others = [each for each in voters if each.node != node]
-        credible = [each.opinion for each in others if node not in each.needs]
+        credible = [each.member_list for each in others if node not in each.needs]
         if len(credible) < needed:
             code = Obstacle.NO_SPEAKERS if len(credible) == len(others) else Obstacle.NO_QUORUM
             found.setdefault(code, []).append(node)

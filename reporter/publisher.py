@@ -15,7 +15,7 @@ from cluster.api.backoff import MAX_RETRY_AFTER_S
 from cluster.markedpods import NAME
 from reporter import addresses, writes
 from reporter.addresses import Entry
-from reporter.delivery import Outlook
+from reporter.delivery import RetryDecision
 from reporter.objects import ConfigMap, Node, Pod
 from reporter.throttle import STALE
 from reporter.view import ClusterView
@@ -127,7 +127,7 @@ class Publisher:
         self._under_way = self._wanted, dict(self._entries)
         return writes.publish(stored, self._wanted)
 
-    def outlook(self, write: Write, now: float) -> Outlook:
+    def retry_decision(self, write: Write, now: float) -> RetryDecision:
         """Decide whether an unanswered ConfigMap write may be retried.
 
         It is withdrawn if it has an address that must no longer be published. Additional addresses do not withdraw it,
@@ -135,15 +135,15 @@ class Publisher:
         every write by changing its own marked Pods.
         """
         if self._stored is None or self._stored.metadata.resource_version != write.version:
-            return Outlook.REPLACED
+            return RetryDecision.REPLACED
         self._plan()
         _, written = self._under_way or ({}, {})
         if not all(_targets(each) <= _targets(self._entries.get(node, ())) for node, each in written.items()):
             if self._withdrawn is not None:
-                return Outlook.HELD
+                return RetryDecision.HELD
             self._withdrawn = write
-            return Outlook.WITHDRAWN
-        return Outlook.HELD if self.policy_fault or now < self._not_before else Outlook.WANTED
+            return RetryDecision.WITHDRAWN
+        return RetryDecision.HELD if self.policy_fault or now < self._not_before else RetryDecision.WANTED
 
     def pause(self, retry_after_s: float, now: float) -> None:
         """Delay the next ConfigMap write after a 429 from the API server."""

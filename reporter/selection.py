@@ -12,13 +12,13 @@ from reporter.view import ClusterView
 class Selection:
     """Decides which Pods of a dead `node` can be marked as not ready without leaving a Service empty.
 
-    Endpoints on the suspected nodes in `doubted` do not count. Results are cached, so an instance is valid only until
+    Endpoints on the suspected nodes in `suspected` do not count. Results are cached, so an instance is valid only until
     `view` changes.
     """
 
-    def __init__(self, view: ClusterView, node: str, doubted: Collection[str]) -> None:
+    def __init__(self, view: ClusterView, node: str, suspected: Collection[str]) -> None:
         self._view = view
-        self._lost = {node, *doubted}
+        self._lost = {node, *suspected}
         self._served: dict[tuple[str, str], bool] = {}
 
     def spared(self, pod: Pod) -> Spared | None:

@@ -33,7 +33,7 @@ With a higher value, one dead connection delays failure detection for longer.
 """
 
 
-class Opinion(msgspec.Struct, frozen=True):
+class MemberList(msgspec.Struct, frozen=True):
     """A speaker's response to `GET /members`: the nodes that it considers alive and dead (speaker/liveness.py)."""
 
     node: str
@@ -58,7 +58,7 @@ class Voter(NamedTuple):
     """A polled speaker that responds. If any node in `needs` died, this speaker would not see a majority alive."""
 
     node: str
-    opinion: Opinion
+    member_list: MemberList
     needs: frozenset[str]
 
 
@@ -66,7 +66,7 @@ class Voter(NamedTuple):
 class _Speaker:
     address: str
     rank: int
-    opinion: Opinion | None = None
+    member_list: MemberList | None = None
     """The speaker's latest member list, or None if there is no current one, as after a failed request."""
     as_of: float = -math.inf
     """When the last request was sent that got an answer."""
@@ -118,7 +118,7 @@ class Speakers:
 
         def preference(name: str) -> tuple[bool, float, bool, int]:
             speaker = self._speakers[name]
-            cut_off = speaker.opinion is not None and not speaker.credible
+            cut_off = speaker.member_list is not None and not speaker.credible
             return name in accused, speaker.failed_at, cut_off, speaker.rank
 
         before, self.followed = self.followed, sorted(self._speakers, key=preference)[:FOLLOWED]
@@ -127,11 +127,16 @@ class Speakers:
             speaker = self._speakers[name]
             if name not in before:
                 # Discard a newly polled speaker's last response, which may be a minute old.
-                speaker.opinion, speaker.credible = None, False
+                speaker.member_list, speaker.credible = None, False
             if now >= speaker.poll_at:
                 speaker.poll_at = math.inf
                 asks.append(
-                    Ask(name, speaker.address, now, speaker.opinion.revision if speaker.opinion else "")
+                    Ask(
+                        name,
+                        speaker.address,
+                        now,
+                        speaker.member_list.revision if speaker.member_list else "",
+                    )
                 )
         return asks
 
@@ -148,28 +153,28 @@ class Speakers:
                 asks.append(Ask(name, speaker.address, now))
         return asks
 
-    def receive_opinion(self, ask: Ask, opinion: Opinion, now: float) -> Opinion | None:
-        """Store a speaker's member list, and return its previous one. Returns `opinion` itself if that is ignored."""
-        if opinion.node != ask.node:
-            self.failed(ask, f"the speaker of {opinion.node[:253]!r} answers there", now)
-            return opinion
+    def receive_member_list(self, ask: Ask, member_list: MemberList, now: float) -> MemberList | None:
+        """Store a speaker's member list, and return its previous one. Returns `member_list` itself if that is ignored."""
+        if member_list.node != ask.node:
+            self.failed(ask, f"the speaker of {member_list.node[:253]!r} answers there", now)
+            return member_list
         if (speaker := self._speakers.get(ask.node)) is None:
-            return opinion
+            return member_list
         if ask.after is None:
             speaker.ask_at = now
         else:
             speaker.poll_at = ask.sent_at + GAP_S
         if ask.sent_at < speaker.as_of:
             # Ignore a response that arrives out of order. If its data was newer, the next long poll returns at once.
-            return opinion
-        if opinion.alive == self._last_alive:
+            return member_list
+        if member_list.alive == self._last_alive:
             # Share equal sets of live nodes. With a copy for each speaker, memory would grow quadratically with the
             # nodes.
-            opinion = msgspec.structs.replace(opinion, alive=self._last_alive)
-        self._last_alive = opinion.alive
-        before, speaker.opinion, speaker.boot = speaker.opinion, opinion, opinion.boot
+            member_list = msgspec.structs.replace(member_list, alive=self._last_alive)
+        self._last_alive = member_list.alive
+        before, speaker.member_list, speaker.boot = speaker.member_list, member_list, member_list.boot
         speaker.as_of, speaker.failed_at, speaker.error = ask.sent_at, -math.inf, ""
-        speaker.resets = opinion.resets
+        speaker.resets = member_list.resets
         self._judge([speaker])
         self.any_answered = True
         return before
@@ -181,14 +186,14 @@ class Speakers:
         if ask.after is not None:
             speaker.poll_at = now + RETRY_S
         if ask.sent_at >= speaker.as_of:
-            speaker.opinion, speaker.credible, speaker.failed_at, speaker.error = None, False, now, error
+            speaker.member_list, speaker.credible, speaker.failed_at, speaker.error = None, False, now, error
 
     def accused(self) -> set[str]:
         """Return the nodes that are declared dead by at least one polled speaker whose vote counts."""
         return {
             dead
-            for name, opinion in self._opinions(-math.inf).items()
-            for dead in opinion.dead
+            for name, member_list in self._opinions(-math.inf).items()
+            for dead in member_list.dead
             if dead in self._speakers and dead != name
         }
 
@@ -214,7 +219,7 @@ class Speakers:
         """Return the last error of each polled speaker that has no current response, by node."""
         followed = {name: self._speakers[name] for name in self.followed}
         return {
-            name: each.error or "no answer yet" for name, each in followed.items() if each.opinion is None
+            name: each.error or "no answer yet" for name, each in followed.items() if each.member_list is None
         }
 
     def count_credible(self) -> int:
@@ -228,32 +233,32 @@ class Speakers:
         """
         found = []
         for name in self.followed:
-            if (opinion := self._speakers[name].opinion) is not None:
-                left = (opinion.alive & self._speakers.keys()).difference(unreachable)
+            if (member_list := self._speakers[name].member_list) is not None:
+                left = (member_list.alive & self._speakers.keys()).difference(unreachable)
                 spare = len(left) - (len(self) // 2 + 1)
                 # In a two-node cluster, the survivor needs only its gateway. It probes that only after a failure, so
                 # assume success.
                 needs = self._speakers.keys() if spare < 0 else left if spare == 0 else ()
-                found.append(Voter(name, opinion, frozenset(needs if len(self) != 2 else ())))
+                found.append(Voter(name, member_list, frozenset(needs if len(self) != 2 else ())))
         return found
 
     def any_resets(self) -> bool:
         """Whether some speaker is set to reset connections, and so reads the ConfigMap of marked Pods."""
         return any(each.resets for each in self._speakers.values())
 
-    def _opinions(self, since: float) -> dict[str, Opinion]:
+    def _opinions(self, since: float) -> dict[str, MemberList]:
         followed = ((name, self._speakers[name]) for name in self.followed)
         return {
-            name: each.opinion
+            name: each.member_list
             for name, each in followed
-            if each.opinion is not None and each.credible and each.as_of >= since
+            if each.member_list is not None and each.credible and each.as_of >= since
         }
 
     def _judge(self, speakers: Collection[_Speaker]) -> None:
-        distinct = {each.opinion.alive for each in speakers if each.opinion is not None}
+        distinct = {each.member_list.alive for each in speakers if each.member_list is not None}
         majorities = {alive for alive in distinct if 2 * len(alive & self._speakers.keys()) > len(self)}
         for speaker in speakers:
-            opinion = speaker.opinion
-            speaker.credible = opinion is not None and (
-                opinion.alive in majorities or (len(self) == 2 and opinion.gateway)
+            member_list = speaker.member_list
+            speaker.credible = member_list is not None and (
+                member_list.alive in majorities or (len(self) == 2 and member_list.gateway)
             )

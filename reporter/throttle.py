@@ -78,7 +78,7 @@ class Throttle:
         """Whether any write may be sent."""
         return not self.is_paused(now) and self._spent_until - now < BURST / WRITES_PER_S
 
-    def in_turn(self, namespaces: Iterable[str], now: float) -> list[str]:
+    def by_priority(self, namespaces: Iterable[str], now: float) -> list[str]:
         """Return the namespaces whose limits allow another write, the least served first."""
         loads = (
             (self._under_way[name], self._written_until.get(name, now), name)
@@ -101,7 +101,7 @@ class Throttle:
         )
 
     def allows(self, write: Write, now: float) -> bool:
-        """Whether a write is neither a duplicate nor in backoff. The caller checks `is_open` and `in_turn` first."""
+        """Whether a write is neither a duplicate nor in backoff. The caller checks `is_open` and `by_priority` first."""
         repeat = self._repeats.get(write.node, {}).get((write.path, write.pods, write.ready))
         return self._used.get(write.path) != write.version and (repeat is None or now >= repeat.not_before)
 

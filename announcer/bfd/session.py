@@ -96,7 +96,7 @@ class Session:
         self._sent_at = now
         self._jitter = 0.0
         """The share of the interval after which the next packet goes out; the first one goes at once."""
-        self._agreed = self._told
+        self._agreed = self._advertised
         """The intervals that the peer has confirmed."""
         self._polled: _Timing | None = None
         """The intervals that the running poll sequence asks the peer to confirm. None if no sequence is running."""
@@ -112,7 +112,7 @@ class Session:
         """Change the settings. If the session is up, a poll sequence negotiates the new intervals with the peer."""
         self.config = config
         if self.state is not State.UP:
-            self._agreed = self._told
+            self._agreed = self._advertised
 
     def resume(self, discriminator: int) -> None:
         """Resume a session that the peer still has up with this discriminator. Its next packet brings this side up."""
@@ -146,21 +146,21 @@ class Session:
             case _, State.ADMIN_DOWN:
                 if self.state is not State.DOWN:
                     self._enter(State.DOWN, SIGNALED_DOWN)
-                self._tell(
+                self._report_path(
                     Path.ADMIN_DOWN, f"the peer has ended the session: {diagnostic_words(packet.diagnostic)}"
                 )
             case State.DOWN, State.DOWN:
                 self._enter(State.INIT, self._diagnostic)
             case (State.DOWN, State.INIT) | (State.INIT, State.INIT | State.UP):
                 self._enter(State.UP, 0)
-                self._tell(Path.UP)
+                self._report_path(Path.UP)
             case State.UP, State.DOWN:
                 self._enter(State.DOWN, SIGNALED_DOWN)
-                self._tell(Path.DOWN, f"the peer said: {diagnostic_words(packet.diagnostic)}")
+                self._report_path(Path.DOWN, f"the peer said: {diagnostic_words(packet.diagnostic)}")
             case _:
                 pass
         if self.path is Path.ADMIN_DOWN and packet.state is not State.ADMIN_DOWN:
-            self._tell(Path.WAITING)
+            self._report_path(Path.WAITING)
 
     # Timers
 
@@ -175,7 +175,7 @@ class Session:
             silent_s = now - self._heard_at
             self._remote = _SILENT
             if self.state is State.UP:
-                self._tell(Path.DOWN, f"no packet from the peer for {silent_s:.2f} s")
+                self._report_path(Path.DOWN, f"no packet from the peer for {silent_s:.2f} s")
             if self.state is not State.DOWN:
                 self._enter(State.DOWN, EXPIRED)
                 if self._interval_us() is not None:
@@ -192,13 +192,13 @@ class Session:
     def detection_time_s(self) -> float:
         """The seconds without a packet after which the peer is considered down (RFC 5880 section 6.8.4)."""
         # A shorter receive interval takes effect only after the peer has confirmed it.
-        required_us = max(self._told.rx_us, self._agreed.rx_us)
+        required_us = max(self._advertised.rx_us, self._agreed.rx_us)
         return self._remote.multiplier * max(required_us, self._remote.desired_tx_us) / 1e6
 
     # Private methods
 
     @property
-    def _told(self) -> _Timing:
+    def _advertised(self) -> _Timing:
         tx_us = self.config.transmit_interval_ms * 1000
         return _Timing(
             tx_us if self.state is State.UP else max(tx_us, SLOW_US), self.config.receive_interval_ms * 1000
@@ -218,18 +218,20 @@ class Session:
         waits = self.config.passive_mode and remote is _SILENT
         # A peer in demand mode gets periodic packets only while a change of the intervals is unconfirmed.
         both_up = self.state is State.UP and remote.state is State.UP
-        unwanted = not remote.required_rx_us or (remote.demand and both_up and self._agreed == self._told)
+        unwanted = not remote.required_rx_us or (
+            remote.demand and both_up and self._agreed == self._advertised
+        )
         if waits or unwanted or self.state is State.ADMIN_DOWN:
             return None
         # A longer transmit interval takes effect only after the peer has confirmed it.
-        return max(min(self._told.tx_us, self._agreed.tx_us), remote.required_rx_us)
+        return max(min(self._advertised.tx_us, self._agreed.tx_us), remote.required_rx_us)
 
     def _transmit(self, now: float) -> None:
         """Send a control packet and schedule the next one. Start a poll sequence if the intervals have changed."""
         if self._pausing:
             self._pausing = False
-        elif self.state is State.UP and self._polled is None and self._agreed != self._told:
-            self._polled = self._told
+        elif self.state is State.UP and self._polled is None and self._agreed != self._advertised:
+            self._polled = self._advertised
         poll = self._polled is not None
         final = not poll and self.state is State.UP and _reads_final_as_independent(self._remote)
         self._outputs.append(Send(self._packet()._replace(poll=poll, final=final)))
@@ -237,23 +239,23 @@ class Session:
         self._jitter = self._rng.uniform(0.75, 0.9 if self.config.detect_multiplier == 1 else 1.0)
 
     def _packet(self) -> Packet:
-        told = self._told
+        advertised = self._advertised
         return Packet(
             self.state,
             mine=self.discriminator,
             yours=self._remote.mine,
             multiplier=self.config.detect_multiplier,
-            desired_tx_us=told.tx_us,
-            required_rx_us=told.rx_us,
+            desired_tx_us=advertised.tx_us,
+            required_rx_us=advertised.rx_us,
             diagnostic=self._diagnostic,
         )
 
     def _enter(self, state: State, diagnostic: int) -> None:
         self.state, self._diagnostic = state, diagnostic
         if state is not State.UP:
-            self._agreed, self._polled, self._pausing = self._told, None, False
+            self._agreed, self._polled, self._pausing = self._advertised, None, False
 
-    def _tell(self, path: Path, reason: str = "") -> None:
+    def _report_path(self, path: Path, reason: str = "") -> None:
         if path is not self.path:
             self.path = path
             self._outputs.append(Changed(path, reason))

@@ -37,7 +37,7 @@ SOURCE_PORTS: Final = range(49152, 65536)
 """The source ports that BFD control packets must use (RFC 5881 section 4)."""
 _PORT_TRIES: Final = 20
 _DATAGRAM_BYTES: Final = 256
-_DATAGRAMS_A_TURN: Final = 1_000
+_DATAGRAMS_PER_ITERATION: Final = 1_000
 """The most datagrams that are read from one socket in one loop iteration.
 
 It exceeds a default socket buffer, so a backlog is read completely, but a flood cannot block sending.
@@ -81,20 +81,20 @@ class _Shell:
     def run(self) -> None:
         """Run until the speaker has closed its end, then send AdminDown to the peers."""
         while self._connected:
-            self._turn()
+            self._run_iteration()
         end = monotonic() + LINGER_S
         while self._table.ports() and monotonic() < end:
-            self._turn(until=end)
+            self._run_iteration(until=end)
         self._table.want({}, monotonic())
         self._perform()
 
-    def _turn(self, until: float | None = None) -> None:
+    def _run_iteration(self, until: float | None = None) -> None:
         deadline = min((at for at in (self._table.next_deadline(), until) if at is not None), default=None)
         ready = self._poll.poll(None if deadline is None else max(0.0, deadline - monotonic()) * 1000)
         # Whatever arrived before this moment is read before a timer is handled, however late this process runs.
         now = monotonic()
         for (_, port, vrf), receiver in self._receivers.items():
-            for _ in range(_DATAGRAMS_A_TURN):
+            for _ in range(_DATAGRAMS_PER_ITERATION):
                 datagram = _receive(receiver, vrf, multihop=port == MULTIHOP_PORT)
                 if datagram is None:
                     break

@@ -87,7 +87,7 @@ class _Entry:
         self.waited_s = 0.0
         self.troubled = False
         """Whether there was a problem since the last periodic report."""
-        self.report = self.told = SessionReport(key)
+        self.report = self.last_reported = SessionReport(key)
         self.problems: set[str] = set()
 
 
@@ -279,6 +279,6 @@ class Table:
             self._report(entry)
 
     def _report(self, entry: _Entry) -> None:
-        if entry.report != entry.told:
-            entry.told = entry.report
+        if entry.report != entry.last_reported:
+            entry.last_reported = entry.report
             self._outputs.append(entry.report)

@@ -80,7 +80,7 @@ class Outgoing:
 
     def __init__(self) -> None:
         self._wanted: dict[Prefix, Route] = {}
-        self._told: dict[Prefix, Path] = {}
+        self._advertised: dict[Prefix, Path] = {}
         self._due: dict[Prefix, None] = {}
         """The prefixes that may need an UPDATE, as an ordered set."""
         self._terms: Terms | None = None
@@ -88,7 +88,7 @@ class Outgoing:
         self._asked: set[Prefix] = set()
         """The advertised prefixes that must be sent again because of a ROUTE-REFRESH."""
         self._news: dict[Prefix, bool] = {}
-        self._untold: set[Prefix] = set()
+        self._not_advertised: set[Prefix] = set()
 
     @property
     def wanted(self) -> Mapping[Prefix, Route]:
@@ -98,7 +98,7 @@ class Outgoing:
     @property
     def told(self) -> Mapping[Prefix, Path]:
         """The routes that are advertised to the peer in the current session."""
-        return self._told
+        return self._advertised
 
     @property
     def untold(self) -> AbstractSet[Prefix]:
@@ -107,7 +107,7 @@ class Outgoing:
         The peer lacks their address family, this node has no next hop for them, or their communities exceed one
         UPDATE.
         """
-        return self._untold
+        return self._not_advertised
 
     def take_news(self) -> dict[Prefix, bool]:
         """Return the prefixes that were newly advertised (True) or withdrawn (False) since the last call."""
@@ -133,8 +133,8 @@ class Outgoing:
     def begin(self, terms: Terms | None) -> None:
         """Forget what was advertised, because a session has begun with `terms`, or has ended if `terms` is None."""
         self._terms = terms
-        self._told = {}
-        self._untold = set()
+        self._advertised = {}
+        self._not_advertised = set()
         self._greeted = set()
         self._asked.clear()
         self._due = dict.fromkeys(self._wanted)
@@ -148,7 +148,7 @@ class Outgoing:
 
     def again(self, family: Family) -> None:
         """Queue all advertised routes of a family again, in response to a ROUTE-REFRESH (RFC 2918)."""
-        asked = [prefix for prefix in self._told if family_of(prefix) is family]
+        asked = [prefix for prefix in self._advertised if family_of(prefix) is family]
         self._asked.update(asked)
         self._due |= dict.fromkeys(asked)
         self._greeted.discard(family)
@@ -184,19 +184,19 @@ class Outgoing:
                     paths[route, family] = _path(route, family, terms)
                 path = paths[route, family]
             if path is not None:
-                self._untold.discard(prefix)
-                before = self._told.get(prefix)
+                self._not_advertised.discard(prefix)
+                before = self._advertised.get(prefix)
                 if before != path or prefix in self._asked:
                     if before is None:
                         self._news[prefix] = True
-                    self._told[prefix] = path
+                    self._advertised[prefix] = path
                     fresh.setdefault((family, path), []).append(prefix)
                 continue
             if route is not None:
-                self._untold.add(prefix)
+                self._not_advertised.add(prefix)
             else:
-                self._untold.discard(prefix)
-            if self._told.pop(prefix, None) is not None:
+                self._not_advertised.discard(prefix)
+            if self._advertised.pop(prefix, None) is not None:
                 self._news[prefix] = False
                 gone.append(prefix)
         return gone, fresh

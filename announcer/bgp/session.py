@@ -156,7 +156,7 @@ class Session:
         """The peer's OPEN message in the current session, or None until it is accepted."""
         self.last_error = ""
         """Why the last session or attempt ended."""
-        self._verdict = ""
+        self._notified_reason = ""
         """The reason of the NOTIFICATION, sent or received, that ended the last session.
 
         It is kept because routers often close the following connections without giving a reason.
@@ -166,7 +166,7 @@ class Session:
         self.sent: Final[Counter[Kind]] = Counter()
         self.received: Final[Counter[Kind]] = Counter()
         """The number of messages sent and received since this object was created, by message type."""
-        self._verdict_ending = Ending.OTHER
+        self._notified_ending = Ending.OTHER
         self._framer = Framer()
         self._outputs: list[Output] = []
         self._own: Mapping[Family, Address] = {}
@@ -204,7 +204,7 @@ class Session:
 
         If `why` is None, no NOTIFICATION is sent, so a peer that agreed to graceful restart keeps the routes.
         """
-        self._end("", now, tell=why)
+        self._end("", now, notify=why)
         self._attempt_at = None
 
     def set_timers(self, *, keepalive_s: float | None, longest_pause_s: float) -> None:
@@ -219,7 +219,7 @@ class Session:
     def path_down(self, now: float) -> None:
         """End the session, because BFD reports the peer as unreachable."""
         if self.state in _CONNECTED:
-            self._end("BFD session down", now, tell=cease(Cease.BFD_DOWN), ending=Ending.BFD_DOWN)
+            self._end("BFD session down", now, notify=cease(Cease.BFD_DOWN), ending=Ending.BFD_DOWN)
 
     # Changes of the node's addresses
 
@@ -276,18 +276,18 @@ class Session:
     def refused(self, reason: str, now: float) -> None:
         """Record that the connection attempt failed for `reason`, and schedule a retry."""
         if self.state is State.CONNECT:
-            self._verdict = ""
+            self._notified_reason = ""
             self._fail(reason, now, State.ACTIVE)
 
     def closed(self, reason: str, now: float) -> None:
         """End the session and schedule a retry, because the peer closed the TCP connection or it broke."""
         ending = Ending.OTHER
         if self.state is State.OPEN_SENT:
-            ending = self._verdict_ending if self._verdict else Ending.REFUSED
-            stranger = "the peer closed the connection at once: it may not expect this node"
-            reason = self._verdict or self._lasting(stranger)
+            ending = self._notified_ending if self._notified_reason else Ending.REFUSED
+            closed_at_once = "the peer closed the connection at once: it may not expect this node"
+            reason = self._notified_reason or self._lasting(closed_at_once)
         if self.state in _CONNECTED:
-            self._end(reason, now, tell=None, ending=ending)
+            self._end(reason, now, notify=None, ending=ending)
 
     def receive(self, data: bytes, now: float) -> None:
         """Process bytes received from the peer. Malformed input never raises."""
@@ -299,7 +299,7 @@ class Session:
                 if self._take(kind, body, now):
                     return
         except PeerError as error:
-            self._end(f"the peer sent {error}", now, tell=error.notification)
+            self._end(f"the peer sent {error}", now, notify=error.notification)
 
     # Timers
 
@@ -318,9 +318,9 @@ class Session:
             self._renumber(now)
         if _due(self._update_at, now):
             self._update_at = None
-            self._tell_routes(now)
+            self._advertise_routes(now)
         if _due(self._keepalive_at, now):
-            self._tell([KEEPALIVE], now)
+            self._send_messages([KEEPALIVE], now)
 
     def take_outputs(self) -> list[Output]:
         """Return and clear the pending outputs, which the caller must execute in order."""
@@ -347,7 +347,7 @@ class Session:
             return
         waited = "OPEN" if self.state is State.OPEN_SENT else "message"
         seconds = OPEN_WAIT_S if self.state is State.OPEN_SENT else self._hold_s
-        self._end(f"no {waited} from the peer for {seconds:.0f} s", now, tell=Notification(Code.HOLD_TIMER))
+        self._end(f"no {waited} from the peer for {seconds:.0f} s", now, notify=Notification(Code.HOLD_TIMER))
 
     def _renumber(self, now: float) -> None:
         """End the session because the node has lost its source address or router ID. The next one uses current ones."""
@@ -361,22 +361,22 @@ class Session:
         self._end(
             f"this node no longer has the address {missing.address}, the session's {use}",
             now,
-            tell=None if keeps else cease(Cease.CONFIGURATION_CHANGED),
+            notify=None if keeps else cease(Cease.CONFIGURATION_CHANGED),
         )
-        self._verdict = ""
+        self._notified_reason = ""
 
     def _take(self, kind: Kind, body: bytes, now: float) -> bool:
         """Process one message. Returns True if it ended the session, so that later buffered messages must be ignored."""
         if kind is Kind.NOTIFICATION:
-            said = Notification(body[0], body[1], body[2:])
-            reason, ending = f"the peer said: {said}", _ending_of(said)
-            if (said.code, said.subcode) == (Code.CEASE, Cease.COLLISION):
+            notification = Notification(body[0], body[1], body[2:])
+            reason, ending = f"the peer said: {notification}", _ending_of(notification)
+            if (notification.code, notification.subcode) == (Code.CEASE, Cease.COLLISION):
                 reason = self._lasting(reason)
-            elif (said.code, said.subcode) == _UNSUPPORTED_CAPABILITY and self._offer_next():
-                self._verdict, self._verdict_ending, reason = reason, ending, ""
+            elif (notification.code, notification.subcode) == _UNSUPPORTED_CAPABILITY and self._offer_next():
+                self._notified_reason, self._notified_ending, reason = reason, ending, ""
             else:
-                self._verdict, self._verdict_ending = reason, ending
-            self._end(reason, now, tell=None, ending=ending)
+                self._notified_reason, self._notified_ending = reason, ending
+            self._end(reason, now, notify=None, ending=ending)
             return True
         if self.state is State.OPEN_SENT and kind is Kind.OPEN:
             self._opened(decode_open(body), now)
@@ -416,12 +416,12 @@ class Session:
         if not usable & offered or (usable - offered and not self._offered_again):
             self._offers.sort(key=lambda each: each != usable)
             self._offered_again = True
-            self._end("", now, tell=cease(Cease.CONFIGURATION_CHANGED))
+            self._end("", now, notify=cease(Cease.CONFIGURATION_CHANGED))
             return
         self.peer = peer
         self._hold_s = min(config.hold_time_s, peer.hold_time_s)
         self._renew(now)
-        self._tell([KEEPALIVE], now)
+        self._send_messages([KEEPALIVE], now)
         self._enter(State.OPEN_CONFIRM)
 
     def _established(self, now: float) -> None:
@@ -430,7 +430,7 @@ class Session:
         self._established_at = now
         self._restarted = False
         self._refusals, self._offered_again = 0, False
-        self._verdict = ""
+        self._notified_reason = ""
         self._renew(now)
         terms = Terms(
             local_as=None if config.internal else config.my_as,
@@ -442,7 +442,7 @@ class Session:
         )
         self.outgoing.begin(terms)
         self._enter(State.ESTABLISHED)
-        self._tell_routes(now)
+        self._advertise_routes(now)
 
     def _heard(self, kind: Kind, body: bytes, now: float) -> None:
         self._renew(now)
@@ -458,15 +458,15 @@ class Session:
                 self.outgoing.again(family)
                 self.routes_changed(now)
 
-    def _tell_routes(self, now: float) -> None:
-        self._tell(self.outgoing.messages(), now)
+    def _advertise_routes(self, now: float) -> None:
+        self._send_messages(self.outgoing.messages(), now)
         if news := self.outgoing.take_news():
             self._outputs.append(Told(news))
 
     def _renew(self, now: float) -> None:
         self._expires_at = now + self._hold_s if self._hold_s else None
 
-    def _tell(self, messages: Iterable[bytes], now: float) -> None:
+    def _send_messages(self, messages: Iterable[bytes], now: float) -> None:
         """Send messages; any of them is a sign of life, so the next KEEPALIVE is due a whole interval later."""
         if self._send(messages):
             third = self._hold_s / 3
@@ -489,13 +489,13 @@ class Session:
         return reason if self._failures >= BUSY_ATTEMPTS or self.state is State.ESTABLISHED else ""
 
     def _end(
-        self, reason: str, now: float, *, tell: Notification | None, ending: Ending = Ending.OTHER
+        self, reason: str, now: float, *, notify: Notification | None, ending: Ending = Ending.OTHER
     ) -> None:
-        """Send the NOTIFICATION `tell` if given, close the connection, and schedule a reconnect."""
-        if tell is not None:
-            self._verdict, self._verdict_ending = reason, ending
-        if self.state in _CONNECTED and tell is not None:
-            self._send([encode_notification(tell)])
+        """Send the NOTIFICATION `notify` if given, close the connection, and schedule a reconnect."""
+        if notify is not None:
+            self._notified_reason, self._notified_ending = reason, ending
+        if self.state in _CONNECTED and notify is not None:
+            self._send([encode_notification(notify)])
         if self.state not in (State.IDLE, State.ACTIVE):
             self._outputs.append(Close())
         if self.state is State.ESTABLISHED:
@@ -522,10 +522,10 @@ class Session:
         self.state = state
 
 
-def _ending_of(said: Notification) -> Ending:
-    if said.code != Code.CEASE:
+def _ending_of(notification: Notification) -> Ending:
+    if notification.code != Code.CEASE:
         return Ending.OTHER
-    return Ending.BFD_DOWN if said.subcode == Cease.BFD_DOWN else Ending.REFUSED
+    return Ending.BFD_DOWN if notification.subcode == Cease.BFD_DOWN else Ending.REFUSED
 
 
 def _offers(wanted: frozenset[Family]) -> list[frozenset[Family]]:

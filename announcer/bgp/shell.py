@@ -24,7 +24,7 @@ from announcer.bgp.wire.notification import Cease, Notification, cease
 from announcer.bgp.wire.prefixes import Address, Prefix
 from announcer.host import watch
 
-LAST_WORDS_S: Final = 5.0
+CLOSE_TIMEOUT_S: Final = 5.0
 """How long a closing connection has to send what is left, such as a NOTIFICATION, and to see the peer close its side.
 With a lower value, a slow router may not learn why the session ended."""
 MAX_PASSWORD_BYTES: Final = 80
@@ -121,7 +121,7 @@ class Peering:
         self.perform()
 
     async def closed(self) -> None:
-        """Wait until the peer has closed its side of each connection that this node ended, at most LAST_WORDS_S."""
+        """Wait until the peer has closed its side of each connection that this node ended, at most CLOSE_TIMEOUT_S."""
         for link in list(self._closing):
             await link.ended.wait()
 
@@ -294,7 +294,7 @@ class _Link(asyncio.Protocol):
             self._transport.write_eof()
         except OSError:
             self._transport.abort()
-        asyncio.get_running_loop().call_later(LAST_WORDS_S, self._transport.abort)
+        asyncio.get_running_loop().call_later(CLOSE_TIMEOUT_S, self._transport.abort)
 
 
 def _lacks_zone(remote: Remote) -> bool:
@@ -370,8 +370,8 @@ def _md5_key(password: str, peer: Address) -> bytes:
 
 def _in_words(error: OSError, remote: Remote) -> str:
     """Turn a socket error into a readable reason why the connection failed."""
-    said = os.strerror(error.errno) if error.errno else str(error)
-    reason = said[:1].lower() + said[1:]
+    description = os.strerror(error.errno) if error.errno else str(error)
+    reason = description[:1].lower() + description[1:]
     if error.errno == errno.ENODEV and remote.device:
         return f"this node has no {'interface' if remote.interface else 'VRF'} {remote.device}"
     if error.errno == errno.EADDRNOTAVAIL and remote.source is not None:

@@ -88,7 +88,7 @@ def _request(address: bytes, fields: tuple[int, int, bytes, bytes]) -> bytes:
     return _MESSAGE.pack(ECHO_REQUEST[version], 0, checksum, *fields) + address
 
 
-def proof(probe: Probe, own: bytes, request: bytes) -> bytes:
+def relay_probe(probe: Probe, own: bytes, request: bytes) -> bytes:
     """Build the IP packet of a relay probe from this node's address `own`. `request` is the last of `requests()`.
 
     Such a packet stays routed to the neighbour when the rules rewrite its destination, so they need no `dup` for it.
@@ -96,7 +96,7 @@ def proof(probe: Probe, own: bytes, request: bytes) -> bytes:
     return _icmp_packet(own, probe.address, request[:2] + bytes(2) + request[4:])
 
 
-def path_proof(probe: Probe, own: bytes, identifier: int, token: bytes) -> bytes:
+def path_probe(probe: Probe, own: bytes, identifier: int, token: bytes) -> bytes:
     """Build the IP packet that tests relaying for a secondary network, from `probe.source` to this node (`own`).
 
     Send it with the neighbour as next hop, just after an ordinary relay probe.

@@ -60,7 +60,7 @@ class ProbeSocket:
         target = socket.inet_ntop(self._family, probe.address), 0
         if probe.kind is Kind.PATH:
             with contextlib.suppress(OSError):
-                packet = probes.path_proof(
+                packet = probes.path_probe(
                     probe, self._address_towards(target), self._identifier, self._token
                 )
                 self._packets.sendto(packet, target)
@@ -69,7 +69,9 @@ class ProbeSocket:
         if probe.kind is Kind.PROOF:
             _, request = sends.pop()
             with contextlib.suppress(OSError):
-                sends.append((self._packets, probes.proof(probe, self._address_towards(target), request)))
+                sends.append(
+                    (self._packets, probes.relay_probe(probe, self._address_towards(target), request))
+                )
             sends.insert(0, (self._packets, probes.firewall_test(probe.service or probe.address)))
         for sender, data in sends:
             # A packet that the rules drop or replace gives EPERM.

@@ -192,7 +192,7 @@ class EventQueue:
     ) -> None:
         self.dropped = 0
         self._most = most
-        self._told = 0
+        self._reported_drops = 0
         self._lost: dict[str, None] = {}
         self._source = source
         self._rng = rng
@@ -238,10 +238,10 @@ class EventQueue:
 
     def take_lost(self) -> Lost | None:
         """Return a summary of the Events dropped since the last call, or None if there were none."""
-        if self._told == self.dropped:
+        if self._reported_drops == self.dropped:
             return None
-        lost = Lost(self.dropped - self._told, tuple(self._lost))
-        self._told = self.dropped
+        lost = Lost(self.dropped - self._reported_drops, tuple(self._lost))
+        self._reported_drops = self.dropped
         self._lost.clear()
         return lost
 

@@ -25,14 +25,14 @@ import msgspec
 from cluster.api.compression import GzipDecoder
 from cluster.api.credentials import Access, in_cluster_access
 from cluster.api.kubeconfig import kubeconfig_access, kubeconfig_paths
-from cluster.api.pace import Pace
+from cluster.api.pace import RequestThrottle
 from cluster.api.transport import KEPT_IDLE, Transport, causes, refusal
 from cluster.api.wire import (
     MAX_OBJECT_BYTES,
     MAX_PAGES,
     Page,
     Read,
-    decode_in_turns,
+    decode_in_batches,
     decode_status,
     decoded,
     next_limit,
@@ -119,7 +119,7 @@ class ApiClient:
             self._through = f" (through the proxy {without_password(access.proxy)}, by {access.proxy_from})"
         self._access = access
         self._request_timeout_s = request_timeout_s
-        self._pace = Pace()
+        self._throttle = RequestThrottle()
         self._recovery: anyio.Event | None = None
         self._http = httpx2.AsyncClient(
             headers={"Accept": "application/json", "Accept-Encoding": "identity", "User-Agent": user_agent},
@@ -208,8 +208,8 @@ class ApiClient:
                 if limit <= 1:
                     raise
                 limit = max(1, limit // 8)
-        turns = decode_in_turns(data, read or msgspec.json.Decoder(item).decode, path)
-        while (page := next(turns)) is None:
+        steps = decode_in_batches(data, read or msgspec.json.Decoder(item).decode, path)
+        while (page := next(steps)) is None:
             await anyio.lowlevel.checkpoint()
         return page
 
@@ -298,7 +298,7 @@ class ApiClient:
         body: bytes | None,
         headers: Mapping[str, str],
     ) -> bytes:
-        await anyio.sleep(self._pace.turn(time.monotonic()))
+        await anyio.sleep(self._throttle.reserve(time.monotonic()))
         try:
             with anyio.fail_after(2 * self._request_timeout_s):
                 async with self._exchange(method, path, params, body, headers) as response:
@@ -314,7 +314,7 @@ class ApiClient:
 
         The response headers must arrive within the request timeout. The caller applies any timeout to the body.
         """
-        await anyio.sleep(self._pace.turn(time.monotonic()))
+        await anyio.sleep(self._throttle.reserve(time.monotonic()))
         stack = contextlib.AsyncExitStack()
         async with stack:
             try:
@@ -345,14 +345,14 @@ class ApiClient:
             sent_at = time.monotonic()
             async with self._send(method, path, params, body, headers, streaming) as response:
                 if response.is_success:
-                    self._pace.answered()
+                    self._throttle.answered()
                     yield response
                     return
                 refused = response.status_code == 401
                 if last_try or not refused or not await self._renew_token():
                     error = await _api_error(response)
                     if error.status == 429:
-                        self._pace.refused(sent_at, time.monotonic(), error.wait_s)
+                        self._throttle.refused(sent_at, time.monotonic(), error.wait_s)
                     raise error
 
     @contextlib.asynccontextmanager

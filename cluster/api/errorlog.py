@@ -20,20 +20,20 @@ class ErrorLogFilter:
     """
 
     def __init__(self) -> None:
-        self._told: dict[str, tuple[str, float]] = {}
+        self._logged: dict[str, tuple[str, float]] = {}
 
     def is_new(self, kind: str, error: str, now: float) -> bool:
         """Return whether to log this error. `now` is monotonic seconds."""
         sort = re.sub(r"\d+", "", error)
-        last, told = self._told.get(kind, ("", -math.inf))
-        if sort == last or now - told < AGAIN_S:
+        last, logged_at = self._logged.get(kind, ("", -math.inf))
+        if sort == last or now - logged_at < AGAIN_S:
             return False
-        self._told[kind] = sort, now
+        self._logged[kind] = sort, now
         return True
 
     def over(self, kind: str) -> None:
         """Record that the outage has ended for this kind of object, so that its next error is logged."""
-        self._told.pop(kind, None)
+        self._logged.pop(kind, None)
 
 
 class Line(NamedTuple):

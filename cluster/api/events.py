@@ -28,7 +28,7 @@ __all__ = ["EventRecorder", "ObjectReference", "reference"]
 
 log = structlog.get_logger()
 
-TELL_S: Final = 60.0
+LOG_INTERVAL_S: Final = 60.0
 """The minimum interval between two log lines about dropped Events."""
 
 
@@ -54,7 +54,7 @@ class EventRecorder:
         self._client = client
         self._backoff = Backoff(rng)
         self._queue = EventQueue(EventSource(component, host), rng=rng, now=time.monotonic(), most=most)
-        self._tell_at = 0.0
+        self._log_at = 0.0
         self._news = anyio.Event()
         self._empty = anyio.Event()
 
@@ -80,7 +80,7 @@ class EventRecorder:
     async def run(self) -> Never:
         """Post what is recorded, until cancelled."""
         while True:
-            self._tell_lost()
+            self._log_lost()
             post = self._queue.take(time.monotonic())
             if post is not None:
                 await self._post(post)
@@ -100,13 +100,13 @@ class EventRecorder:
     def give_up(self) -> None:
         """Drop the unposted Events at shutdown, and log them as lost. `run` must have ended."""
         self._queue.give_up()
-        self._tell_at = 0.0
-        self._tell_lost()
+        self._log_at = 0.0
+        self._log_lost()
 
-    def _tell_lost(self) -> None:
+    def _log_lost(self) -> None:
         now = time.monotonic()
-        if now >= self._tell_at and (lost := self._queue.take_lost()) is not None:
-            self._tell_at = now + TELL_S
+        if now >= self._log_at and (lost := self._queue.take_lost()) is not None:
+            self._log_at = now + LOG_INTERVAL_S
             log.warning("eventsLost", count=lost.count, about=str(lost), error=self.last_error)
 
     async def _post(self, post: Create | Patch) -> None:

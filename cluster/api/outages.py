@@ -13,7 +13,7 @@ Two state machines decide that. Both get every `Event`, and an event that is not
     MIXED     An outage came between two pages, so a restore may separate them. The list goes on, and another follows.
     TRUSTED   A watch may begin at it.
     WATCHED   An open watch keeps it current.
-    DOUBTED   There was an interruption. It must be compared with the server's version first.
+    SUSPECT   There was an interruption. It must be compared with the server's version first.
 
 `Contact` says whether the server answers:
 
@@ -51,7 +51,7 @@ class Version(Enum):
     MIXED = auto()
     TRUSTED = auto()
     WATCHED = auto()
-    DOUBTED = auto()
+    SUSPECT = auto()
 
 
 class Contact(Enum):
@@ -77,7 +77,7 @@ class Event(Enum):
     """The watch has reached its timeout, or this process has abandoned it."""
     WATCH_BROKEN = auto()
     """The watch, if one was still open, has ended before its timeout."""
-    VERSION_DOUBTED = auto()
+    VERSION_SUSPECT = auto()
     VERSION_CONFIRMED = auto()
     VERSION_REJECTED = auto()
     """Our resourceVersion has expired, is ahead of the server's, or has made two requests fail."""
@@ -98,17 +98,17 @@ VERSION_TRANSITIONS: Final[Mapping[Version, Mapping[Event, Version]]] = {
     },
     Version.TRUSTED: {
         Event.WATCH_OPENED: Version.WATCHED,
-        Event.VERSION_DOUBTED: Version.DOUBTED,
+        Event.VERSION_SUSPECT: Version.SUSPECT,
         Event.VERSION_REJECTED: Version.LOST,
         Event.OUTAGE: Version.LOST,
     },
     Version.WATCHED: {
         Event.WATCH_FINISHED: Version.TRUSTED,
-        Event.WATCH_BROKEN: Version.DOUBTED,
-        Event.VERSION_DOUBTED: Version.DOUBTED,
+        Event.WATCH_BROKEN: Version.SUSPECT,
+        Event.VERSION_SUSPECT: Version.SUSPECT,
         Event.VERSION_REJECTED: Version.LOST,
     },
-    Version.DOUBTED: {
+    Version.SUSPECT: {
         Event.VERSION_CONFIRMED: Version.TRUSTED,
         Event.VERSION_REJECTED: Version.LOST,
         Event.OUTAGE: Version.LOST,
@@ -152,10 +152,10 @@ class Outages:
     @property
     def must_compare(self) -> bool:
         """Whether our resourceVersion must be compared with the server's before the watch resumes."""
-        return self._version is Version.DOUBTED
+        return self._version is Version.SUSPECT
 
     @property
-    def in_doubt(self) -> bool:
+    def restore_suspected(self) -> bool:
         """Whether the cached objects may be invalid, because a restore of etcd is not ruled out."""
         return self.must_list or self.must_compare or self._contact is not Contact.ANSWERING
 

@@ -16,7 +16,7 @@ LONGEST_S: Final = 5.0
 _CLOSER: Final = 0.8
 
 
-class Pace:
+class RequestThrottle:
     """An adaptive minimum interval between the API requests of one client."""
 
     def __init__(self) -> None:
@@ -24,7 +24,7 @@ class Pace:
         self._next = -math.inf
         self._slowed_at = -math.inf
 
-    def turn(self, now: float) -> float:
+    def reserve(self, now: float) -> float:
         """Reserve the next send time for a request, and return the seconds until then."""
         at = max(now, self._next)
         self._next = at + self._apart_s

@@ -58,16 +58,16 @@ class _Heard(logging.Handler):
         self.texts.append(record.getMessage())
 
 
-def _why_no_login(plugin: Mapping[str, object], said: Sequence[str]) -> str:
-    """Explain in one line why a credential plugin returned no credentials. `said` has the captured log messages."""
+def _why_no_login(plugin: Mapping[str, object], logged: Sequence[str]) -> str:
+    """Explain in one line why a credential plugin returned no credentials. `logged` has the captured log messages."""
     program = str(plugin.get("command") or "")
-    if program and any(text.startswith("[Errno 2]") and program in text for text in said):
+    if program and any(text.startswith("[Errno 2]") and program in text for text in logged):
         hint = str(plugin.get("installHint") or "")
         return (
             f"the login program {quoted(program)} is not installed{f': {shown(_line(hint))}' if hint else ''}"
         )
-    if said:
-        return f"the login failed: {shown(_line(said[-1]), 500)}"
+    if logged:
+        return f"the login failed: {shown(_line(logged[-1]), 500)}"
     return "the login gave neither token nor certificate"
 
 

@@ -33,7 +33,7 @@ from cluster.errors import ApiError, ClusterError
 
 T = TypeVar("T", bound=Watchable)
 
-_CHANGES_PER_TURN = 200
+_CHANGES_PER_ITERATION = 200
 """How many changes are passed to the handler before yielding to the event loop.
 
 With a higher value, a list of thousands of objects delays other tasks for longer, such as a speaker's heartbeats.
@@ -93,9 +93,9 @@ class Reflector(Generic[T]):
         return self._synced
 
     @property
-    def in_doubt(self) -> bool:
+    def restore_suspected(self) -> bool:
         """Whether etcd may have been restored from a backup since the last list."""
-        return self._synced and self._core.in_doubt
+        return self._synced and self._core.restore_suspected
 
     @property
     def last_error(self) -> str | None:
@@ -185,7 +185,7 @@ class Reflector(Generic[T]):
                         self._on_trouble(output)
                 case _:
                     assert_never(output)
-            if count % _CHANGES_PER_TURN == 0:
+            if count % _CHANGES_PER_ITERATION == 0:
                 # The remaining changes are already in `store`, so after a cancellation the handler could miss them.
                 await anyio.lowlevel.cancel_shielded_checkpoint()
 

@@ -59,12 +59,12 @@ class ClientTls:
         self._key = _Content(None if key_data else key_file, key_data)
         self._anchors: list[bytes] = []
         self._vouched: ssl.SSLContext | None = None
-        self._look()
+        self._reload()
         self._context = self._made()
 
     def contexts(self) -> tuple[ssl.SSLContext, ...]:
         """Return the TLS contexts to try in order, until one accepts the server's certificate."""
-        if self._look():
+        if self._reload():
             with suppress(CredentialsError):
                 self._context = self._made()
                 self._vouched = None
@@ -88,7 +88,7 @@ class ClientTls:
         """Return a context without verification or client certificate, only for fetching a server's certificate."""
         return client_context(verify=False)
 
-    def _look(self) -> bool:
+    def _reload(self) -> bool:
         """Reload the CA, certificate and key files, and return whether any content has changed."""
         renewed = [content.renewed() for content in (self._ca, self._cert, self._key)]
         return any(renewed)

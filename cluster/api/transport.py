@@ -91,19 +91,21 @@ class Transport(httpx2.AsyncBaseTransport):
         tls = self._tls
         if not isinstance(tls, ClientTls):
             return None
-        looking = self._pool(tls.blind())
+        unverified_pool = self._pool(tls.blind())
         try:
-            seen = httpx2.Request("GET", request.url, extensions={**request.extensions, "trace": self._look})
-            await looking.handle_async_request(seen)
+            seen = httpx2.Request(
+                "GET", request.url, extensions={**request.extensions, "trace": self._capture_certificate}
+            )
+            await unverified_pool.handle_async_request(seen)
         except _Shown as shown:
             return tls.vouch(shown.certificate, self._now())
         except httpx2.HTTPError:
             pass
         finally:
-            await looking.aclose()
+            await unverified_pool.aclose()
         return None
 
-    async def _look(self, event: str, info: dict[str, Any]) -> None:
+    async def _capture_certificate(self, event: str, info: dict[str, Any]) -> None:
         """Abort after the TLS handshake with the API server, and raise `_Shown` with its certificate.
 
         This trace callback ignores an earlier handshake with a proxy. No request is sent to the API server.

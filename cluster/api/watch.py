@@ -51,7 +51,7 @@ MAX_LINE_BYTES = MAX_OBJECT_BYTES
 WATCH_TIMEOUT_S = (240, 320)
 READ_GRACE_S = 15.0
 # A watch that lived this long proves that the server works, events or not.
-PROVEN_AFTER_S = 5.0
+HEALTHY_AFTER_S = 5.0
 # The longest delay between retries. With a longer one, a restore of etcd is not noticed within 30 s of the server's
 # return.
 LONGEST_PAUSE_S = 20.0
@@ -230,9 +230,9 @@ class ListWatch(Generic[T]):
         return self._last_error
 
     @property
-    def in_doubt(self) -> bool:
+    def restore_suspected(self) -> bool:
         """Whether `store` may predate a restore of etcd, until a list or a resourceVersion check rules that out."""
-        return self._outages.in_doubt
+        return self._outages.restore_suspected
 
     def start(self) -> None:
         """Request the initial list, unless already started."""
@@ -368,12 +368,12 @@ class ListWatch(Generic[T]):
         if self._state is not _State.WATCHING:
             return
         lasted_s = now - self._opened_at
-        if lasted_s >= PROVEN_AFTER_S:
-            self._proven()
-        if lasted_s >= self._timeout_s - PROVEN_AFTER_S:
+        if lasted_s >= HEALTHY_AFTER_S:
+            self._mark_healthy()
+        if lasted_s >= self._timeout_s - HEALTHY_AFTER_S:
             # If not even a bookmark arrived, our resourceVersion may be ahead of the server's
             # (kubernetes/kubernetes#107457).
-            self._outages.handle(Event.WATCH_FINISHED if self._heard else Event.VERSION_DOUBTED, now)
+            self._outages.handle(Event.WATCH_FINISHED if self._heard else Event.VERSION_SUSPECT, now)
             self._request()
         else:
             self._outages.handle(Event.NO_ANSWER, now)
@@ -396,10 +396,10 @@ class ListWatch(Generic[T]):
             self._outages.handle(Event.ANSWER, now)
             if error.status == HTTPStatus.TOO_MANY_REQUESTS:
                 # etcd could be restored during the backoff after a 429, so check the resourceVersion afterwards.
-                self._outages.handle(Event.VERSION_DOUBTED, now)
-        if self._state is _State.WATCHING and now - self._opened_at >= PROVEN_AFTER_S:
+                self._outages.handle(Event.VERSION_SUSPECT, now)
+        if self._state is _State.WATCHING and now - self._opened_at >= HEALTHY_AFTER_S:
             # Proxies may close idle connections, so report no error yet. In a real outage, the next request fails too.
-            self._proven()
+            self._mark_healthy()
             self._pause(self._backoff.next_delay(), now)
             return
         refused = isinstance(error, ApiError) and not error.transient
@@ -533,7 +533,7 @@ class ListWatch(Generic[T]):
         self._be_patient(now)
         if metadata.resource_version != self._version:
             self._version = metadata.resource_version
-            self._proven()
+            self._mark_healthy()
         if self._is_outdated(metadata):
             return
         for part in self._parts:
@@ -607,7 +607,7 @@ class ListWatch(Generic[T]):
     def _close(self) -> None:
         self._outputs.append(CloseWatch())
 
-    def _proven(self) -> None:
+    def _mark_healthy(self) -> None:
         """The watch works: forget past failures."""
         self._backoff.reset()
         self._expired = False

@@ -59,7 +59,7 @@ The API server stores at most 2 MiB in etcd, and JSON escapes can expand one byt
 """
 # A list with more pages is treated as endless. At 250 objects a page, this allows a million objects.
 MAX_PAGES = 4000
-_BYTES_A_TURN = 128 * 2**10
+_BYTES_PER_ITERATION = 128 * 2**10
 """How many bytes of a list page are decoded before yielding to the event loop.
 
 With much more, a speaker would miss its heartbeats.
@@ -176,10 +176,10 @@ def decode_page(data: bytes, item: type[T], what: str) -> Page[T]:
     An object that does not decode is named in `skipped`, so that one bad object never hides the others.
     Raises BadResponseError when the list itself is no list.
     """
-    return next(filter(None, decode_in_turns(data, msgspec.json.Decoder(item).decode, what)))
+    return next(filter(None, decode_in_batches(data, msgspec.json.Decoder(item).decode, what)))
 
 
-def decode_in_turns(data: bytes, read: Read[T], what: str) -> Iterator[Page[T] | None]:
+def decode_in_batches(data: bytes, read: Read[T], what: str) -> Iterator[Page[T] | None]:
     """Decode a list page in steps. Yields None whenever the caller should let other tasks run, and the page last."""
     try:
         page = _LIST.decode(data)
@@ -191,10 +191,10 @@ def decode_in_turns(data: bytes, read: Read[T], what: str) -> Iterator[Page[T] |
         page = decoded(b"".join(pieces), _List, what)
     items: list[T] = []
     skipped: list[Skipped] = []
-    since_turn = 0
+    since_yield = 0
     for raw in page.items or ():
-        if (since_turn := since_turn + len(raw)) > _BYTES_A_TURN:
-            since_turn = len(raw)
+        if (since_yield := since_yield + len(raw)) > _BYTES_PER_ITERATION:
+            since_yield = len(raw)
             yield None
         if isinstance(found := read_or_skip(read, raw), Skipped):
             skipped.append(found)

@@ -20,7 +20,7 @@ def differs_in_frr(key: str) -> bool:
     return key != key.strip(_WHITE_SPACE)
 
 
-def password_remark(password: str) -> str | None:
+def password_warning(password: str) -> str | None:
     """Return a warning if the password begins or ends with white space. The warning never quotes the password."""
     if key_of(password) != password:
         return "the line break at its start or end is not part of the key"

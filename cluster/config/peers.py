@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from ipaddress import IPv4Address
 
 from cluster.config.model import BfdProfile, LabelRequirement, NodeSelector, Peer
-from cluster.config.passwords import key_of, password_remark
+from cluster.config.passwords import key_of, password_warning
 from cluster.config.prefixes import PEER_ADDRESS, is_on_link, parse_address, parse_peer_address
 from cluster.config.schema import RawExpression, RawPeer, RawSelector
 from cluster.config.values import bounded, duration, is_label_name, is_label_value
@@ -25,7 +25,7 @@ def peer_of(raw: RawPeer, index: int, profiles: Mapping[str, BfdProfile], remark
         peer = _checked(raw, path)
     except ConfigError as error:
         raise ConfigError(f"parsing peer #{index + 1}: {error}") from None
-    if remark := password_remark(raw.password or ""):
+    if remark := password_warning(raw.password or ""):
         remarks.append(f"{path}.password: {remark}")
     if not raw.bfd_profile:
         return peer

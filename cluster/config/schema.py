@@ -215,14 +215,14 @@ def _scalar(kind: type, value: object) -> object:
             return Number(value.text)
         if value.plain and _FLOAT.fullmatch(value.text) and float(value.text).is_integer():
             return Number(float(value.text))
-        raise ValueError(f"must be a whole number without quotes{_MARK}{_said(value)}")
+        raise ValueError(f"must be a whole number without quotes{_MARK}{_describe(value)}")
     assert kind is Flag
     if not value.plain or value.text not in _TRUE | _FALSE:
-        raise ValueError(f"must be true or false, without quotes{_MARK}{_said(value)}")
+        raise ValueError(f"must be true or false, without quotes{_MARK}{_describe(value)}")
     return Flag(value.text in _TRUE)
 
 
-def _said(value: Scalar) -> str:
+def _describe(value: Scalar) -> str:
     return one_word(value.text) if value.plain else f"{one_word(value.text)} in quotes"
 
 

@@ -188,7 +188,7 @@ class Sources:
             return True
         return (
             self.needs_stored
-            and self._verdict_on(lastvalid.surviving(self.stored, self.resources)).needs_nodes
+            and self._validate_stored(lastvalid.surviving(self.stored, self.resources)).needs_nodes
         )
 
     def source(self) -> Source:
@@ -230,7 +230,7 @@ class Sources:
             return dataclasses.replace(reading, valid=lastvalid.last_valid_of(self.resources, config))
         return reading if self._had_valid else self._with_stored(reading)
 
-    def _verdict_on(self, stored: lastvalid.LastValid) -> Verdict:
+    def _validate_stored(self, stored: lastvalid.LastValid) -> Verdict:
         resources = lastvalid.in_place_of(self.resources, stored)
         return read_resources(resources, self._secrets, self._nodes.values(), self._last_good_bgp)
 
@@ -243,7 +243,7 @@ class Sources:
         refusal, left = reading.found, lastvalid.surviving(self.stored, self.resources)
         if not left.pools or not isinstance(refusal, Refusal) or refusal.rest is None:
             return reading
-        verdict = self._verdict_on(left)
+        verdict = self._validate_stored(left)
         if (config := applicable(verdict.found)) is None:
             return reading
         if self._outdated(config, refusal.rest) or lastvalid.lost_advertisement(self.stored, left):

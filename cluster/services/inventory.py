@@ -18,7 +18,7 @@ from cluster.services.uses import UsedAddress, UseReader
 VIEW: Final = "services"
 MOST: Final = 4
 """The maximum number of items, such as addresses, that one Service adds to each list in the inventory."""
-_TURN: Final = 500
+_ITEMS_PER_ITERATION: Final = 500
 """How many Services and addresses are processed before yielding to the event loop.
 
 A higher value blocks other tasks for longer.
@@ -74,13 +74,13 @@ def gateway_of(service: Service) -> str:
     return next(filter(None, map(service.metadata.labels.get, _GATEWAY_LABELS)), "")
 
 
-def inventory_in_turns(
+def inventory_in_batches(
     services: Sequence[Service], config: Config | None, lb_class: str
 ) -> Iterator[Inventory | None]:
     """Build the inventory in batches. Yields None whenever other tasks should run, and the Inventory last."""
     entries: dict[str, Entry] = {}
     holders: dict[Address | None, list[Service]] = {}
-    for service in _in_turns(services):
+    for service in _in_batches(services):
         if service is None:
             yield None
         elif service.spec.type == "LoadBalancer":
@@ -91,7 +91,7 @@ def inventory_in_turns(
     # Reservations are left empty: kube-proxy ignores serviceAllocation, so it also diverts a reserved pool's address.
     reader = None if config is None else UseReader(config, Reservations(), lb_class)
     uses: list[Use] = []
-    for service in _in_turns(services):
+    for service in _in_batches(services):
         if service is None:
             yield None
         elif reader is not None and (used := reader.used_by(service)):
@@ -102,12 +102,12 @@ def inventory_in_turns(
     yield Inventory(entries, tuple(uses))
 
 
-def _in_turns(services: Sequence[Service]) -> Iterator[Service | None]:
+def _in_batches(services: Sequence[Service]) -> Iterator[Service | None]:
     work = 0
     for service in services:
         yield service
         work += 1 + len(service.spec.external_ips) + len(service.status.load_balancer.ingress)
-        if work >= _TURN:
+        if work >= _ITEMS_PER_ITERATION:
             work = 0
             yield None
 

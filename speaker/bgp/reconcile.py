@@ -100,7 +100,7 @@ class PeerSessions:
             router.stop(cease(Cease.SHUTDOWN) if withdraw else None)
 
     async def closed(self) -> None:
-        """After `close`: wait until each router's FIN or RST has come back, at most `LAST_WORDS_S`."""
+        """After `close`: wait until each router's FIN or RST has come back, at most `CLOSE_TIMEOUT_S`."""
         for router in list(self.by_name.values()):
             await router.closed()
 

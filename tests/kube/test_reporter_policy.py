@@ -400,7 +400,7 @@ async def test_the_reporters_events_are_created_and_counted(plane, account, api)
         events = EventRecorder(client, component="vipring-reporter", host="n1", rng=random.Random(0))
         tasks.start_soon(events.run)
         for each in told * 2:
-            news.tell(each, events)
+            news.log_and_post(each, events)
             await events.flush(DEADLINE_S)
         tasks.cancel_scope.cancel()
     found = api.get(EVENTS, fieldSelector="involvedObject.name=n7")["items"]

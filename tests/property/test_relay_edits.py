@@ -109,8 +109,8 @@ def searched(cluster, start):
     """The nodes that a packet reaches before its hops are used up. A bucket's group has all nodes that get a share."""
     spread = entry(cluster[start]) is not None
     hops = (
-        ttl.BUCKET_SEARCH.floor if spread else ttl.SECOND_CHANCE_LARGE.top
-    ) - ttl.SECOND_CHANCE_LARGE.floor
+        ttl.BUCKET_SEARCH.floor if spread else ttl.CONNECTION_RELAYING_LARGE.top
+    ) - ttl.CONNECTION_RELAYING_LARGE.floor
     found = {start} | set(targets(cluster[start]) if spread else ())
     while hops and (hop := cluster[start].kernel.entries.get((NextHop, (ETH0, VIP.packed)))):
         hops = min(hops, ttl.LARGE_GROUP if hop.large else ttl.SMALL_GROUP) - 1

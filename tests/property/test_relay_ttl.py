@@ -25,8 +25,8 @@ def path(
     """Each node that a packet reaches if none keeps it, with the packet's TTL there."""
     while True:
         yield node, left
-        chance = ttl.SECOND_CHANCE_LARGE if node in large else ttl.SECOND_CHANCE_SMALL
-        band = ttl.SECOND_CHOICE if syn else chance
+        chance = ttl.CONNECTION_RELAYING_LARGE if node in large else ttl.CONNECTION_RELAYING_SMALL
+        band = ttl.POD_AVOIDANCE if syn else chance
         if node not in next_hops or left <= band.floor:
             return
         # `dup` lowers the TTL, but never drops a packet.
@@ -34,7 +34,7 @@ def path(
 
 
 def test_bands_descend_and_do_not_overlap():
-    bands = ttl.SPREADING, ttl.SECOND_CHOICE, ttl.SECOND_CHANCE_LARGE
+    bands = ttl.SPREADING, ttl.POD_AVOIDANCE, ttl.CONNECTION_RELAYING_LARGE
     assert all(upper.top > upper.floor >= lower.top for upper, lower in pairwise(bands))
 
 
@@ -64,7 +64,7 @@ def test_every_accepted_syn_is_found_again_where_the_nodes_agree(order, size, bg
     for owner in NODES:
         reached = {node for node, _ in path(owner, left, next_hops, large, syn=False)}
         assert relayed_to <= reached
-        assert left < ttl.SECOND_CHANCE_LARGE.top or set(group) <= reached
+        assert left < ttl.CONNECTION_RELAYING_LARGE.top or set(group) <= reached
 
 
 def cut(cluster, rng, *, endpoints):

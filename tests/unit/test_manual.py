@@ -15,7 +15,7 @@ from types import SimpleNamespace
 from prometheus_client import CollectorRegistry
 
 from announcer.relay.messages import Counters as RelayCounters
-from controller.metrics import Counts, Duty
+from controller.metrics import Counts, LeaderState
 from controller.metrics import registry as controller_registry
 from controller.reconcile import Reconciler
 from election.model import Reason
@@ -110,7 +110,7 @@ def test_every_kubernetes_event_is_explained_with_its_type() -> None:
 
 def test_every_metric_is_explained_with_its_labels() -> None:
     speaker = speaker_registry(replace(state(), ring_counters=Counters()))
-    controller = with_build_info(controller_registry(lambda: Duty(Reconciler()), Counts()))
+    controller = with_build_info(controller_registry(lambda: LeaderState(Reconciler()), Counts()))
     controller.register(SecureMetrics(SecureOptions(port=9120)))
     # These three have the suffix of no type, and their label only with a sample.
     shown = {re.sub(r"^(metallb_layer2_\w+)$", r"\1{ip}", name) for name in metrics(speaker)}

@@ -99,12 +99,12 @@ class Notification:
     @override
     def __str__(self) -> str:
         """Describe the error, including the administrator's shutdown message if there is one."""
-        said = _CODES[Code(self.code)] if self.code in _CODES else f"error {self.code}"
+        encoded = _CODES[Code(self.code)] if self.code in _CODES else f"error {self.code}"
         detail = _SUBCODES.get((Code(self.code), self.subcode)) if self.code in _CODES else None
         if detail is None and self.subcode:
             detail = f"subcode {self.subcode}"
         text = self.text
-        return said + (f": {detail}" if detail else "") + (f" ({text!r})" if text else "")
+        return encoded + (f": {detail}" if detail else "") + (f" ({text!r})" if text else "")
 
     @property
     def text(self) -> str:
@@ -116,8 +116,8 @@ class Notification:
 
 def cease(subcode: Cease, text: str = "") -> Notification:
     """Build a Cease NOTIFICATION. `text` is included only for a shutdown or a reset, and is truncated to fit."""
-    said = text.encode()[:MAX_TEXT_BYTES].decode("utf-8", "ignore").encode()
-    data = bytes([len(said)]) + said if said and subcode in (Cease.SHUTDOWN, Cease.RESET) else b""
+    encoded = text.encode()[:MAX_TEXT_BYTES].decode("utf-8", "ignore").encode()
+    data = bytes([len(encoded)]) + encoded if encoded and subcode in (Cease.SHUTDOWN, Cease.RESET) else b""
     return Notification(Code.CEASE, subcode, data)
 
 

@@ -78,7 +78,7 @@ class Connection(NamedTuple):
 _RECORDS: Final = {4: struct.Struct("8s8s8s4s2s"), 6: struct.Struct("20s20s20s4s2s")}
 
 
-class Listing:
+class ConnectionSnapshot:
     """A compact snapshot of conntrack's TCP connections, with 30 bytes for each, or 66 for IPv6."""
 
     def __init__(self) -> None:
@@ -191,12 +191,12 @@ def delete_flows(
     return FlowsDeleted(deleted[_TCP], deleted[_UDP])
 
 
-def list_connections(versions: Iterable[int]) -> Generator[None, None, Listing]:
+def list_connections(versions: Iterable[int]) -> Generator[None, None, ConnectionSnapshot]:
     """Take a snapshot of all TCP conntrack entries whose handshake is complete.
 
     After a read error the snapshot is partial. announcer/relay/resetting/resetlimits.py reports an unreadable table.
     """
-    listing = Listing()
+    listing = ConnectionSnapshot()
     for version in versions:
         with suppress(OSError):
             for fields in _entries(version, _ASSURED, _ASSURED):

@@ -98,10 +98,10 @@ def _has_legacy_rules(version: int, info: bytes, text: bytes) -> bool:
     return text in _legacy_option(version, _GET_ENTRIES, _ENTRIES.pack(table, size) + bytes(size))
 
 
-def _legacy_option(version: int, option: int, question: bytes) -> bytes:
-    """Call getsockopt(2) with `question` as the input buffer, which `socket.getsockopt` cannot do."""
-    buffer = ctypes.create_string_buffer(question, len(question))
-    length = ctypes.c_uint(len(question))
+def _legacy_option(version: int, option: int, request: bytes) -> bytes:
+    """Call getsockopt(2) with `request` as the input buffer, which `socket.getsockopt` cannot do."""
+    buffer = ctypes.create_string_buffer(request, len(request))
+    length = ctypes.c_uint(len(request))
     with closing(socket.socket(FAMILY[version], socket.SOCK_DGRAM)) as asker:
         if _libc.getsockopt(asker.fileno(), _LEVEL[version], option, buffer, ctypes.byref(length)):
             raise OSError(ctypes.get_errno(), "the legacy table cannot be read")

@@ -74,7 +74,7 @@ class Resetter:
         self._versions = versions
         self.jobs: Final = Jobs()
         self._running: set[str] = set()
-        self._listings: dict[int, conntrack.Listing | None] = {}
+        self._listings: dict[int, conntrack.ConnectionSnapshot | None] = {}
         """The conntrack snapshot for each node failure ID. A value is None until its scan has finished."""
         self._orders: dict[_Origin, frozenset[int]] = {}
         """The ResetConnections commands that wait for their conntrack snapshot, each with the client ports to exclude."""

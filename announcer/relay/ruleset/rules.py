@@ -13,10 +13,10 @@ from announcer.relay.messages import FULL_LIST_SIZE
 from announcer.relay.ruleset import clientrules, hooks, indexsets, ipvsrules, resetrules, spreadrules, unknown
 from announcer.relay.ruleset.ttl import (
     BUCKET_SEARCH,
+    CONNECTION_RELAYING_LARGE,
+    CONNECTION_RELAYING_SMALL,
     ENDED,
-    SECOND_CHANCE_LARGE,
-    SECOND_CHANCE_SMALL,
-    SECOND_CHOICE,
+    POD_AVOIDANCE,
     SMALL_GROUP,
     Band,
 )
@@ -77,7 +77,7 @@ def script(
         body += indexsets.spreading_sets(words)
     body += unknown.text(words, timeouts, tag) + (spreadrules.text(words, tag) if spreading else "")
     clients = clientrules.entries(words, tag) if client_lists else clientrules.Entries()
-    body += _relay(words, timeouts, tag, clients, spreading=spreading) + _proof(words, version, clients)
+    body += _relay(words, timeouts, tag, clients, spreading=spreading) + _relay_probe(words, version, clients)
     body += resetrules.text(words, _reset_unknown(words)) + clientrules.text(words, client_lists, list_size)
     body += hooks.text(on_demand)
     return start + _table(words, body + (ipvsrules.text(words) if ipvs else ""))
@@ -149,10 +149,10 @@ def _relay(
     ip, ttl = words.ip, words.ttl
     key, original = f"iifname . {ip} daddr", f"ct original {ip} daddr"
     send = f"dup to {key} map @iif_next_hops drop"
-    floor = SECOND_CHANCE_SMALL.floor
+    floor = CONNECTION_RELAYING_SMALL.floor
     pair = f"{original} . {ip} daddr"
     pick_again = (
-        f"ct status dnat {ttl} > {SECOND_CHOICE.floor} "
+        f"ct status dnat {ttl} > {POD_AVOIDANCE.floor} "
         f"iifname . {original} @iif_addresses meta pkttype @live {FROM_SEGMENT} goto second_choice"
     )
     in_grace = f"{ip} daddr @in_grace meta pkttype @just_renewed {FROM_SEGMENT} {unknown.tag_untagged(tag)}"
@@ -189,10 +189,10 @@ def _relay(
         {ttl} {floor} dup to tcp urgptr map @search_origins counter name relayed drop
         {ttl} <= {floor} counter name unknown return
         {unknown.begin_search(tag)}
-        {key} @iif_large_groups goto second_chance_large{go_on(SECOND_CHANCE_SMALL)}
+        {key} @iif_large_groups goto second_chance_large{go_on(CONNECTION_RELAYING_SMALL)}
     }}
     # The same with more hops.
-    chain second_chance_large {{{go_on(SECOND_CHANCE_LARGE)}
+    chain second_chance_large {{{go_on(CONNECTION_RELAYING_LARGE)}
     }}
     # Conntrack confirms an entry only when its first packet leaves the node.
     # So a packet that is dropped here leaves no entry, and kube-proxy picks again for the next one.
@@ -209,7 +209,7 @@ def _relay(
     }}
     # Undoes the DNAT of a SYN or a datagram, and lets the next node's kube-proxy pick.
     chain second_choice {{
-        {ttl} > {SECOND_CHOICE.top} {ttl} set {SECOND_CHOICE.top}
+        {ttl} > {POD_AVOIDANCE.top} {ttl} set {POD_AVOIDANCE.top}
         {words.undo_dnat_of("tcp")}
         # A checksum of 0 means that there is none. libnftables 1.0.6 would adjust it all the same.
         udp checksum 0 {words.undo_dnat_of("udp")} udp checksum set 0
@@ -229,7 +229,7 @@ def _reset_unknown(words: Words) -> str:
         ct state new {words.ip} daddr @rejected_endpoints {reset}"""
 
 
-def _proof(words: Words, version: int, clients: clientrules.Entries) -> str:
+def _relay_probe(words: Words, version: int, clients: clientrules.Entries) -> str:
     """The nft sets and chains that send and answer relay probes, which test whether a neighbour forwards packets.
 
     A probe leaves like a relayed packet, addressed to its own sender. The neighbour's forward chain answers it.
@@ -237,9 +237,9 @@ def _proof(words: Words, version: int, clients: clientrules.Entries) -> str:
     ip, ttl, icmp = words.ip, words.ttl, words.icmp
     foreign = probes.FOREIGN[version]
     tag = f"@th,{probes.TAG_OFFSET * 8},64"
-    is_proof = f"{icmp} type echo-request {tag} 0x{probes.Kind.PROOF.value.hex()}"
+    is_relay_probe = f"{icmp} type echo-request {tag} 0x{probes.Kind.PROOF.value.hex()}"
     path_tag = f"0x{probes.Kind.PATH.value.hex()}"
-    is_path_proof = f"{icmp} type echo-request {tag} {path_tag}"
+    is_path_probe = f"{icmp} type echo-request {tag} {path_tag}"
     # The offsets at which an ICMPv6 redirect quotes a relay probe, after one option or two. Only IPv6 sends redirects
     # out of another interface.
     starts = (88, 96) if version == 6 else ()
@@ -258,7 +258,7 @@ def _proof(words: Words, version: int, clients: clientrules.Entries) -> str:
         {clients.output}
         {ip} saddr {foreign} meta l4proto tcp notrack
         # So is a path proof. The speaker has given it a source address from the network of another interface.
-        {words.protocol} {icmp} {is_path_proof} notrack
+        {words.protocol} {icmp} {is_path_probe} notrack
         # And the keepalive probe that precedes a reset.
         {words.protocol} tcp {resetrules.UNTRACK}
     }}
@@ -280,16 +280,16 @@ def _proof(words: Words, version: int, clients: clientrules.Entries) -> str:
         {ip} daddr {foreign} drop{no_redirect}
         # A neighbour without these rules forwards a path proof. Its source, which may be any host, gets no reply.
         {icmp} type echo-reply {tag} {path_tag} drop
-        {is_proof} oifname @oif_unfiltered {ip} daddr set {ip} saddr {ip} saddr set {foreign} {ttl} set 255 \
+        {is_relay_probe} oifname @oif_unfiltered {ip} daddr set {ip} saddr {ip} saddr set {foreign} {ttl} set 255 \
             dup to ct original {ip} daddr
-        {is_proof} oifname != @oif_unfiltered update @oif_filtered {{ oifname }}
-        {is_proof} drop
+        {is_relay_probe} oifname != @oif_unfiltered update @oif_filtered {{ oifname }}
+        {is_relay_probe} drop
     }}
     # Before any firewall: a proof has no DNAT, so its fate there would not tell that of a client's packet.
     chain forward {{
         type filter hook forward priority -450;
-        {ip} saddr {foreign} {is_proof} goto answer_proof
-        {words.protocol} {icmp} {is_path_proof} goto answer_proof
+        {ip} saddr {foreign} {is_relay_probe} goto answer_proof
+        {words.protocol} {icmp} {is_path_probe} goto answer_proof
     }}
     # Turns a proof into an echo reply. Only a neighbour's packet can have the TTL 254 here.
     chain answer_proof {{

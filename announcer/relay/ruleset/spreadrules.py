@@ -15,10 +15,10 @@ from announcer.relay.messages import BUCKETS
 from announcer.relay.ruleset import bucketrules, unknown
 from announcer.relay.ruleset.ttl import (
     BUCKET_SEARCH,
+    CONNECTION_RELAYING_LARGE,
+    CONNECTION_RELAYING_SMALL,
     ENDED,
-    SECOND_CHANCE_LARGE,
-    SECOND_CHANCE_SMALL,
-    SECOND_CHOICE,
+    POD_AVOIDANCE,
     SMALL_GROUP,
     SPREADING,
 )
@@ -76,7 +76,7 @@ def end_rounds(words: Words, tag: int) -> str:
 
     A packet's return to this node does not prove that by itself, because its round may have begun at another node.
     """
-    ttl, last_of_four = words.ttl, SECOND_CHANCE_SMALL.top - (SMALL_GROUP - 1)
+    ttl, last_of_four = words.ttl, CONNECTION_RELAYING_SMALL.top - (SMALL_GROUP - 1)
     returned = f"{unknown.has_returned(tag)} iifname . {words.ip} daddr @iif_spread"
     in_bucket = f"{returned} {ttl} {BUCKET_SEARCH.floor + 1}-{BUCKET_SEARCH.top - 1}"
     return f"""# The round of a bucket's group began here if this node is the target, and made no hop to the group's start.
@@ -84,7 +84,7 @@ def end_rounds(words: Words, tag: int) -> str:
         {in_bucket} {_TARGET} == 0 meta pkttype != @{FEW_NODES} jump find_first
         {in_bucket} {_TARGET} == 0 {_FIRST} == 0 {ttl} set {BUCKET_SEARCH.floor}
         # Wherever the round of the address's group began, so many hops have passed all of a few nodes.
-        {returned} {ttl} {SECOND_CHANCE_SMALL.floor}-{last_of_four} meta pkttype @{FEW_NODES} {ttl} set {ENDED}"""
+        {returned} {ttl} {CONNECTION_RELAYING_SMALL.floor}-{last_of_four} meta pkttype @{FEW_NODES} {ttl} set {ENDED}"""
 
 
 def entry(words: Words) -> str:
@@ -94,7 +94,7 @@ def entry(words: Words) -> str:
 
 def not_forwarded(words: Words) -> str:
     """The rules of the chain `dead_endpoint` for a packet to a spread address that kube-proxy has not DNATed."""
-    syn = f"tcp flags & syn != 0 ct state new {words.ttl} > {SECOND_CHOICE.floor}"
+    syn = f"tcp flags & syn != 0 ct state new {words.ttl} > {POD_AVOIDANCE.floor}"
     return f"""{syn} {_for_spread_address(words)} goto not_forwarded
         # Its search is over, and the routes would only lead it back to the address's owner.
         meta l4proto tcp {words.ttl} <= {ENDED} {_for_spread_address(words)} drop"""
@@ -175,11 +175,11 @@ def text(words: Words, tag: int = unknown.TAGS.start) -> str:
     }}
     # This node has no endpoint: on to its own target, round the bucket's group, and at last round the address's.
     chain pass_on {{
-        {ttl} > {SECOND_CHOICE.top} {ttl} set {SECOND_CHOICE.top}
-        {ttl} {SECOND_CHOICE.top} {send(_TARGET, "spread")}
+        {ttl} > {POD_AVOIDANCE.top} {ttl} set {POD_AVOIDANCE.top}
+        {ttl} {POD_AVOIDANCE.top} {send(_TARGET, "spread")}
         jump find_next
-        {ttl} > {SECOND_CHOICE.floor} {send(_NEXT, "spread")}
-        {ttl} > {SECOND_CHANCE_LARGE.floor} dup to {key} map @iif_next_hops counter name spread drop
+        {ttl} > {POD_AVOIDANCE.floor} {send(_NEXT, "spread")}
+        {ttl} > {CONNECTION_RELAYING_LARGE.floor} dup to {key} map @iif_next_hops counter name spread drop
     }}
     # Looks for an open connection: at the target, at the start of the bucket's group, and round that.
     # Afterwards the packet returns to before_mangle, and goes round the address's group.

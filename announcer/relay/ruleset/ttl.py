@@ -30,10 +30,10 @@ SPREADING: Final = Band(37, 36)
 BUCKET_SEARCH: Final = Band(36, 36 - LARGE_GROUP)
 """The TTL range for relaying a packet through its hash bucket's relay group, to find its connection.
 
-It applies to packets without SYN, so it may overlap with `SECOND_CHOICE`, the range for Pod avoidance.
+It applies to packets without SYN, so it may overlap with `POD_AVOIDANCE`, the range for Pod avoidance.
 """
-SECOND_CHOICE: Final = Band(36, 24)
-SECOND_CHANCE_LARGE: Final = Band(8 + LARGE_GROUP, 8)
-SECOND_CHANCE_SMALL: Final = Band(8 + SMALL_GROUP, 8)
-ENDED: Final = SECOND_CHANCE_SMALL.floor - 1
+POD_AVOIDANCE: Final = Band(36, 24)
+CONNECTION_RELAYING_LARGE: Final = Band(8 + LARGE_GROUP, 8)
+CONNECTION_RELAYING_SMALL: Final = Band(8 + SMALL_GROUP, 8)
+ENDED: Final = CONNECTION_RELAYING_SMALL.floor - 1
 """A TTL below all relaying ranges. A packet with it is not relayed any further."""

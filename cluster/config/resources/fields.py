@@ -23,7 +23,7 @@ class Part(msgspec.Struct, frozen=True, rename=_rename, omit_defaults=True, forb
     """Base of the Structs of `spec` and `status`. A field that vipring does not know is refused, never ignored."""
 
 
-def says(text: str) -> Meta:
+def described(text: str) -> Meta:
     """Return field metadata with the description that `kubectl explain` shows."""
     return Meta(description=text)
 

@@ -25,9 +25,9 @@ from cluster.config.resources.fields import (
     Names,
     Part,
     Selectors,
+    described,
     given,
     rules,
-    says,
     schema,
 )
 
@@ -59,30 +59,40 @@ _Entry = Annotated[
 class ServiceAllocation(Part, frozen=True):
     """Keeps the pool for some Services. They get its addresses before those of other pools."""
 
-    priority: Annotated[int, Meta(ge=-(2**31), le=2**31 - 1), says("Lower ones go first, and 0 last.")] = 0
-    namespaces: Annotated[Names, says("Namespaces whose Services may use the pool.")] = ()
-    namespace_selectors: Annotated[Selectors, says("More such namespaces, by their labels.")] = ()
-    service_selectors: Annotated[Selectors, says("Only Services with such labels may use the pool.")] = ()
+    priority: Annotated[
+        int, Meta(ge=-(2**31), le=2**31 - 1), described("Lower ones go first, and 0 last.")
+    ] = 0
+    namespaces: Annotated[Names, described("Namespaces whose Services may use the pool.")] = ()
+    namespace_selectors: Annotated[Selectors, described("More such namespaces, by their labels.")] = ()
+    service_selectors: Annotated[
+        Selectors, described("Only Services with such labels may use the pool.")
+    ] = ()
 
 
 class PoolSpec(Part, frozen=True):
     """Addresses for Services. An advertisement has to select the pool, or nobody announces them."""
 
-    addresses: Annotated[tuple[_Entry, ...], Meta(min_length=1, max_length=2048), says("CIDRs and ranges.")]
-    auto_assign: Annotated[bool, schema(default=True), says("False: only for Services that ask for it.")] = (
-        True
+    addresses: Annotated[
+        tuple[_Entry, ...], Meta(min_length=1, max_length=2048), described("CIDRs and ranges.")
+    ]
+    auto_assign: Annotated[
+        bool, schema(default=True), described("False: only for Services that ask for it.")
+    ] = True
+    avoid_buggy_ips: Annotated[bool, schema(default=False), described("Leave out x.x.x.0 and x.x.x.255.")] = (
+        False
     )
-    avoid_buggy_ips: Annotated[bool, schema(default=False), says("Leave out x.x.x.0 and x.x.x.255.")] = False
     service_allocation: ServiceAllocation | None = None
 
 
 class AdvertisementSpec(Part, frozen=True):
     """What both kinds of advertisement select."""
 
-    ip_address_pools: Annotated[Names, says("Pools by name. Without names and selectors: all pools.")] = ()
-    ip_address_pool_selectors: Annotated[Selectors, says("More pools, by their labels.")] = ()
-    node_selectors: Annotated[Selectors, says("Only nodes with such labels announce.")] = ()
-    service_selectors: Annotated[Selectors, says("Only Services with such labels are announced.")] = ()
+    ip_address_pools: Annotated[
+        Names, described("Pools by name. Without names and selectors: all pools.")
+    ] = ()
+    ip_address_pool_selectors: Annotated[Selectors, described("More pools, by their labels.")] = ()
+    node_selectors: Annotated[Selectors, described("Only nodes with such labels announce.")] = ()
+    service_selectors: Annotated[Selectors, described("Only Services with such labels are announced.")] = ()
 
 
 class PreferredNodes(Part, frozen=True):
@@ -95,7 +105,7 @@ class PreferredNodes(Part, frozen=True):
 class L2Spec(AdvertisementSpec, frozen=True):
     """One node answers for each address of these pools, by ARP or NDP."""
 
-    interfaces: Annotated[tuple[str, ...], says("Answer on these interfaces alone; exact names.")] = ()
+    interfaces: Annotated[tuple[str, ...], described("Answer on these interfaces alone; exact names.")] = ()
     preferred_node_selectors: Annotated[tuple[PreferredNodes, ...], Meta(max_length=1024)] = ()
 
 
@@ -110,21 +120,23 @@ class BgpSpec(AdvertisementSpec, frozen=True):
     """Nodes announce the addresses of these pools to BGP routers."""
 
     aggregation_length: Annotated[
-        int, Meta(ge=1, le=32), schema(default=32), says("Length of IPv4 routes.")
+        int, Meta(ge=1, le=32), schema(default=32), described("Length of IPv4 routes.")
     ] = 32
     aggregation_length_v6: Annotated[
-        int, Meta(ge=0, le=128), schema(default=128), says("Length of IPv6 routes.")
+        int, Meta(ge=0, le=128), schema(default=128), described("Length of IPv6 routes.")
     ] = 128
-    local_pref: Annotated[int, Meta(ge=0, le=2**32 - 1), says("LOCAL_PREF, for routers of the same AS.")] = 0
+    local_pref: Annotated[
+        int, Meta(ge=0, le=2**32 - 1), described("LOCAL_PREF, for routers of the same AS.")
+    ] = 0
     communities: Annotated[
         tuple[_CommunityOrAlias, ...],
         Meta(max_length=128),
         UNIQUE,
-        says("Communities of the routes, or their aliases."),
+        described("Communities of the routes, or their aliases."),
     ] = ()
-    peers: Annotated[Names, says("Only these BGPPeers get the routes.")] = ()
+    peers: Annotated[Names, described("Only these BGPPeers get the routes.")] = ()
     as_path_prepend: (
-        Annotated[int, Meta(ge=1, le=10), says("Extra copies of the nodes' AS in the AS path.")] | None
+        Annotated[int, Meta(ge=1, le=10), described("Extra copies of the nodes' AS in the AS path.")] | None
     ) = None
 
 
@@ -142,7 +154,7 @@ class SecretReference(Part, frozen=True):
 
     name: str = ""
     namespace: Annotated[
-        str, says("As with MetalLB, the Secret is read beside the BGPPeer whatever this says.")
+        str, described("As with MetalLB, the Secret is read beside the BGPPeer whatever this says.")
     ] = ""
 
 
@@ -163,40 +175,46 @@ _ROUTER_ID: Final = rules((f"self.matches('^({IPV4})?$')", "must be an IPv4 addr
 class PeerSpec(Part, frozen=True):
     """A BGP router."""
 
-    my_asn: Annotated[int, Meta(ge=1, le=2**32 - 1), says("The AS of the nodes.")]
-    peer_asn: Annotated[Asn, says("The AS of the router.")] = 0
+    my_asn: Annotated[int, Meta(ge=1, le=2**32 - 1), described("The AS of the nodes.")]
+    peer_asn: Annotated[Asn, described("The AS of the router.")] = 0
     dynamic_asn: Annotated[
-        str, schema(enum=["internal", "external"]), says("In place of peerASN: myASN, or any other.")
+        str, schema(enum=["internal", "external"]), described("In place of peerASN: myASN, or any other.")
     ] = ""
     local_asn: (
-        Annotated[int, Meta(ge=1, le=2**32 - 1), says("Shown to this router in place of myASN.")] | None
+        Annotated[int, Meta(ge=1, le=2**32 - 1), described("Shown to this router in place of myASN.")] | None
     ) = None
-    peer_address: Annotated[str, Meta(max_length=64), _PEER_ADDRESS, says("The router's address.")] = ""
+    peer_address: Annotated[str, Meta(max_length=64), _PEER_ADDRESS, described("The router's address.")] = ""
     interface: Annotated[
         str,
         Meta(max_length=15),
-        says("The link to the router: in place of peerAddress, or beside a link-local one."),
+        described("The link to the router: in place of peerAddress, or beside a link-local one."),
     ] = ""
-    source_address: Annotated[IpAddress, says("The node's end of the session.")] = ""
-    peer_port: Annotated[int, Meta(ge=0, le=16384), schema(default=179), says("The router's port.")] = 179
-    hold_time: Annotated[Duration, _HOLD, says("Left out: three times keepaliveTime, or 90s.")] = ""
-    keepalive_time: Annotated[Duration, _KEEPALIVE, says("Left out: a third of the hold time.")] = ""
-    connect_time: Annotated[Duration, _CONNECT, says("The longest pause between attempts to connect.")] = ""
-    router_id: Annotated[str, Meta(max_length=64), _ROUTER_ID, says("The nodes' BGP identifier.")] = ""
-    node_selectors: Annotated[Selectors, says("Only nodes with such labels open a session.")] = ()
-    password: Annotated[str, Meta(max_length=MAX_KEY_BYTES + len("\r\n")), says("The key of TCP MD5.")] = ""
+    source_address: Annotated[IpAddress, described("The node's end of the session.")] = ""
+    peer_port: Annotated[int, Meta(ge=0, le=16384), schema(default=179), described("The router's port.")] = (
+        179
+    )
+    hold_time: Annotated[Duration, _HOLD, described("Left out: three times keepaliveTime, or 90s.")] = ""
+    keepalive_time: Annotated[Duration, _KEEPALIVE, described("Left out: a third of the hold time.")] = ""
+    connect_time: Annotated[
+        Duration, _CONNECT, described("The longest pause between attempts to connect.")
+    ] = ""
+    router_id: Annotated[str, Meta(max_length=64), _ROUTER_ID, described("The nodes' BGP identifier.")] = ""
+    node_selectors: Annotated[Selectors, described("Only nodes with such labels open a session.")] = ()
+    password: Annotated[
+        str, Meta(max_length=MAX_KEY_BYTES + len("\r\n")), described("The key of TCP MD5.")
+    ] = ""
     password_secret: Annotated[SecretReference, ATOMIC] | None = None
-    bfd_profile: Annotated[str, says("Run BFD with this BFDProfile.")] = ""
+    bfd_profile: Annotated[str, described("Run BFD with this BFDProfile.")] = ""
     enable_graceful_restart: Annotated[
-        bool, IMMUTABLE, says("Unless false, the router keeps the routes of a speaker that restarts.")
+        bool, IMMUTABLE, described("Unless false, the router keeps the routes of a speaker that restarts.")
     ] = True
-    ebgp_multi_hop: Annotated[bool, says("The router is more than one hop away.")] = False
-    vrf: Annotated[str, Meta(max_length=15), says("Open the session in this VRF of the node.")] = ""
+    ebgp_multi_hop: Annotated[bool, described("The router is more than one hop away.")] = False
+    vrf: Annotated[str, Meta(max_length=15), described("Open the session in this VRF of the node.")] = ""
     disable_mp: Annotated[
-        bool, schema(default=False), says("Deprecated: dualStackAddressFamily decides.")
+        bool, schema(default=False), described("Deprecated: dualStackAddressFamily decides.")
     ] = False
     dual_stack_address_family: Annotated[
-        bool, schema(default=False), says("Send routes of both IP families, not only of the session's.")
+        bool, schema(default=False), described("Send routes of both IP families, not only of the session's.")
     ] = False
 
 
@@ -222,19 +240,21 @@ class BfdSpec(Part, frozen=True):
     """How quickly a node and a router notice that the other is gone."""
 
     receive_interval: Annotated[
-        _Interval, says("Milliseconds between the router's packets; 300 if left out.")
+        _Interval, described("Milliseconds between the router's packets; 300 if left out.")
     ] = 300
     transmit_interval: Annotated[
-        _Interval, says("Milliseconds between the node's packets; 300 if left out.")
+        _Interval, described("Milliseconds between the node's packets; 300 if left out.")
     ] = 300
     detect_multiplier: Annotated[
-        int, Meta(ge=2, le=255), says("Packets that may be missed; 3 if left out.")
+        int, Meta(ge=2, le=255), described("Packets that may be missed; 3 if left out.")
     ] = 3
-    echo_interval: Annotated[_Interval, says("Has no effect, like echoMode.")] = 50
-    echo_mode: Annotated[bool, says("Has no effect: vipring has no echo function.")] = False
-    passive_mode: Annotated[bool, says("Wait for the router's first packet.")] = False
+    echo_interval: Annotated[_Interval, described("Has no effect, like echoMode.")] = 50
+    echo_mode: Annotated[bool, described("Has no effect: vipring has no echo function.")] = False
+    passive_mode: Annotated[bool, described("Wait for the router's first packet.")] = False
     minimum_ttl: Annotated[
-        int, Meta(ge=1, le=254), says("With ebgpMultiHop: the lowest TTL that is accepted; any if left out.")
+        int,
+        Meta(ge=1, le=254),
+        described("With ebgpMultiHop: the lowest TTL that is accepted; any if left out."),
     ] = 1
 
 

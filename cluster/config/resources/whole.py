@@ -37,7 +37,7 @@ from cluster.config.resources.kinds import (
 from cluster.config.resources.lastgood import LastGood, Routed, fits, usable
 from cluster.config.resources.peers import peer_of, profile_of
 from cluster.config.resources.pools import WrittenPool, pool_of
-from cluster.config.resources.remarks import remarks_on
+from cluster.config.resources.remarks import warnings_for
 from cluster.errors import ConfigError
 from cluster.text import few, quoted, shown
 
@@ -177,7 +177,7 @@ class _Reader:
                 self.errors.append(Finding(kind, name, str(error)))
             else:
                 self.remarks += [
-                    Finding(kind, name, text) for text in remarks_on(kind, resource, self._secrets)
+                    Finding(kind, name, text) for text in warnings_for(kind, resource, self._secrets)
                 ]
         return found
 
@@ -364,12 +364,12 @@ def _idle(pool: Pool, peers: Mapping[str, Peer]) -> Iterable[str]:
         yield "its addresses do not answer ping: no L2Advertisement selects it"
     if not pool.bgp_advertisements:
         return
-    told: Collection[Peer] = peers.values()
+    recipients: Collection[Peer] = peers.values()
     if all(each.peers for each in pool.bgp_advertisements):
-        told = [peers[name] for each in pool.bgp_advertisements for name in each.peers if name in peers]
-    if not told:
+        recipients = [peers[name] for each in pool.bgp_advertisements for name in each.peers if name in peers]
+    if not recipients:
         yield "no BGPPeer gets its routes"
         return
     for version in sorted({network.version for network in pool.networks}):
-        if not any(peer.gets(version) for peer in told):
+        if not any(peer.gets(version) for peer in recipients):
             yield f"no BGPPeer gets its IPv{version} routes: add one of that family, or set dualStackAddressFamily"

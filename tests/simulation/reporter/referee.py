@@ -71,8 +71,10 @@ class Referee:
         if not holds:
             self.faults.append(f"{self.world.clock.now:.3f} s, {replica.node}, {write.path}: {rule}")
 
-    def told(self, replica, opinion):
-        self._accusations |= {(replica, opinion.node, node): self.world.clock.now for node in opinion.dead}
+    def told(self, replica, member_list):
+        self._accusations |= {
+            (replica, member_list.node, node): self.world.clock.now for node in member_list.dead
+        }
 
     def throttled(self, replica, seconds):
         self._paused[replica.core] = self.world.clock.now + seconds

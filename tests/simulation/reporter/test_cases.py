@@ -293,14 +293,14 @@ def test_replicas_that_disagree_for_good_do_not_undo_each_other_in_a_loop(
     if not stops:
         monkeypatch.setattr(NodeReport, "overrule", lambda *_: None)
     world = website(9)
-    core, receive = world.replicas[0].core, world.replicas[0].core.receive_opinion
+    core, receive = world.replicas[0].core, world.replicas[0].core.receive_member_list
 
     def misled(ask, _opinion, now):
-        opinion = world.opinion(replace(world.machines[ask.node], lies=frozenset({"n9"})))
-        world.referee.told(world.replicas[0], opinion)
-        receive(ask, opinion, now)
+        member_list = world.member_list(replace(world.machines[ask.node], lies=frozenset({"n9"})))
+        world.referee.told(world.replicas[0], member_list)
+        receive(ask, member_list, now)
 
-    core.receive_opinion = misled
+    core.receive_member_list = misled
     world.blocked.add(frozenset({"n1", "n9"}))
     world.changed()
     world.clock.run(40)

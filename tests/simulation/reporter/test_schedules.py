@@ -7,7 +7,7 @@ import pytest
 
 from reporter import planner, publisher
 from reporter.core import ReporterCore
-from reporter.delivery import Outlook
+from reporter.delivery import RetryDecision
 from reporter.detector import Detector
 from reporter.probes import Probes
 from reporter.selection import removable
@@ -81,7 +81,7 @@ def _without_lock(*arguments, two_nodes, original=planner.for_dead):
         (ClusterView, "holders", lambda *_: (1, set()), "a marked Pod's own address"),
         (publisher.Publisher, "pod_changed", _only_new_marks, "left published"),
         (publisher, "APART_S", 0.0, "versions are paced"),
-        (ReporterCore, "outlook", lambda *_: Outlook.WANTED, "a majority of the speakers"),
+        (ReporterCore, "retry_decision", lambda *_: RetryDecision.WANTED, "a majority of the speakers"),
     ],
     ids=[
         "firewall",

@@ -13,7 +13,7 @@ from reporter.core import URGENT, ReporterCore
 from reporter.delivery import Delivery
 from reporter.detector import Reconnect
 from reporter.probes import NO_PORT, Answer, Probe
-from reporter.speakers import ASK_TIMEOUT_S, POLL_TIMEOUT_S, Ask, Opinion
+from reporter.speakers import ASK_TIMEOUT_S, POLL_TIMEOUT_S, Ask, MemberList
 from reporter.throttle import NO_ANSWER, WRITERS
 from speaker.liveness import WAIT_S
 from tests.simulation.reporter.kubernetes import BOOT_S, KUBELET_S, Kubernetes, key_in
@@ -189,18 +189,18 @@ class World:
 
     # The speakers' /members
 
-    def opinion(self, machine):
+    def member_list(self, machine):
         ring = {name for name, each in self.machines.items() if each.joined} if machine.joined else set()
         dead = frozenset(machine.dead & ring | machine.lies) - {machine.name}
         alive = frozenset(ring | {machine.name}) - dead
         gateway = len(alive) == 1 and machine.sees_gateway
         revision = repr((machine.boot, sorted(dead), len(alive), gateway))
-        return Opinion(
+        return MemberList(
             machine.name, f"boot-{machine.boot}", alive, dead, gateway, revision, self.speakers_reset
         )
 
     def _answer_polls(self, machine):
-        revision = self.opinion(machine).revision if machine.polls else ""
+        revision = self.member_list(machine).revision if machine.polls else ""
         for poll in [each for each in machine.polls if each[0] != revision]:
             machine.polls.remove(poll)
             poll[1]()
@@ -311,16 +311,16 @@ class Replica:
                 ended.append(True)
                 call(ask, argument, self.clock.now)
 
-        def receive(ask, opinion, now):
-            world.referee.told(self, opinion)
-            core.receive_opinion(ask, opinion, now)
+        def receive(ask, member_list, now):
+            world.referee.told(self, member_list)
+            core.receive_member_list(ask, member_list, now)
 
         def answer():
             works = (
                 machine.speaker_runs and machine.boot == boot and world.reaches_address(self.node, ask.node)
             )
             if works and not ended and core is self.core:
-                self._later(world.rng.uniform(0.002, 0.01), end, receive, world.opinion(machine))
+                self._later(world.rng.uniform(0.002, 0.01), end, receive, world.member_list(machine))
 
         def give_up_waiting():
             if poll in machine.polls:
@@ -332,7 +332,7 @@ class Replica:
             return
         if machine.refuses_asks or "" in machine.rejected:
             self._later(0.005, end, core.ask_failed, "refused")
-        elif ask.after == world.opinion(machine).revision:
+        elif ask.after == world.member_list(machine).revision:
             poll = ask.after, answer
             machine.polls.append(poll)
             self.clock.after(WAIT_S, give_up_waiting)

@@ -10,7 +10,7 @@ from cluster.errors import ApiError, ClusterError, UnreachableError
 from controller.lease import (
     BARRED_S,
     LEASE_S,
-    LOOK_S,
+    POLL_S,
     QUIET_S,
     RENEW_S,
     WRITE_S,
@@ -105,7 +105,7 @@ def race(request) -> Race:
 def test_a_holder_that_is_cut_off_stops_before_the_other_begins(race):
     race.errors["a"] = AWAY
     assert race.run(WRITE_S) == []
-    assert race.run(LEASE_S - WRITE_S + LOOK_S) == ["b"]
+    assert race.run(LEASE_S - WRITE_S + POLL_S) == ["b"]
     race.errors.clear()
     assert race.run(60) == ["b"]
     assert (race.pods["a"].term, race.pods["a"].holder) == (None, "b")
@@ -124,13 +124,13 @@ def test_the_term_outlasts_an_outage_of_the_server_and_requests_are_bounded(race
 def test_a_standby_reads_only_while_no_watch_shows_renewals(race):
     race.requests = 0
     race.run(60)
-    assert race.requests - 60 / RENEW_S == (0 if race.watches == "working" else 60 / LOOK_S)
+    assert race.requests - 60 / RENEW_S == (0 if race.watches == "working" else 60 / POLL_S)
 
 
 def test_a_crashed_holder_is_replaced_once_its_last_renewal_has_run_out(race):
     renewed = race.pods.pop("a").write_until - WRITE_S
     assert race.run(renewed + LEASE_S - TICK_S - race.now) == []
-    assert race.run(4 * TICK_S if race.watches == "working" else LOOK_S + 2 * TICK_S) == ["b"]
+    assert race.run(4 * TICK_S if race.watches == "working" else POLL_S + 2 * TICK_S) == ["b"]
 
 
 def test_a_restarted_container_goes_on_at_once(race):
@@ -140,14 +140,14 @@ def test_a_restarted_container_goes_on_at_once(race):
 def test_a_lease_that_was_given_up_is_taken_at_the_next_look(race):
     del race.pods["a"]
     race.record = Record("", "free")
-    assert race.run(LOOK_S + TICK_S) == ["b"]
+    assert race.run(POLL_S + TICK_S) == ["b"]
 
 
 def test_a_deleted_lease_is_made_again_by_its_holder_or_later_by_the_other(race):
     race.record = Record()
     assert (race.run(30), len(race.terms)) == (["a"], 1)
     race.record, race.errors = Record(), {"a": AWAY}
-    assert race.run(LEASE_S + 2 * LOOK_S) == ["b"]
+    assert race.run(LEASE_S + 2 * POLL_S) == ["b"]
 
 
 @pytest.mark.parametrize("required", [True, False])

@@ -7,7 +7,7 @@ from prometheus_client import generate_latest
 
 from cluster.config.model import Config
 from cluster.config.reading import Refusal
-from controller.metrics import Counts, Duty, registry
+from controller.metrics import Counts, LeaderState, registry
 from controller.reconcile import Reconciler
 from tests.unit.controller.builders import dual, kept, patched, pool, resources, service, team
 
@@ -276,7 +276,7 @@ def test_a_config_map_writes_no_annotation_and_deprecates_none():
 
 def test_metrics_count_each_family():
     core = Cluster(resources(A, BOTH), dual()).core
-    text = generate_latest(registry(lambda: Duty(core), Counts())).decode()
+    text = generate_latest(registry(lambda: LeaderState(core), Counts())).decode()
     for line in (
         '4_addresses_total{pool="a"} 2',
         '6_addresses_total{pool="a"} 0',

@@ -42,7 +42,7 @@ NO_LEASE = Faults(
 
 @pytest.fixture
 def hurried(monkeypatch) -> None:
-    for name in ("WRITE_S", "RENEW_S", "LOOK_S"):
+    for name in ("WRITE_S", "RENEW_S", "POLL_S"):
         monkeypatch.setattr(lease, name, getattr(lease, name) / 7)
 
 
@@ -84,7 +84,7 @@ async def test_one_works_and_gives_the_lease_up_at_its_end(bench, monkeypatch):
     ids=["watched", "polled"],
 )
 async def test_the_standby_follows_the_lease_with_the_rights_that_it_has(bench, look_s, monkeypatch):
-    monkeypatch.setattr(lease, "LOOK_S", look_s)
+    monkeypatch.setattr(lease, "POLL_S", look_s)
     monkeypatch.setattr(lease, "RENEW_S", 0.05)
     monkeypatch.setattr("controller.leaderelection.QUIET_S", 3600)
 

@@ -102,8 +102,8 @@ def test_a_pod_of_another_namespace_is_not_a_services_other_endpoint():
 def test_a_namespace_that_is_costly_to_plan_waits_alone():
     limits = Throttle()
     limits.planned("costly", throttle.STEPS + throttle.STEPS_PER_S, 0.0)
-    assert limits.in_turn(["costly", "other"], 0.9) == ["other"]
-    assert limits.in_turn(["costly", "other"], 1.1) == ["costly", "other"]
+    assert limits.by_priority(["costly", "other"], 0.9) == ["other"]
+    assert limits.by_priority(["costly", "other"], 1.1) == ["costly", "other"]
 
 
 def test_all_namespaces_together_have_a_limit_too():

@@ -15,8 +15,8 @@ from tests.unit.reporter.builders import OTHER, REPLICA_SET, SINCE, piece, pod, 
 HOST_PATH = [{"name": "host", "hostPath": {"path": "/data"}}]
 
 
-def spared(view, one, doubted):
-    return Selection(view, one.node, doubted).spared(one)
+def spared(view, one, suspected):
+    return Selection(view, one.node, suspected).spared(one)
 
 
 @pytest.mark.parametrize(
@@ -50,11 +50,11 @@ def test_the_kind_of_pod_decides(fields, reason):
 def test_another_endpoint_counts_in_any_slice_of_the_family_while_it_is_ready_and_its_node_lives():
     one, unready = pod(label="true"), pod("b", "n2", ready={"type": "Ready", "status": "False"})
 
-    def reason(other, its_slice, doubted=()):
-        return spared(view_of([one, other], [piece("s-1", one), its_slice]), one, doubted)
+    def reason(other, its_slice, suspected=()):
+        return spared(view_of([one, other], [piece("s-1", one), its_slice]), one, suspected)
 
     assert reason(OTHER, piece("s-2", OTHER)) is None
-    assert reason(OTHER, piece("s-2", OTHER), doubted={"n2"}) is Spared.LAST_ENDPOINT
+    assert reason(OTHER, piece("s-2", OTHER), suspected={"n2"}) is Spared.LAST_ENDPOINT
     assert reason(OTHER, piece("s-2", OTHER, family="IPv6")) is Spared.LAST_ENDPOINT
     assert reason(OTHER, piece("s-2", OTHER, ready=False)) is Spared.LAST_ENDPOINT
     assert reason(unready, piece("s-2", unready)) is Spared.LAST_ENDPOINT

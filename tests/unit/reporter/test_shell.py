@@ -12,7 +12,7 @@ from cluster.api.connections import Connections
 from cluster.api.credentials import Access
 from cluster.errors import ApiError
 from reporter import delivery, network
-from reporter.delivery import Delivery, Outlook
+from reporter.delivery import Delivery, RetryDecision
 from reporter.marks import POLICY_PREFIX
 from reporter.policy import policy_fault
 from reporter.probes import Answer, Probe
@@ -51,7 +51,7 @@ async def test_a_probe_is_answered_by_an_open_and_by_a_closed_port_but_not_by_a_
         (403, {}, "--status-from"),
         (500, {}, "HTTP 500"),
         (200, {"node": 1}, "not that of a speaker"),
-        (200, "x" * network.MAX_OPINION_BYTES, "larger than"),
+        (200, "x" * network.MAX_MEMBER_LIST_BYTES, "larger than"),
     ],
     ids=range(5),
 )
@@ -68,8 +68,8 @@ async def test_a_speaker_is_asked_for_what_follows_its_last_revision():
         ScriptedServer(lambda _, answer: answer.json(OPINION)) as server,
         network.speaker_client() as http,
     ):
-        opinion = await network.fetch(http, Ask("n1", "127.0.0.1", 0.0, "q"), server.port)
-    assert (opinion.dead, server.requests[0].path, server.requests[0].query) == (
+        member_list = await network.fetch(http, Ask("n1", "127.0.0.1", 0.0, "q"), server.port)
+    assert (member_list.dead, server.requests[0].path, server.requests[0].query) == (
         {"n2"},
         "/members",
         {"after": "q"},
@@ -103,8 +103,8 @@ class Owner:
     def __init__(self):
         self.ended = []
 
-    def outlook(self, _write, _now):
-        return Outlook.WANTED
+    def retry_decision(self, _write, _now):
+        return RetryDecision.WANTED
 
     def write_repeated(self, _write, _now):
         pass

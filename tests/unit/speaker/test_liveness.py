@@ -8,7 +8,7 @@ import pytest
 
 from gossip.member import MemberState
 from gossip.outputs import MemberDead, MemberJoined
-from reporter.speakers import POLL_TIMEOUT_S, Opinion
+from reporter.speakers import POLL_TIMEOUT_S, MemberList
 from speaker.boot.shell import boot_id
 from speaker.liveness import PROBE_GAP_S, WAIT_S, Liveness
 from speaker.main import Speaker
@@ -29,8 +29,10 @@ def table(*views):
 def test_a_reporter_reads_it_and_waits_longer_than_the_speaker():
     others = view("n3", "198.18.0.3", MemberState.SUSPECT), view("n4", "198.18.0.4", MemberState.LEFT)
     document = Liveness("n1", "b").document(table(DEAD, *others))
-    opinion = msgspec.json.decode(msgspec.json.encode(document), type=Opinion)
-    assert opinion == Opinion("n1", "b", frozenset({"n1", "n3"}), frozenset({"n2"}), False, document.revision)
+    opinion = msgspec.json.decode(msgspec.json.encode(document), type=MemberList)
+    assert opinion == MemberList(
+        "n1", "b", frozenset({"n1", "n3"}), frozenset({"n2"}), False, document.revision
+    )
     assert POLL_TIMEOUT_S > WAIT_S
 
 
@@ -39,7 +41,7 @@ def test_a_reporter_reads_it_and_waits_longer_than_the_speaker():
 )
 async def test_it_says_whether_the_speaker_resets_connections(asked, relay, resets):
     speaker = Speaker(SpeakerOptions(node_name="n1", reset_connections=asked, relay=relay), Process())
-    assert msgspec.json.decode(await speaker.members.body({}), type=Opinion).resets == resets
+    assert msgspec.json.decode(await speaker.members.body({}), type=MemberList).resets == resets
 
 
 def test_a_death_outlasts_the_table_of_the_ring_until_the_member_returns():
@@ -85,7 +87,7 @@ async def test_a_request_waits_for_a_death_and_then_for_the_gateway():
     async def follow():
         while True:
             params = {"after": answers[-1].revision} if answers else {}
-            answers.append(msgspec.json.decode(await page.body(params), type=Opinion))
+            answers.append(msgspec.json.decode(await page.body(params), type=MemberList))
 
     async def seen():
         await anyio.wait_all_tasks_blocked()
@@ -109,10 +111,10 @@ async def test_all_requests_share_one_document_for_each_change(monkeypatch):
     document = Liveness.document
     monkeypatch.setattr(Liveness, "document", lambda *given: read.append(1) or document(*given))
     page = MembersPage(Liveness("n1", "b"), members, lambda _: None)
-    first = msgspec.json.decode(await page.body({}), type=Opinion)
+    first = msgspec.json.decode(await page.body({}), type=MemberList)
 
     async def wait():
-        answers.add(msgspec.json.decode(await page.body({"after": first.revision}), type=Opinion).dead)
+        answers.add(msgspec.json.decode(await page.body({"after": first.revision}), type=MemberList).dead)
 
     async with anyio.create_task_group() as tasks:
         for _ in range(10):

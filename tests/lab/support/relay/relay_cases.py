@@ -191,7 +191,7 @@ def second_choice():
     assert a.counters().second_choices == 2
     # A SYN whose later packets could not follow is not relayed. The router takes one off the TTL.
     for version in VERSIONS:
-        for sent, node in ((ttl.SECOND_CHOICE.floor + 1, c), (ttl.SECOND_CHOICE.floor + 2, b)):
+        for sent, node in ((ttl.POD_AVOIDANCE.floor + 1, c), (ttl.POD_AVOIDANCE.floor + 2, b)):
             each = net.connect(version, ttl=sent)
             assert each.node is node
             assert each.works()
@@ -329,8 +329,8 @@ def a_distant_client():
     net.group()
     # The router takes one off the TTL. At the floor the connection is reset, as without the relay.
     for sent, survives in (
-        (ttl.SECOND_CHANCE_SMALL.floor + 2, BOTH),
-        (ttl.SECOND_CHANCE_SMALL.floor + 1, NEITHER),
+        (ttl.CONNECTION_RELAYING_SMALL.floor + 2, BOTH),
+        (ttl.CONNECTION_RELAYING_SMALL.floor + 1, NEITHER),
     ):
         net.move(a)
         opened = [net.connect(version, ttl=sent) for version in VERSIONS]

@@ -278,7 +278,7 @@ def nodes_that_name_each_other_cause_no_loop():
     for flow in flows:
         before = net.total().spread
         assert net.datagram(flow)
-        assert net.total().spread - before == ttl.SPREADING.top - ttl.SECOND_CHANCE_LARGE.floor
+        assert net.total().spread - before == ttl.SPREADING.top - ttl.CONNECTION_RELAYING_LARGE.floor
     net.spread(CLUSTER)
     for version in VERSIONS:
         before = net.total()

@@ -28,7 +28,7 @@ def test_answers(host, kind):
 def test_a_path_proof_is_answered_only_by_the_rules(network, header):
     own, node, source = (ip_address(f"{network}{host}") for host in (1, 2, 3))
     probe = Probe(Kind.PATH, node.packed, 5, source=source.packed)
-    request = probes.path_proof(probe, own.packed, 7, TOKEN)[header:]
+    request = probes.path_probe(probe, own.packed, 7, TOKEN)[header:]
     echo = bytes([probes.ECHO_REPLY[node.version]]) + request[1:]
     assert probes.decode(echo, node.version, TOKEN) is None
     assert probes.decode(echo.replace(Kind.PATH.value, probes.PROVEN), node.version, TOKEN) == probe

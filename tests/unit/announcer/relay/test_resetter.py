@@ -50,7 +50,7 @@ class Node:
 
     def _list(self, _versions):
         self.passes += 1
-        listing = conntrack.Listing()
+        listing = conntrack.ConnectionSnapshot()
         for each in sorted(self.entries):
             listing.add(4, each)
         yield

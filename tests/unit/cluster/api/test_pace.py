@@ -7,15 +7,15 @@ import heapq
 import pytest
 
 from cluster.api.backoff import MAX_RETRY_AFTER_S
-from cluster.api.pace import LONGEST_S, Pace
+from cluster.api.pace import LONGEST_S, RequestThrottle
 
 
 def asked(seconds: float, *, callers: int, taken_a_second: float, retry_after_s: float) -> tuple[int, int]:
     """Requests sent and taken, where each caller asks again as soon as it has its answer, 10 ms later."""
-    pace, budget, last = Pace(), 0.0, 0.0
+    pace, budget, last = RequestThrottle(), 0.0, 0.0
     sent = taken = 0
     # When each caller's request reaches the server.
-    waiting = [(pace.turn(0.0), caller) for caller in range(callers)]
+    waiting = [(pace.reserve(0.0), caller) for caller in range(callers)]
     heapq.heapify(waiting)
     while waiting[0][0] < seconds:
         now, caller = heapq.heappop(waiting)
@@ -28,13 +28,13 @@ def asked(seconds: float, *, callers: int, taken_a_second: float, retry_after_s:
             pace.answered()
         else:
             pace.refused(now, answer, retry_after_s)
-        heapq.heappush(waiting, (answer + pace.turn(answer), caller))
+        heapq.heappush(waiting, (answer + pace.reserve(answer), caller))
     return sent, taken
 
 
 def test_a_server_that_never_refuses_sees_no_turns() -> None:
-    pace = Pace()
-    assert [pace.turn(5.0) for _ in range(100)] == [0.0] * 100
+    pace = RequestThrottle()
+    assert [pace.reserve(5.0) for _ in range(100)] == [0.0] * 100
 
 
 @pytest.mark.parametrize("retry_after_s", [0.0, 1.0])
@@ -51,18 +51,18 @@ def test_a_server_that_refuses_everything_is_asked_less_and_less() -> None:
 
 
 def test_retry_after_counts_for_all_within_reason() -> None:
-    pace = Pace()
+    pace = RequestThrottle()
     pace.refused(0.0, 1.0, 7.0)
-    assert pace.turn(2.0) == 6.0
+    assert pace.reserve(2.0) == 6.0
     pace.refused(0.0, 1.0, 99_999.0)
-    assert pace.turn(1.0) <= MAX_RETRY_AFTER_S + LONGEST_S
+    assert pace.reserve(1.0) <= MAX_RETRY_AFTER_S + LONGEST_S
 
 
 def test_full_speed_returns() -> None:
-    pace = Pace()
+    pace = RequestThrottle()
     for second in range(20):
         pace.refused(float(second), second + 0.5, 0.0)
     for _ in range(40):
         pace.answered()
-    pace.turn(1000.0)
-    assert pace.turn(1000.0) == 0.0
+    pace.reserve(1000.0)
+    assert pace.reserve(1000.0) == 0.0

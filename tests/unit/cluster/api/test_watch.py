@@ -492,10 +492,10 @@ def test_a_watch_that_ends_early_is_followed_by_a_comparison(orderly, version, t
     assert (m.end() if orderly else m.fail()) == []
     m.wait()
     assert m.out() == ["version"]
-    assert m.core.in_doubt
+    assert m.core.restore_suspected
     m.now += takes_s
     assert (m.page(page(version)) or m.next_request()) == [then]
-    assert m.core.in_doubt == (then == "page")
+    assert m.core.restore_suspected == (then == "page")
 
 
 def test_a_shell_that_reconnects_at_once_resumes_and_one_that_was_away_lists():

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config.model import Config, Pool, Reservation
-from cluster.services.inventory import MOST, Inventory, inventory_in_turns
+from cluster.services.inventory import MOST, Inventory, inventory_in_batches
 from cluster.services.slim import slim_service
 from tests.clusters import Cluster, snapshot
 from tests.unit.vipring.fakeapi import FakePod, fake_api
@@ -49,7 +49,7 @@ def service(name, *addresses, uid="", version="1", port=80, labels=None, share=N
 
 
 def inventory(services, pool=POOL):
-    *_, last = inventory_in_turns([*map(slim_service, services)], Config((pool,)), "")
+    *_, last = inventory_in_batches([*map(slim_service, services)], Config((pool,)), "")
     return last
 
 
@@ -235,7 +235,7 @@ def test_addresses_outside_the_pools_are_another_load_balancers_own():
 def test_a_tenant_fills_neither_the_answer_nor_a_turn_and_hides_no_clash():
     wide = [f"198.19.1.{number}" for number in reversed(range(256))]
     services = [SHOP, *(service(f"t{number}", type="ClusterIP", externalIPs=wide) for number in range(10))]
-    *turns, known = inventory_in_turns(services, Config((POOL,)), "")
+    *turns, known = inventory_in_batches(services, Config((POOL,)), "")
     assert len(turns) >= 5
     assert len(known.uses) == 10 * MOST
     assert sum(each.holders == ("a/shop",) for each in known.uses) == 10
