@@ -202,7 +202,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
                 self._child.send(messages.ReadCounters())
 
     def _check_routing(self) -> None:
-        if (self._listing.depends_on_routes or self._core.has_second_networks) and self._routing.take():
+        if (self._listing.depends_on_routes or self._core.has_secondary_networks) and self._routing.take():
             if self._listing.routes_have_changed():
                 watch.subscribe(SEGMENTS, self._segments_changed, at_once=True)
             self._read_filters()
@@ -471,17 +471,19 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
             if isinstance(event, messages.Available)
             else event.reason is Reason.NO_KUBE_PROXY
         )
-        self._input(partial(self._core.set_second_chance_only, self._availability.second_chance_only))
+        self._input(
+            partial(self._core.set_connection_relaying_only, self._availability.connection_relaying_only)
+        )
         self._input(partial(self._core.set_available, event.version, works, no_kube_proxy=missing))
         self._loop.emit([KubeProxyFound(frozenset(self._availability.working))])
         if self._rules_written:
-            self._tell_proven()
+            self._report_proven()
 
     def _note_rules_written(self) -> None:
         self._rules_written = True
-        self._tell_proven()
+        self._report_proven()
 
-    def _tell_proven(self) -> None:
+    def _report_proven(self) -> None:
         if (proven := self._proven_now()) != self._proven:
             self._proven = proven
             self._loop.emit([NeighboursProven(proven)])

@@ -87,7 +87,7 @@ class Availability:
         return self._missing()[0].reason if self.state == "unavailable" else ""
 
     @property
-    def second_chance_only(self) -> frozenset[int]:
+    def connection_relaying_only(self) -> frozenset[int]:
         """The IP versions with connection relaying, but no Pod avoidance or spreading, because kube-proxy uses IPVS."""
         return frozenset(version for version, mode in self.working.items() if mode == IPVS_MODE)
 
@@ -149,7 +149,7 @@ class Availability:
         report = self._reports.get(version)
         if isinstance(report, Unavailable):
             return RelayPartStatus(False, _WHY[report.reason], report.reason)
-        if part is not RelayPart.SECOND_CHANCE and version in self.second_chance_only:
+        if part is not RelayPart.SECOND_CHANCE and version in self.connection_relaying_only:
             return RelayPartStatus(False, _WHY[Reason.IPVS], Reason.IPVS)
         if part is RelayPart.SPREADING and report is not None and report.cannot_spread:
             why = f"the nftables rules for spreading cannot be loaded ({report.cannot_spread})"
@@ -159,7 +159,7 @@ class Availability:
     def _limits(self) -> list[ResetLimit]:
         """Return the reported limits on connection resets, except for IP versions in IPVS mode, which has no such resets."""
         reports = (
-            self._reports.get(each) for each in self._versions() if each not in self.second_chance_only
+            self._reports.get(each) for each in self._versions() if each not in self.connection_relaying_only
         )
         found = {limit for each in reports if isinstance(each, Available) for limit in each.reset_limits}
         return [each for each in ResetLimit if each in found]

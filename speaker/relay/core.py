@@ -27,7 +27,7 @@ from speaker.relay.probing.selection import Needs
 from speaker.relay.probing.verdicts import NeighbourChanged, ProbedNeighbour
 from speaker.relay.proxywait import KubeProxyWait
 from speaker.relay.resetting.idleclients import IdleClients
-from speaker.relay.resetting.resetcounts import DeathSummary, ResetCounts, Target
+from speaker.relay.resetting.resetcounts import DeathSummary, ResetCounts, ResetKind
 from speaker.relay.resetting.resets import ApiServerDead, ResetOptions, Resets
 from speaker.relay.topology import Link, NodeAddresses, link_of, node_segments
 
@@ -36,7 +36,7 @@ Output: TypeAlias = Probe | Command | NeighbourChanged | DeathSummary | ApiServe
 _VERSIONS: Final = frozenset({4, 6})
 
 
-class SecondNetwork(NamedTuple):
+class SecondaryNetwork(NamedTuple):
     """A secondary network: an interface on which clients arrive, but on which no Node lists an address.
 
     Its packets are relayed over the interface `by_way_of`, unless `filtering` names nodes that would drop them.
@@ -123,7 +123,7 @@ class RelayCore:
             self._schedule(now)
 
     @property
-    def has_second_networks(self) -> bool:
+    def has_secondary_networks(self) -> bool:
         """Whether any address is relayed for a secondary network. Only then does a strict `rp_filter` matter."""
         return bool(self._planner.networks.paths)
 
@@ -146,9 +146,9 @@ class RelayCore:
         self._set_reset_versions(now)
         self._schedule(now)
 
-    def set_second_chance_only(self, versions: frozenset[int], now: float) -> None:
+    def set_connection_relaying_only(self, versions: frozenset[int], now: float) -> None:
         """Set the IP versions that get only connection relaying, without Pod avoidance or spreading."""
-        self._planner.set_second_chance_only(versions)
+        self._planner.set_connection_relaying_only(versions)
         self._set_reset_versions(now)
         self._schedule(now)
 
@@ -180,13 +180,13 @@ class RelayCore:
         """Handle a ring member that joined, left or changed."""
         self._see(view)
         self._node_probes.member_changed(view.name, view.state, now)
-        self._pod_probes.doubt(view.name, now)
+        self._pod_probes.probe_now(view.name, now)
         self._schedule(now)
 
     def member_doubted(self, view: MemberView, now: float) -> None:
         """Probe a member's node and Pods at once, because it has missed a heartbeat."""
-        self._node_probes.doubt(view.name, now)
-        self._pod_probes.doubt(view.name, now)
+        self._node_probes.probe_now(view.name, now)
+        self._pod_probes.probe_now(view.name, now)
 
     def set_speakers(self, nodes: Iterable[str], now: float) -> None:
         """Set the nodes that have a speaker Pod."""
@@ -237,8 +237,8 @@ class RelayCore:
         self._work_due = None
         if self._has_work():
             first = not self.complete
-            self._planner.set_verdicts(self._node_probes.verdicts())
-            self._namespaces.set_verdicts(self._pod_probes.verdicts())
+            self._planner.set_probe_results(self._node_probes.results())
+            self._namespaces.set_probe_results(self._pod_probes.results())
             commands = self._planner.step(may_commit=self._may_commit())
             if added := self._planner.dependencies.added:
                 self._node_probes.table.select(added, now)
@@ -246,7 +246,7 @@ class RelayCore:
             self._expect_resets(commands, now)
             self._commands += commands
             self._commands += self._idle_clients.follow(
-                self._planner.verdicts, now, behind=self._planner.behind
+                self._planner.results, now, behind=self._planner.behind
             )
             self._pod_probes.touch(self._namespaces.take_touched(self._pod_probes.nodes), now)
             if self._host_bits != self._namespaces.host_bits:
@@ -254,7 +254,7 @@ class RelayCore:
             self._prove_paths(now)
             if first and self.complete:
                 self.kube_proxy.end()
-                self._node_probes.retry_proofs(now)
+                self._node_probes.retry_relay_probes(now)
                 self._node_probes.table.check_earlier_deaths(now)
             self._schedule(now)
 
@@ -304,18 +304,18 @@ class RelayCore:
         """The interfaces on which the address has a relay group. None if it is not relayed, or not planned yet."""
         return self._planner.interfaces(address)
 
-    def second_networks(self) -> list[SecondNetwork]:
+    def secondary_networks(self) -> list[SecondaryNetwork]:
         """Return the secondary networks for which at least one Service address is relayed."""
-        networks, filtering = self._planner.networks, self._planner.verdicts.filtering
+        networks, filtering = self._planner.networks, self._planner.results.filtering
         return [
-            SecondNetwork(
+            SecondaryNetwork(
                 networks.names[link.interface],
                 link.version,
-                networks.names[carrier.interface],
-                (self._view.node,) if self._is_strict(carrier) else tuple(sorted(filtering.get(link, ()))),
+                networks.names[transit.interface],
+                (self._view.node,) if self._is_strict(transit) else tuple(sorted(filtering.get(link, ()))),
                 networks.has_router(link),
             )
-            for link, carrier in networks.paths.items()
+            for link, transit in networks.paths.items()
         ]
 
     def interfaces_containing(self, address: Address) -> list[str]:
@@ -333,7 +333,7 @@ class RelayCore:
     @property
     def proven(self) -> Mapping[Link, Mapping[str, bytes]]:
         """The packed address of each neighbour to which the rules may relay."""
-        return self._planner.verdicts.proven
+        return self._planner.results.proven
 
     def avoided(self, address: Address) -> list[AvoidedEndpoint]:
         """Return the address's endpoints that get no new connections, because their node is unreachable."""
@@ -379,13 +379,13 @@ class RelayCore:
 
     def _set_reset_versions(self, now: float) -> None:
         working = {version for version, works in self._available.items() if works}
-        self._resets.set_versions(working - self._planner.second_chance_only, now)
+        self._resets.set_versions(working - self._planner.connection_relaying_only, now)
 
     def _expect_resets(self, commands: Iterable[Command], now: float) -> None:
         for command in commands:
             if type(command) is DeleteFlows and command.tcp:
                 node = self._namespaces.avoidance.node_of(command.address, command.endpoint)
-                self.reset_counts.expect((0, command.endpoint, 0), node, Target.LOAD_BALANCER, now)
+                self.reset_counts.expect((0, command.endpoint, 0), node, ResetKind.LOAD_BALANCER, now)
 
     def _service_on(self, link: Link) -> bytes | None:
         """The lowest address of a Service on this link, or else the lowest of its IP version."""
@@ -407,7 +407,7 @@ class RelayCore:
     def _prove_paths(self, now: float) -> None:
         paths, self._clients = self._planner.networks.paths.items(), {}
         self._node_probes.set_paths(
-            {link: carrier for link, carrier in paths if not self._is_strict(carrier)}, now
+            {link: transit for link, transit in paths if not self._is_strict(transit)}, now
         )
 
     def _read_nodes(self, now: float) -> None:
@@ -453,10 +453,10 @@ class RelayCore:
     def _has_work(self) -> bool:
         # Postpone computing bucket maps while a node's failure is being confirmed. The work would delay the probes, and
         # their result would outdate the maps.
-        self._planner.maps_wait = self._node_probes.verdict_is_near
-        if self._planner.pending or self._node_probes.verdicts() is not self._planner.verdicts:
+        self._planner.maps_wait = self._node_probes.failure_is_imminent
+        if self._planner.pending or self._node_probes.results() is not self._planner.results:
             return True
-        if self._pod_probes.verdicts() is not self._namespaces.verdicts:
+        if self._pod_probes.results() is not self._namespaces.results:
             return True
         return not self.complete and self._may_commit()
 

@@ -105,7 +105,7 @@ def check(cluster, machine):
 @pytest.mark.parametrize("history", range(4))
 def test_the_rules_follow_from_the_state_of_the_cluster(history, monkeypatch):
     print(f"VIPRING_SEED={SEED}")
-    monkeypatch.setattr(planner, "WORK_A_SLICE", 100)
+    monkeypatch.setattr(planner, "WORK_PER_SLICE", 100)
     # Former owners follow from the history. test_relay_edits.py has them.
     monkeypatch.setattr(formerowners, "LINGER_S", 5.0)
     rng = random.Random(f"{SEED}/{history}")
@@ -141,7 +141,7 @@ def test_a_verdict_costs_few_hashes_and_one_commit(monkeypatch):
 
 
 def test_a_large_verdict_changes_all_groups_at_once_and_needs_few_frames(monkeypatch):
-    monkeypatch.setattr(planner, "WORK_A_SLICE", 300)
+    monkeypatch.setattr(planner, "WORK_PER_SLICE", 300)
     cluster, count = Cluster(4, simulated=["n1"]), 200
     for number in range(count):
         on = [endpoint("n2", pod_ip("n9") + number), "n3"]

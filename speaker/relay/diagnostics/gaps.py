@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 
 from cluster.address import Address
-from speaker.relay.core import RelayCore, SecondNetwork
+from speaker.relay.core import RelayCore, SecondaryNetwork
 from speaker.relay.probing.verdicts import ProbedNeighbour, State
 from speaker.status import Gap, UnprotectedStatus
 
@@ -23,7 +23,7 @@ class Gaps:
         for each in core.neighbours():
             if each.interface:
                 self._on.setdefault((each.interface, each.address.version), []).append(each)
-        self._second = {(each.interface, each.version): each for each in core.second_networks()}
+        self._secondary = {(each.interface, each.version): each for each in core.secondary_networks()}
         self._known: dict[tuple[str, int, str | None], UnprotectedStatus | None] = {}
 
     def of_owned(
@@ -44,7 +44,7 @@ class Gaps:
                 yield UnprotectedStatus(Gap.NO_GROUP, address.version, name)
                 continue
             if alike not in self._known:
-                second = self._second.get((name, address.version))
+                second = self._secondary.get((name, address.version))
                 neighbours = self._on.get((second.by_way_of if second else name, address.version), [])
                 self._known[alike] = _gap(neighbours, *alike) or _filtered(second)
             if (gap := self._known[alike]) is not None:
@@ -57,13 +57,15 @@ class Gaps:
         """
         for version in versions:
             neighbours = [each for (_, of), found in self._on.items() if of == version for each in found]
-            routed = (each for each in self._second.values() if each.version == version and each.has_router)
+            routed = (
+                each for each in self._secondary.values() if each.version == version and each.has_router
+            )
             gap = _gap(neighbours, "", version, None) or next(filter(None, map(_filtered, routed)), None)
             if version in self._versions and gap is not None:
                 yield gap
 
 
-def _filtered(second: SecondNetwork | None) -> UnprotectedStatus | None:
+def _filtered(second: SecondaryNetwork | None) -> UnprotectedStatus | None:
     if second is None or not second.filtering:
         return None
     return UnprotectedStatus(

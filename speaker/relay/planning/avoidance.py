@@ -13,7 +13,7 @@ import msgspec
 from announcer.relay.messages import Avoided, Command, DeleteFlows, Dropped, Rejected
 from cluster.address import Address
 from cluster.objects import Endpoint
-from speaker.relay.probing.podprobes import NamespaceVerdicts, OwnVerdicts
+from speaker.relay.probing.podprobes import NamespaceResults, ResultsByNamespace
 
 PROXY_LAG_S: Final = 5.0
 """How long an endpoint stays avoided after it has left its EndpointSlice.
@@ -51,7 +51,7 @@ _FAMILIES: Final = {4: AF_INET, 16: AF_INET6}
 
 
 def avoided_endpoints(
-    users: Sequence[User], verdicts: NamespaceVerdicts, family: int
+    users: Sequence[User], results: ResultsByNamespace, family: int
 ) -> tuple[Found, set[str]]:
     """The endpoints to avoid for one address, and the addresses of its serving endpoints on other nodes.
 
@@ -60,7 +60,7 @@ def avoided_endpoints(
     found: dict[bytes, tuple[str, bool, bool]] = {}
     texts: list[str] = []
     living: list[str] = []
-    default, own = verdicts
+    default, own = results
     for user in users:
         avoided, dead, in_grace, disputed = own.get(user.namespace, default)
         elsewhere, silent = False, []
@@ -138,25 +138,25 @@ class Avoidance:
         self,
         address: bytes,
         users: Sequence[User],
-        verdicts: NamespaceVerdicts,
+        results: ResultsByNamespace,
         commands: list[Command],
         now: float,
         *,
-        same_verdicts: bool = False,
+        same_results: bool = False,
     ) -> None:
         """Recompute an address's avoided endpoints, and append the rule changes to `commands`.
 
         New flows are steered away at once. Open ones are deleted or reset only once their node's grace period is over.
-        `same_verdicts` means that the probe results are unchanged, so any newly avoided endpoint has only just been
+        `same_results` means that the probe results are unchanged, so any newly avoided endpoint has only just been
         listed. It has had no SYN probe yet, so its established flows are kept.
         """
         former, before = self._by_address.pop(address, _NOTHING)
         after: Found = {}
         # Each namespace avoids a subset of the default's nodes, so an empty default means that nothing is avoided.
-        if verdicts.default.avoided:
-            after, living = avoided_endpoints(users, verdicts, _FAMILIES[len(address)])
+        if results.default.avoided:
+            after, living = avoided_endpoints(users, results, _FAMILIES[len(address)])
             if before:
-                own = {verdicts.of(each.namespace) for each in users}
+                own = {results.of(each.namespace) for each in users}
                 after = {**after, **self._lingering(address, before, after, living, own, now)}
         if before:
             self._counts[former] -= len(before)
@@ -170,7 +170,7 @@ class Avoidance:
             self._by_address[address], self._counts[namespace] = (namespace, after), used + len(after)
         elif self._expires.pop(address, None) is not None:
             del self._removed[address]
-        self._change(address, before, after, commands, spare_new=same_verdicts)
+        self._change(address, before, after, commands, spare_new=same_results)
 
     def expired(self, now: float) -> list[bytes]:
         """Return the addresses that need an `update`, because a removed endpoint has been avoided for long enough."""
@@ -221,7 +221,7 @@ class Avoidance:
         before: Found,
         after: Found,
         living: set[str],
-        verdicts: set[OwnVerdicts],
+        results: set[NamespaceResults],
         now: float,
     ) -> Found:
         """Return the endpoints that have left their EndpointSlice, but stay avoided for PROXY_LAG_S.
@@ -231,15 +231,15 @@ class Avoidance:
         """
         so_far = self._removed.pop(address, {})
         self._expires.pop(address, None)
-        if not verdicts or before.keys() <= after.keys():
+        if not results or before.keys() <= after.keys():
             return {}
         reused = {_packed(text, _FAMILIES[len(address)]) for text in living}
         found, removed = {}, {}
         for endpoint, (node, _, _) in before.items():
-            if endpoint in after or endpoint in reused or any(node not in each.avoided for each in verdicts):
+            if endpoint in after or endpoint in reused or any(node not in each.avoided for each in results):
                 continue
             if now < (until := so_far.get(endpoint, now + PROXY_LAG_S)):
-                found[endpoint] = node, False, all(node not in each.in_grace for each in verdicts)
+                found[endpoint] = node, False, all(node not in each.in_grace for each in results)
                 removed[endpoint] = until
         if removed:
             self._removed[address], self._expires[address] = removed, min(removed.values())

@@ -17,7 +17,7 @@ from election.model import ServiceView
 from speaker.decide.readonly import DecisionView
 from speaker.relay.planning.avoidance import Avoidance, User
 from speaker.relay.probing.endpoints import endpoints_to_try, trusted_slices
-from speaker.relay.probing.podprobes import NamespaceVerdicts
+from speaker.relay.probing.podprobes import ResultsByNamespace
 
 MAX_AN_ADDRESS: Final = 10_000
 """If one address's Services have more endpoints than this, none is avoided, because they are planned in one step."""
@@ -41,7 +41,7 @@ class Namespaces:
 
     def __init__(self, view: DecisionView) -> None:
         self._view = view
-        self.verdicts = NamespaceVerdicts()
+        self.results = ResultsByNamespace()
         self.avoidance: Final = Avoidance()
         self._addresses: dict[bytes, _Address] = {}
         self._by_namespace: dict[str, dict[_Address, None]] = {}
@@ -80,18 +80,18 @@ class Namespaces:
             self._addresses[packed] = new
             self._by_namespace.setdefault(user.namespace, {})[new] = None
             self._touched[user.namespace] = self._touched.get(user.namespace, 0) | new.hosts
-        if packed in self.avoidance or not hosts.isdisjoint(self.verdicts.default.avoided):
-            self.avoidance.update(packed, users, self.verdicts, commands, now, same_verdicts=planned)
+        if packed in self.avoidance or not hosts.isdisjoint(self.results.default.avoided):
+            self.avoidance.update(packed, users, self.results, commands, now, same_results=planned)
             return len(hosts) + new.work
         return len(hosts) + count // _COPIES_A_UNIT
 
-    def set_verdicts(self, verdicts: NamespaceVerdicts) -> None:
+    def set_probe_results(self, results: ResultsByNamespace) -> None:
         """Store new probe results, and queue the addresses with endpoints on nodes whose result has changed."""
-        before, self.verdicts = self.verdicts, verdicts
-        if verdicts is before:
+        before, self.results = self.results, results
+        if results is before:
             return
         for namespace, addresses in self._by_namespace.items():
-            old, new = before.of(namespace), verdicts.of(namespace)
+            old, new = before.of(namespace), results.of(namespace)
             if old != new:
                 changed = _bits(node for one, other in zip(old, new, strict=True) for node in one ^ other)
                 if queued := {each: None for each in addresses if each.hosts & changed}:
@@ -109,7 +109,7 @@ class Namespaces:
             until = min(limit, work + 1 + limit // (1 + len(self._queued)))
             while queued and work < until:
                 address = queued.popitem()[0]
-                self.avoidance.update(address.packed, address.users, self.verdicts, commands, now)
+                self.avoidance.update(address.packed, address.users, self.results, commands, now)
                 work += address.work
             if queued:
                 self._queued[namespace] = queued

@@ -39,7 +39,7 @@ class Networks:
         """
         self._used: Collection[LocalSegment] = ()
         self._node_links: list[Link] = []
-        self._carriers: dict[Link, LocalSegment] = {}
+        self._transit_segments: dict[Link, LocalSegment] = {}
         """For each possible secondary network, the segment over which its packets would be relayed."""
         self._users: dict[Link, set[Address]] = {}
 
@@ -61,14 +61,19 @@ class Networks:
             link_of(each): own for own in used for each in segments if each.address.ip in own.address.network
         }
         by_way_of = {
-            link: twins.get(link, carrier)
+            link: twins.get(link, transit)
             for interface in sorted(interfaces)
-            for version, carrier in largest.items()
+            for version, transit in largest.items()
             if (link := Link(interface, version)) not in node_links and link not in self.unusable
         }
-        if (segments, set(used), names, by_way_of) == (self.segments, self._used, self.names, self._carriers):
+        if (segments, set(used), names, by_way_of) == (
+            self.segments,
+            self._used,
+            self.names,
+            self._transit_segments,
+        ):
             return False
-        self.segments, self._used, self.names, self._carriers = segments, set(used), names, by_way_of
+        self.segments, self._used, self.names, self._transit_segments = segments, set(used), names, by_way_of
         self._node_links, self._twins = node_links, twins
         self._addressed = {each.name for each in segments}
         self._ports = {version: [self._port(Link(index, version)) for index in names] for version in largest}
@@ -81,15 +86,15 @@ class Networks:
         They are the Nodes' segments that contain the address (all of them if none does), plus its secondary networks.
         """
         inside = {link_of(each) for each in self.segments if address in each.address.network}
-        second = self._second_networks(address, routed=routed, spread=spread)
-        self._set_users(address, second)
+        secondary = self._secondary_networks(address, routed=routed, spread=spread)
+        self._set_users(address, secondary)
         own = [link for link in self._node_links if link.version == address.version]
         # An address that is routed and spread keeps all links: a floating next hop may bring its packets to any link of
         # a node without an endpoint.
         if not (routed and spread) and not inside.isdisjoint(own):
-            inside.update(link_of(self._carriers[link]) for link in second)
+            inside.update(link_of(self._transit_segments[link]) for link in secondary)
             own = [link for link in own if link in inside]
-        return own + second
+        return own + secondary
 
     def forget(self, address: Address) -> None:
         """Remove an address that is no longer relayed from all secondary networks."""
@@ -103,13 +108,15 @@ class Networks:
     @property
     def paths(self) -> dict[Link, Link]:
         """Maps each secondary network in use to the transit link over which its packets are relayed."""
-        return {link: link_of(self._carriers[link]) for link in self._users}
+        return {link: link_of(self._transit_segments[link]) for link in self._users}
 
     @property
     def entries(self) -> set[Segment]:
         """The `Segment` entries that enable relaying on each link in use."""
         own = {Segment(each.interface, each.address.ip.packed) for each in self._used}
-        return own | {Segment(link.interface, self._carriers[link].address.ip.packed) for link in self._users}
+        return own | {
+            Segment(link.interface, self._transit_segments[link].address.ip.packed) for link in self._users
+        }
 
     def client_of(self, link: Link) -> bytes:
         """Return a source address with which probes can imitate a client of this secondary network.
@@ -134,13 +141,13 @@ class Networks:
             for peer in (config.peers if config is not None else ())
         )
 
-    def _second_networks(self, address: Address, *, routed: bool, spread: bool) -> list[Link]:
+    def _secondary_networks(self, address: Address, *, routed: bool, spread: bool) -> list[Link]:
         """Return the secondary networks on which the address's packets may arrive.
 
         For a spread address, spare interfaces without a subnet are left out, because each link uses one of the few
         bucket maps.
         """
-        possible = [link for link in self._carriers if link.version == address.version]
+        possible = [link for link in self._transit_segments if link.version == address.version]
         names: list[str] = []
         if possible and self._view.is_elected(address):
             found = carriers(address, self._ports[address.version], self._view.interfaces(address))

@@ -43,10 +43,10 @@ from speaker.relay.planning.origins import Origins
 from speaker.relay.planning.spreading import SpreadPlanner
 from speaker.relay.planning.spreadports import SpreadPorts
 from speaker.relay.planning.spreadtargets import SpreadTargets
-from speaker.relay.probing.verdicts import Verdicts
+from speaker.relay.probing.verdicts import ProbeResults
 from speaker.relay.topology import Link
 
-WORK_A_SLICE: Final = 10_000
+WORK_PER_SLICE: Final = 10_000
 """The work budget of one planning step, in units of one hash computation (about a microsecond).
 
 With a much higher value, planning would delay the heartbeats.
@@ -130,14 +130,14 @@ class Planner:
 
     def __init__(self, view: DecisionView, *, client_lists: bool = True) -> None:
         self._view = view
-        self.verdicts = Verdicts()
+        self.results = ProbeResults()
         self.maps_wait = False
         """Whether to postpone computing spreading's bucket maps. It does not apply before the first Commit."""
         self.networks: Final = Networks(view)
         self._written_segments: set[Segment] = set()
         self._links: dict[Link, _Members] = {}
         self._uncounted: frozenset[str] = frozenset()
-        self.second_chance_only: frozenset[int] = frozenset()
+        self.connection_relaying_only: frozenset[int] = frozenset()
         self._planned: dict[Address, _Planned] = {}
         self.namespaces: Final = Namespaces(view)
         self._avoidance = self.namespaces.avoidance
@@ -189,10 +189,10 @@ class Planner:
             self._uncounted = nodes
             self._to_regroup = list(self._planned.values())
 
-    def set_second_chance_only(self, versions: frozenset[int]) -> None:
+    def set_connection_relaying_only(self, versions: frozenset[int]) -> None:
         """Set the IP versions that get only connection relaying, without Pod avoidance or spreading."""
-        if versions != self.second_chance_only:
-            self.second_chance_only = versions
+        if versions != self.connection_relaying_only:
+            self.connection_relaying_only = versions
             self.touch(self._planned)
 
     def set_list_budget(self, *, limited: bool) -> None:
@@ -229,25 +229,25 @@ class Planner:
             self._settle_links()
             self.touch(self._view.in_use())
 
-    def set_verdicts(self, verdicts: Verdicts) -> None:
+    def set_probe_results(self, results: ProbeResults) -> None:
         """Store new probe results, and queue the relay groups that they affect."""
-        before, self.verdicts = self.verdicts, verdicts
-        if verdicts is before:
+        before, self.results = self.results, results
+        if results is before:
             return
         self._settle_members()
-        self._spreading.set_proven(verdicts.proven)
-        self._commands += self.origins.set_proven(verdicts.proven)
+        self._spreading.set_proven(results.proven)
+        self._commands += self.origins.set_proven(results.proven)
         # Commit even if no group changes: the speaker publishes its verified neighbours to the ring only after a
         # Commit.
-        self._uncommitted |= before.proven != verdicts.proven
+        self._uncommitted |= before.proven != results.proven
         # When a dead node's grace period ends, delete closed conntrack entries. One with the same ports as a connection
         # of that node would prevent its reset.
-        self._delete_closed |= bool((before.in_grace - verdicts.in_grace) & verdicts.avoided)
-        unproven = (verdicts.awaited - before.awaited).difference(*before.proven.values())
-        self._unproven = self._unproven & verdicts.awaited | unproven
+        self._delete_closed |= bool((before.in_grace - results.in_grace) & results.avoided)
+        unproven = (results.awaited - before.awaited).difference(*before.proven.values())
+        self._unproven = self._unproven & results.awaited | unproven
         if unproven:
             self._to_regroup = list(self._planned.values())
-        elif ended := before.awaited - verdicts.awaited:
+        elif ended := before.awaited - results.awaited:
             self._to_regroup += (each for each in self._planned.values() if each.awaited & ended)
 
     # Results
@@ -283,19 +283,19 @@ class Planner:
         # Skip the look-up per address if nothing is spread: hashing an address is slow, and a node's death regroups
         # them all.
         any_spread = bool(self._spreading)
-        while self._to_regroup and work < WORK_A_SLICE:
+        while self._to_regroup and work < WORK_PER_SLICE:
             planned = self._to_regroup.pop()
             work += self._regroup(planned, spread=any_spread and planned.address in self._spreading)
-        work += self.namespaces.step(WORK_A_SLICE - work, self._commands, self._now)
+        work += self.namespaces.step(WORK_PER_SLICE - work, self._commands, self._now)
         urgent = self.committed and work > 0 and not self._to_regroup
-        while self._to_read and work < WORK_A_SLICE and not urgent:
+        while self._to_read and work < WORK_PER_SLICE and not urgent:
             work += self._read(self._to_read.popitem()[0])
         # The first Commit waits for the relay probes of new secondary networks, and of newly needed nodes.
         may_commit &= self.committed or (paths == self.networks.paths and not self.dependencies.added)
         if self.committed:
-            urgent |= not self.maps_wait and self._spreading.step(WORK_A_SLICE) and not self._to_regroup
+            urgent |= not self.maps_wait and self._spreading.step(WORK_PER_SLICE) and not self._to_regroup
         elif may_commit and not (self.behind or self._to_read):
-            self._spreading.step(WORK_A_SLICE)
+            self._spreading.step(WORK_PER_SLICE)
             self._start_slices += 1
             urgent = self._start_slices >= START_SLICES
         self._commands += [*self._spreading.take_commands(), *self.client_lists.take_size()]
@@ -318,14 +318,14 @@ class Planner:
     def groups(self, address: Address) -> list[Group]:
         """Return the address's relay group on each of its links."""
         names = self.networks.names
-        carriers = {link: names[carrier.interface] for link, carrier in self.networks.paths.items()}
+        transit_names = {link: names[transit.interface] for link, transit in self.networks.paths.items()}
         hops = self._planned[address].hops if address in self._planned else ()
         return [
             Group(
                 names[hop.link.interface],
                 members,
                 hop.shortlist.next_hop(members, self._view.node),
-                carriers.get(hop.link, ""),
+                transit_names.get(hop.link, ""),
             )
             for hop in hops
             if hop.link in self._links
@@ -374,11 +374,11 @@ class Planner:
 
     def _settle_members(self) -> None:
         for link, members in self._links.items():
-            proven = self.verdicts.proven.get(link, {})
+            proven = self.results.proven.get(link, {})
             if proven != members.addresses:
                 self._links[link] = _Members(frozenset({self._view.node, *proven}), proven)
                 self._to_regroup = list(self._planned.values())
-            self._links[link].silent = self.verdicts.awaited - self._links[link].nodes
+            self._links[link].silent = self.results.awaited - self._links[link].nodes
 
     def _links_of(self, address: Address, rule: GroupRule | None, spread: Spread | None) -> list[Link]:
         links = []
@@ -401,7 +401,7 @@ class Planner:
                 return _READ_WORK
             planned = self._planned[address] = _Planned(address, address.packed)
             self._commands.append(ServiceAddress(planned.packed))
-        all_parts = rule is not None and address.version not in self.second_chance_only
+        all_parts = rule is not None and address.version not in self.connection_relaying_only
         spread = self._view.spread(address) if all_parts else None
         self._set_rule(planned, rule)
         links = self._links_of(address, rule, spread)
@@ -486,7 +486,7 @@ class Planner:
 
     def _regroup(self, planned: _Planned, *, spread: bool) -> int:
         work = _VISIT_WORK
-        awaited = planned.awaited and planned.awaited & self.verdicts.awaited if planned.rule else _NOBODY
+        awaited = planned.awaited and planned.awaited & self.results.awaited if planned.rule else _NOBODY
         if self._unproven and planned.rule is not None:
             awaited |= planned.rule.candidates_among(self._unproven)
         for hop in planned.hops:

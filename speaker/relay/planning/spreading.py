@@ -101,7 +101,7 @@ class SpreadPlanner:
         self._eligible = self._maintenance = self._cordoned = frozenset[str]()
         self._proven: Mapping[Link, Mapping[str, bytes]] = {}
         self._neighbours: dict[tuple[Link, str], NeighbourNumber] = {}
-        self._turns = cycle(range(1, 2**HOP_BITS))
+        self._number_cycle = cycle(range(1, 2**HOP_BITS))
         self._addresses: dict[Address, _Spread] = {}
         self._lingering: dict[Address, float] = {}
         """For each address that is no longer spread, until when its open connections are relayed. The earliest is first."""
@@ -132,14 +132,14 @@ class SpreadPlanner:
         """Set the nodes that may get new connections, those in maintenance, and those of them that are only cordoned."""
         if (eligible, maintenance, cordoned) != (self._eligible, self._maintenance, self._cordoned):
             self._eligible, self._maintenance, self._cordoned = eligible, maintenance, cordoned
-            self._look_again()
+            self._queue_maps()
 
     def set_proven(self, proven: Mapping[Link, Mapping[str, bytes]]) -> None:
         """Set the packed address of each verified neighbour, and queue the bucket maps for recomputation."""
         if proven != self._proven:
             self._proven = proven
             self._number_neighbours()
-            self._look_again()
+            self._queue_maps()
 
     def set_address(
         self,
@@ -261,11 +261,11 @@ class SpreadPlanner:
 
     def _drop_if_unused(self, each: _Map) -> None:
         if not each.wanted_by and not each.used_by:
-            self._take_number(each)
+            self._release_number(each)
             self._waiting[each.link.version].pop(each, None)
             self._maps.pop((each.link, each.rule), None)
 
-    def _take_number(self, each: _Map) -> None:
+    def _release_number(self, each: _Map) -> None:
         if each.number:
             if each.written is not None:
                 self._commands.append(BucketMap(each.link.version, each.number))
@@ -317,7 +317,7 @@ class SpreadPlanner:
             while not self._free[version]:
                 if not weakest_last or claims[weakest_last[-1]] >= claims[waiting]:
                     return
-                self._take_number(given := weakest_last.pop())
+                self._release_number(given := weakest_last.pop())
                 for address in given.used_by | given.wanted_by:
                     self._write(address)
             self._admit(waiting)
@@ -415,13 +415,13 @@ class SpreadPlanner:
                 self._commands.append(self._neighbours.pop(key)._replace(present=False))
         taken = {(key[0].version, each.number) for key, each in self._neighbours.items()}
         for key in sorted(wanted.keys() - self._neighbours.keys()):
-            turns = (next(self._turns) for _ in range(1, 2**HOP_BITS))
-            if number := next((each for each in turns if (key[0].version, each) not in taken), 0):
+            candidates = (next(self._number_cycle) for _ in range(1, 2**HOP_BITS))
+            if number := next((each for each in candidates if (key[0].version, each) not in taken), 0):
                 taken.add((key[0].version, number))
                 self._neighbours[key] = NeighbourNumber(number, wanted[key])
                 self._commands.append(self._neighbours[key])
 
-    def _look_again(self) -> None:
+    def _queue_maps(self) -> None:
         self._stale.update(self._numbered)
 
     def _inputs(self, wanted: _Map) -> _Inputs:

@@ -30,7 +30,7 @@ This process has then stalled, and the node may have returned meanwhile.
 
 
 @dataclass(slots=True)
-class Grace:
+class NodeGrace:
     """The grace period of one unreachable address of a node. Times are monotonic seconds."""
 
     until: float

@@ -24,8 +24,8 @@ class HeldPackets:
 
     def handle_timer(self, now: float) -> list[ReadCounters]:
         """Return a request for the rules' packet counters, if one is due."""
-        verdicts = self._node_probes.verdicts()
-        if verdicts.majority or not verdicts.awaited:
+        results = self._node_probes.results()
+        if results.majority or not results.awaited:
             self._read_at = self._count = None
         elif self._read_at is None or now >= self._read_at:
             self._read_at = now + SILENT_S

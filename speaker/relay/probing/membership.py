@@ -27,10 +27,10 @@ class Membership:
         """Whether a node should run a speaker. If no speaker Pod is known, former ring members are assumed to."""
         return name in self.present or name in (self.speakers or self.lost)
 
-    def given_up(self, name: str) -> bool:
+    def missing_from_ring(self, name: str) -> bool:
         """Whether a node should be in the ring, and is not."""
         return self.ring and name not in self.present and (name in self.lost or name in self.speakers)
 
     def without_speaker(self, name: str) -> bool:
         """Whether the ring is enabled, but this node is no current or former member and has no speaker Pod."""
-        return self.ring and name not in self.present and not self.given_up(name)
+        return self.ring and name not in self.present and not self.missing_from_ring(name)

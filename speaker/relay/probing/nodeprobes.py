@@ -15,7 +15,7 @@ from announcer.relay.segments import LocalSegment
 from gossip.member import MemberState
 from speaker.options import DEFAULT_GRACE_S
 from speaker.relay.probing import majority
-from speaker.relay.probing.grace import DETECTION_S, LAST_MISSES, Grace
+from speaker.relay.probing.grace import DETECTION_S, LAST_MISSES, NodeGrace
 from speaker.relay.probing.membership import Membership
 from speaker.relay.probing.selection import Needs
 from speaker.relay.probing.targets import (
@@ -23,7 +23,7 @@ from speaker.relay.probing.targets import (
     proven_neighbours,
 )
 from speaker.relay.probing.targettable import TargetTable
-from speaker.relay.probing.verdicts import NeighbourChanged, ProbedNeighbour, State, Verdicts
+from speaker.relay.probing.verdicts import NeighbourChanged, ProbedNeighbour, ProbeResults, State
 from speaker.relay.probing.voters import Voters
 from speaker.relay.topology import Link, NodeAddresses
 
@@ -57,8 +57,8 @@ STEADY_AT_FULL_RATE: Final = 50
 """Beyond this many probed addresses, the interval STEADY_S grows in proportion, which bounds the idle probe rate."""
 NO_RING_SHARE: Final = 0.1
 """Without a ring, only probes notice a dead node, so their interval is this fraction of the steady-state interval."""
-PROOF_RETRY_S: Final = 0.05
-PROOF_MISSES: Final = 5
+RELAY_PROBE_RETRY_S: Final = 0.05
+RELAY_PROBE_MISSES: Final = 5
 """A neighbour is no longer verified after answering the ping, but not the relay probe, this many times in a row.
 
 With fewer, a few lost packets would take a working neighbour out of the relay.
@@ -118,7 +118,7 @@ class NodeProbes:
         self._host_addresses: int | None = None
         """The cached number of probed addresses on nodes with endpoints but no speaker. None if it must be recounted."""
         self._next_burst = -math.inf
-        self._verdicts: Verdicts | None = None
+        self._results: ProbeResults | None = None
         self._outputs: list[Probe | NeighbourChanged] = []
 
     # Input
@@ -140,7 +140,7 @@ class NodeProbes:
             self.table.paths = paths
             self.table.rebuild(now)
             for target in self.table.by_address.values():
-                target.due = min(target.due, max(now, self._proof_due(target)))
+                target.due = min(target.due, max(now, self._relay_probe_due(target)))
 
     def set_versions(self, versions: Iterable[int], now: float) -> None:
         """Set the IP versions whose rules are in the kernel. Only their addresses are probed."""
@@ -151,7 +151,7 @@ class NodeProbes:
         """Set the nodes that have a speaker Pod. They should be in the ring, even if this speaker never saw them there."""
         speakers = frozenset(nodes)
         if changed := speakers ^ self._members.speakers:
-            self._members.speakers, self._verdicts, self._recount = speakers, None, True
+            self._members.speakers, self._results, self._recount = speakers, None, True
             self._host_addresses = None
             self.table.selection.members_changed(changed)
             self.table.select((), now)
@@ -165,7 +165,7 @@ class NodeProbes:
 
     def set_members(self, members: Mapping[str, MemberState], now: float) -> None:
         """Replace the list of ring members."""
-        had_ring, self._members.ring, self._verdicts = self._members.ring, True, None
+        had_ring, self._members.ring, self._results = self._members.ring, True, None
         for name in sorted(self._members.present | members.keys()):
             state = members.get(name, MemberState.DEAD)
             if name not in (self._members.present if state.present else self._members.lost):
@@ -176,7 +176,7 @@ class NodeProbes:
     def member_changed(self, name: str, state: MemberState, now: float) -> None:
         """Record a ring member's new state, and probe it at once."""
         moved = state.present != (name in self._members.present)
-        self._verdicts, self._recount, self._host_addresses = None, True, None
+        self._results, self._recount, self._host_addresses = None, True, None
         if state.present:
             self._members.present.add(name)
             self._members.lost.discard(name)
@@ -196,11 +196,11 @@ class NodeProbes:
             if state is MemberState.ALIVE:
                 target.booting_until, target.failing_since = None, now
             target.outlives_speaker &= not moved
-            target.proof_due = min(target.proof_due, now)
+            target.relay_probe_due = min(target.relay_probe_due, now)
             self._judge_silence(target, now)
-        self.doubt(name, now)
+        self.probe_now(name, now)
 
-    def doubt(self, name: str, now: float) -> None:
+    def probe_now(self, name: str, now: float) -> None:
         """Probe a node as soon as possible, for example because it has missed a heartbeat."""
         for target in self.table.by_node.get(name, ()):
             target.due = min(target.due, max(now, target.sent + RETRY_S))
@@ -211,7 +211,7 @@ class NodeProbes:
             self._pinged_all = now
             for name in self._voters.names():
                 if any(each.misses < majority.MISSES for each in self.table.by_node[name]):
-                    self.doubt(name, now)
+                    self.probe_now(name, now)
 
     def clients_arrive(self, now: float) -> None:
         """Record that client packets still arrive while this node reaches no majority of nodes.
@@ -227,13 +227,13 @@ class NodeProbes:
         for target in self.table.by_node.get(name, ()):
             self._show(target)
 
-    def retry_proofs(self, now: float) -> None:
+    def retry_relay_probes(self, now: float) -> None:
         """Restart the relay probes' backoff for unverified neighbours, which may have just written their rules."""
         for target in self.table.by_address.values():
             if target.state is State.ALIVE and target.place.link is not None:
                 target.failing_since = now
-                target.proof_due = min(target.proof_due, now + PROOF_RETRY_S)
-                target.due = min(target.due, target.proof_due)
+                target.relay_probe_due = min(target.relay_probe_due, now + RELAY_PROBE_RETRY_S)
+                target.due = min(target.due, target.relay_probe_due)
 
     def receive_reply(self, reply: Probe, now: float) -> None:
         """Update a node's state after its reply to a ping or relay probe, and schedule its next probe."""
@@ -247,7 +247,7 @@ class NodeProbes:
         target.echo_lost &= reply.kind is not Kind.ECHO
         target.outlives_speaker = target.place.node in self._members.lost
         if target.state is State.SILENT:
-            target.failing_since = target.proof_due = now
+            target.failing_since = target.relay_probe_due = now
             if rebooted:
                 target.booting_until = now + BOOT_S
             if target.grace is not None:
@@ -256,26 +256,28 @@ class NodeProbes:
         if target.place.link is None:
             self._set_state(target, State.ALIVE)
         elif reply.kind is Kind.PROOF:
-            target.proof_misses, target.proof_pending, target.booting_until = 0, False, None
+            target.relay_probe_misses, target.relay_probe_pending, target.booting_until = 0, False, None
             if target.assumed:
-                target.assumed, self._verdicts = False, None
+                target.assumed, self._results = False, None
             target.failing_since = now
             if target.grace is not None:
                 target.grace.proven(now)
             watched = self._members.ring and target.place.node not in self._members.present
-            target.proof_due = now + self.steady_s() * NO_RING_SHARE if watched else self._next_round(now)
+            target.relay_probe_due = (
+                now + self.steady_s() * NO_RING_SHARE if watched else self._next_round(now)
+            )
             self._set_state(target, State.PROVEN)
         elif reply.kind is Kind.PATH:
             links = [link for link in target.paths.works if self._client_of(link) == reply.source]
             if target.paths.answered(links):
-                self._verdicts = None
+                self._results = None
         target.due = self._next_probe(target)
         self._follow_majority(now)
 
     def handle_timer(self, now: float) -> None:
         """Count the unanswered probes, and send those that are due."""
         if self.table.selection.expire(now):
-            self._verdicts = None
+            self._results = None
         if expired := self.table.nodes.expire(now):
             for name in expired:
                 self._members.lost.discard(name)
@@ -326,7 +328,7 @@ class NodeProbes:
         )
 
     @property
-    def verdict_is_near(self) -> bool:
+    def failure_is_imminent(self) -> bool:
         """Whether a verified neighbour has dropped out of the ring and not answered since, so its failure is imminent."""
         targets = (
             each
@@ -352,9 +354,9 @@ class NodeProbes:
         """Whether at least half of the speakers' nodes have answered at or after `since`. `ping_all` gets fresh replies."""
         return self._voters.have_majority(since)
 
-    def given_up(self, name: str) -> bool:
+    def missing_from_ring(self, name: str) -> bool:
         """Whether a node should be in the ring, and is not."""
-        return self._members.given_up(name)
+        return self._members.missing_from_ring(name)
 
     def watches(self, name: str) -> bool:
         """Whether a node is outside the ring, so that failed pings alone make the relay avoid its endpoints.
@@ -363,15 +365,15 @@ class NodeProbes:
         """
         if self._members.without_speaker(name):
             return any(each.answered for each in self.table.by_node.get(name, ()))
-        return self.given_up(name)
+        return self.missing_from_ring(name)
 
     def steady_s(self) -> float:
         """The probe interval for a healthy node. It grows with the number of probed addresses."""
         return STEADY_S * max(1.0, len(self.table.by_address) / STEADY_AT_FULL_RATE)
 
-    def verdicts(self) -> Verdicts:
+    def results(self) -> ProbeResults:
         """Return the current probe results. The same object is returned while nothing has changed."""
-        if self._verdicts is None:
+        if self._results is None:
             proven, filtering = proven_neighbours(
                 self.table.by_address.values(),
                 self.table.nodes.current,
@@ -388,7 +390,7 @@ class NodeProbes:
             )
             heard = (name for name, found in avoided.items() if any(each.answered for each in found))
             graces = [(each.place.node, each.grace) for each in self.table.by_address.values() if each.grace]
-            self._verdicts = Verdicts(
+            self._results = ProbeResults(
                 proven,
                 frozenset(avoided),
                 frozenset(silent),
@@ -399,12 +401,12 @@ class NodeProbes:
                 self._majority,
                 frozenset(filter(self._members.without_speaker, avoided)),
             )
-        return self._verdicts
+        return self._results
 
     def describe(self) -> list[ProbedNeighbour]:
         """Every probed address, ordered by node."""
         names = {segment.interface: segment.name for segment in self.table.segments}
-        avoided = self.verdicts().avoided - self._forwarding
+        avoided = self.results().avoided - self._forwarding
         return [
             ProbedNeighbour(node, address, names[link.interface] if link else "", each.shown, node in avoided)
             for _, targets in sorted(self.table.by_node.items())
@@ -415,11 +417,11 @@ class NodeProbes:
     # Internals
 
     def _targets_changed(self) -> None:
-        self._verdicts, self._unpinged, self._recount, self._host_addresses = None, None, True, None
+        self._results, self._unpinged, self._recount, self._host_addresses = None, None, True, None
 
     def _may_have_rebooted(self, target: Target, now: float) -> bool:
         if not self._members.without_speaker(target.place.node):
-            return self.given_up(target.place.node)
+            return self.missing_from_ring(target.place.node)
         # Count the outage only since this node regained its majority. Before that, this node may have been the isolated
         # one.
         since = max(target.down_since, self._majority_at)
@@ -439,7 +441,7 @@ class NodeProbes:
         self._recount = False
         if self.has_majority() == self._majority:
             return
-        self._majority, self._verdicts, self._clients_since = not self._majority, None, math.inf
+        self._majority, self._results, self._clients_since = not self._majority, None, math.inf
         if self._majority:
             self._majority_at = now
         else:
@@ -450,9 +452,9 @@ class NodeProbes:
                 target.due = min(target.due, now + RETRY_S)
 
     def _begin_grace(self, target: Target, now: float, *, awaited: bool) -> None:
-        target.grace = Grace(now + self.spared_s - LAST_MISSES * RETRY_S, awaited)
+        target.grace = NodeGrace(now + self.spared_s - LAST_MISSES * RETRY_S, awaited)
 
-    def _follow_grace(self, target: Target, grace: Grace, now: float) -> None:
+    def _follow_grace(self, target: Target, grace: NodeGrace, now: float) -> None:
         """Decide whether a grace period that has run out may end now. Call it before each probe from then on."""
         if target.state is not State.SILENT:
             ends = not target.misses
@@ -468,13 +470,13 @@ class NodeProbes:
         elif now <= self._minority_at + SLOW_REPLY_S:
             return
         else:
-            ends, grace.overdue, self._verdicts = not grace.awaited, True, None
+            ends, grace.overdue, self._results = not grace.awaited, True, None
         if ends:
-            target.grace = self._verdicts = None
+            target.grace = self._results = None
 
     def _set_state(self, target: Target, state: State) -> None:
         if state is not target.state:
-            target.state, target.assumed, self._verdicts = state, False, None
+            target.state, target.assumed, self._results = state, False, None
             self._show(target)
 
     def _show(self, target: Target) -> None:
@@ -498,14 +500,14 @@ class NodeProbes:
                 self.ping_all(now)
             self._recount |= target.misses == majority.MISSES
             self._judge_silence(target, now)
-        elif target.proof_pending:
-            target.proof_misses += 1
-            if target.proof_misses >= PROOF_MISSES:
+        elif target.relay_probe_pending:
+            target.relay_probe_misses += 1
+            if target.relay_probe_misses >= RELAY_PROBE_MISSES:
                 self._set_state(target, State.ALIVE)
         elif target.state is State.PROVEN and target.paths.count_misses():
-            self._verdicts = None
+            self._results = None
         if target.booting_until is not None and target.booting_until <= now:
-            target.booting_until = self._verdicts = None
+            target.booting_until = self._results = None
         if target.grace is not None and now >= target.grace.until:
             self._follow_grace(target, target.grace, now)
 
@@ -524,7 +526,7 @@ class NodeProbes:
                 and node not in self._members.left,
             )
             self._set_state(target, State.SILENT)
-            if not target.answered and self.given_up(node):
+            if not target.answered and self.missing_from_ring(node):
                 self.table.selection.distrust_never_seen()
 
     def _send(self, target: Target, now: float) -> None:
@@ -534,17 +536,19 @@ class NodeProbes:
         # After a lost ping, also send a relay probe. It bypasses the neighbour's input firewall, so its reply shows
         # that the node is alive.
         confirms = target.echo_lost and target.state is not State.ALIVE
-        target.proof_pending = link is not None and (confirms or self._proof_due(target) <= now)
+        target.relay_probe_pending = link is not None and (confirms or self._relay_probe_due(target) <= now)
         target.sent, target.excused = now, False
         target.echo_pending = target.echo_lost = True
         self._outputs.append(Probe(Kind.ECHO, address, target.sequence))
-        if link is not None and target.proof_pending:
+        if link is not None and target.relay_probe_pending:
             self._outputs.append(Probe(Kind.PROOF, address, target.sequence, service=self._service_on(link)))
             sources = sorted(set(map(self._client_of, target.paths.works)))
             self._outputs += (Probe(Kind.PATH, address, target.sequence, source=each) for each in sources)
             target.paths.sent()
             failing = target.state is State.ALIVE
-            target.proof_due = now + (self._backoff(target, PROOF_RETRY_S) if failing else PROOF_RETRY_S)
+            target.relay_probe_due = now + (
+                self._backoff(target, RELAY_PROBE_RETRY_S) if failing else RELAY_PROBE_RETRY_S
+            )
         if silent and target.grace is None:
             target.due = now + self._backoff(target, SILENT_S)
         elif silent and target.grace is not None:
@@ -553,9 +557,13 @@ class NodeProbes:
         else:
             target.due = now + (RETRY_S if target.misses < QUICK_MISSES else WATCH_S)
 
-    def _proof_due(self, target: Target) -> float:
+    def _relay_probe_due(self, target: Target) -> float:
         hurry = target.state is State.PROVEN and target.paths.undecided
-        return min(target.proof_due, target.sent + PROOF_RETRY_S) if hurry else target.proof_due
+        return (
+            min(target.relay_probe_due, target.sent + RELAY_PROBE_RETRY_S)
+            if hurry
+            else target.relay_probe_due
+        )
 
     def _backoff(self, target: Target, least_s: float) -> float:
         return min(max(least_s, (target.sent - target.failing_since) * BACKOFF), self.steady_s())
@@ -579,7 +587,9 @@ class NodeProbes:
         name = target.place.node
         if not self._members.ring:
             interval = self.steady_s() * NO_RING_SHARE
-        elif name in self._members.present or not (self.given_up(name) or target.state is State.PROVEN):
+        elif name in self._members.present or not (
+            self.missing_from_ring(name) or target.state is State.PROVEN
+        ):
             if name in self._hosts and self._members.without_speaker(name):
                 interval = self._next_host_round(target.sent) - target.sent
             elif target.place.link is None and target.grace is None:
@@ -587,9 +597,9 @@ class NodeProbes:
             else:
                 interval = self.steady_s()
         else:
-            outside = sum(map(self.given_up, set(self.table.by_node) - self._members.present))
+            outside = sum(map(self.missing_from_ring, set(self.table.by_node) - self._members.present))
             interval = WATCH_S * max(1.0, outside / WATCHED_AT_FULL_RATE)
         if target.grace is not None:
             interval = min(interval, SILENT_S)
         due = target.sent + interval
-        return due if target.place.link is None else min(due, self._proof_due(target))
+        return due if target.place.link is None else min(due, self._relay_probe_due(target))

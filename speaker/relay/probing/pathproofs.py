@@ -15,7 +15,7 @@ MISSES: Final = 5
 """A secondary network fails after a neighbour answers the relay probe, but not its path probe, this often in a row."""
 
 
-class PathProofs:
+class PathProbes:
     """One neighbour's path probe results: whether it accepts relayed packets from each secondary network.
 
     Path probes are sent together with each ordinary relay probe.

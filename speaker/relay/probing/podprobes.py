@@ -27,7 +27,7 @@ from speaker.relay.probing.nodeprobes import (
     WATCH_S,
     NodeProbes,
 )
-from speaker.relay.probing.verdicts import Verdicts
+from speaker.relay.probing.verdicts import ProbeResults
 
 ENDPOINT_MISSES: Final = 3
 """The number of SYN probes that must go unanswered before packets to a node's endpoints are dropped.
@@ -40,11 +40,11 @@ AT_FULL_RATE: Final = 16
 """If more namespaces than this are probed on one node, SYN intervals of SILENT_S and above grow in proportion."""
 
 
-class OwnVerdicts(NamedTuple):
+class NamespaceResults(NamedTuple):
     """The probe results that apply to the Services of one namespace, as sets of node names."""
 
     avoided: frozenset[str] = frozenset()
-    """The nodes whose Pods get no new connections: `Verdicts.avoided`, except where this namespace's endpoints answer."""
+    """The nodes whose Pods get no new connections: `ProbeResults.avoided`, except where this namespace's endpoints answer."""
     dead: frozenset[str] = frozenset()
     """The avoided nodes that once answered, but now answer neither pings nor SYNs to this namespace's endpoints.
 
@@ -59,19 +59,19 @@ class OwnVerdicts(NamedTuple):
     """
 
 
-class NamespaceVerdicts(NamedTuple):
+class ResultsByNamespace(NamedTuple):
     """The probe results by namespace. `default` applies to namespaces that are not probed on any avoided node."""
 
-    default: OwnVerdicts = OwnVerdicts()
-    own: Mapping[str, OwnVerdicts] = MappingProxyType({})
+    default: NamespaceResults = NamespaceResults()
+    own: Mapping[str, NamespaceResults] = MappingProxyType({})
 
-    def of(self, namespace: str) -> OwnVerdicts:
+    def of(self, namespace: str) -> NamespaceResults:
         """Return a namespace's own probe results, or else the default ones."""
         return self.own.get(namespace, self.default)
 
 
 @dataclass(slots=True, eq=False)
-class _Witness:
+class _NamespaceProbe:
     """The state of the SYN probes to one namespace's endpoints on one node."""
 
     number: int
@@ -90,7 +90,7 @@ class _Witness:
     misses: int = 0
     missed: set[EndpointAddress] = field(default_factory=set)
     """The endpoints that have left a SYN probe unanswered since the last reply."""
-    turn: int = 0
+    next_endpoint: int = 0
     """The index, modulo their number, of the endpoint to probe next. It advances after each unanswered SYN."""
     heard: EndpointAddress | None = None
     """The endpoint that has answered last."""
@@ -123,9 +123,9 @@ class PodProbes:
         self._namespaces_on = namespaces_on
         self._endpoints_on = endpoints_on
         self._unpinged: Mapping[str, bytes] = {}
-        self._given_up: set[str] = set()
-        self._by_node: dict[str, dict[str, _Witness]] = {}
-        self._by_number: dict[int, _Witness] = {}
+        self._missing_from_ring: set[str] = set()
+        self._by_node: dict[str, dict[str, _NamespaceProbe]] = {}
+        self._by_number: dict[int, _NamespaceProbe] = {}
         self._numbers = itertools.count()
         self._queue: list[tuple[float, int]] = []
         """A heap of (due time, probe ID) for the SYN probes. Rescheduling a probe leaves a stale entry."""
@@ -136,7 +136,7 @@ class PodProbes:
         """
         self._round_ends = -math.inf
         self._left = 0
-        self._verdicts: tuple[Verdicts, NamespaceVerdicts] | None = None
+        self._results: tuple[ProbeResults, ResultsByNamespace] | None = None
         self._outputs: list[Probe] = []
 
     # Input
@@ -147,13 +147,16 @@ class PodProbes:
         Call it after each input to `NodeProbes`.
         """
         self._follow_pings(now)
-        before, self._given_up = self._given_up, set(filter(self._node_probes.given_up, self._by_node))
-        for node in self._given_up - before:
-            for witness in self._by_node[node].values():
+        before, self._missing_from_ring = (
+            self._missing_from_ring,
+            set(filter(self._node_probes.missing_from_ring, self._by_node)),
+        )
+        for node in self._missing_from_ring - before:
+            for check in self._by_node[node].values():
                 # These SYN probes have backed off, so the Pods may have recovered since the last one.
-                if witness.misses >= PATIENT_MISSES:
-                    self._start_over(witness, now)
-            self.doubt(node, now)
+                if check.misses >= PATIENT_MISSES:
+                    self._start_over(check, now)
+            self.probe_now(node, now)
 
     @property
     def nodes(self) -> Iterable[str]:
@@ -163,51 +166,49 @@ class PodProbes:
     def touch(self, pairs: Iterable[tuple[str, str]], now: float) -> None:
         """Schedule re-reading and probing the endpoints of these (node, namespace) pairs, which may have changed."""
         for node, namespace in pairs:
-            if (witness := self._by_node[node].get(namespace)) is None:
-                witness = _Witness(next(self._numbers), node, namespace, failing_since=now)
-                self._by_node[node][namespace] = self._by_number[witness.number] = witness
-            witness.outdated = True
-            if not witness.answers:
-                self._set_due(witness, min(witness.due, max(now, witness.sent + SILENT_S)))
+            if (check := self._by_node[node].get(namespace)) is None:
+                check = _NamespaceProbe(next(self._numbers), node, namespace, failing_since=now)
+                self._by_node[node][namespace] = self._by_number[check.number] = check
+            check.outdated = True
+            if not check.answers:
+                self._set_due(check, min(check.due, max(now, check.sent + SILENT_S)))
 
-    def doubt(self, node: str, now: float) -> None:
+    def probe_now(self, node: str, now: float) -> None:
         """A member has missed a heartbeat, or has changed. Its endpoints are probed at once."""
-        for witness in self._by_node.get(node, {}).values():
-            if not self._node_probes.given_up(node):
-                witness.outlives_speaker, witness.booting_until = False, -math.inf
-                self._set_answers(witness, now, answers=witness.answers)
-            self._judge(witness, now)
-            self._set_due(witness, min(witness.due, max(now, witness.sent + RETRY_S)))
+        for check in self._by_node.get(node, {}).values():
+            if not self._node_probes.missing_from_ring(node):
+                check.outlives_speaker, check.booting_until = False, -math.inf
+                self._set_answers(check, now, answers=check.answers)
+            self._judge(check, now)
+            self._set_due(check, min(check.due, max(now, check.sent + RETRY_S)))
 
     def receive_reply(self, reply: Probe, now: float) -> None:
         """Record that an endpoint has answered a SYN probe, and schedule the next one."""
-        if (witness := self._by_number.get(reply.sequence)) is None:
+        if (check := self._by_number.get(reply.sequence)) is None:
             return
-        returns = (
-            not witness.answers and witness.misses >= ENDPOINT_MISSES and reply.endpoint in witness.missed
-        )
-        if returns and witness.node in self._node_probes.verdicts().avoided:
-            witness.booting_until = now + BOOT_S
-        witness.missed.clear()
-        witness.misses, witness.pending, witness.heard, witness.grace_until = 0, False, reply.endpoint, None
-        witness.outlives_speaker = self._node_probes.given_up(witness.node)
-        self._set_answers(witness, now, answers=True)
-        self._set_due(witness, witness.sent + self._interval(witness))
+        returns = not check.answers and check.misses >= ENDPOINT_MISSES and reply.endpoint in check.missed
+        if returns and check.node in self._node_probes.results().avoided:
+            check.booting_until = now + BOOT_S
+        check.missed.clear()
+        check.misses, check.pending, check.heard, check.grace_until = 0, False, reply.endpoint, None
+        check.outlives_speaker = self._node_probes.missing_from_ring(check.node)
+        self._set_answers(check, now, answers=True)
+        self._set_due(check, check.sent + self._interval(check))
 
     def handle_timer(self, now: float) -> None:
         """Count the unanswered SYNs, and send those that are due."""
         while (due := self.next_deadline()) is not None and due <= now:
-            witness = self._by_number[heapq.heappop(self._queue)[1]]
-            witness.due = math.inf
-            if witness.pending and now - due > LATE_S and not witness.excused:
-                witness.excused = True
-                self._set_due(witness, now + RETRY_S)
+            check = self._by_number[heapq.heappop(self._queue)[1]]
+            check.due = math.inf
+            if check.pending and now - due > LATE_S and not check.excused:
+                check.excused = True
+                self._set_due(check, now + RETRY_S)
                 continue
             if now >= self._round_ends:
                 self._round_ends, self._left = now + RETRY_S, SYNS_A_ROUND
             self._left -= 1
-            self._count_miss(witness, now)
-            self._send(witness, now)
+            self._count_miss(check, now)
+            self._send(check, now)
 
     # Results
 
@@ -225,15 +226,15 @@ class PodProbes:
         outputs, self._outputs = self._outputs, []
         return outputs
 
-    def verdicts(self) -> NamespaceVerdicts:
+    def results(self) -> ResultsByNamespace:
         """Return the probe results by namespace. The same object is returned until they may have changed."""
-        nodes = self._node_probes.verdicts()
-        if self._verdicts is None or self._verdicts[0] is not nodes:
-            found: dict[str, list[_Witness]] = {}
+        nodes = self._node_probes.results()
+        if self._results is None or self._results[0] is not nodes:
+            found: dict[str, list[_NamespaceProbe]] = {}
             spared: dict[str, list[str]] = {}
             for node in nodes.avoided:
-                for namespace, witness in self._by_node.get(node, {}).items():
-                    found.setdefault(namespace, []).append(witness)
+                for namespace, check in self._by_node.get(node, {}).items():
+                    found.setdefault(namespace, []).append(check)
                 for namespace, is_spared in self._answering.get(node, {}).items():
                     if is_spared:
                         spared.setdefault(namespace, []).append(node)
@@ -241,8 +242,8 @@ class PodProbes:
                 namespace: self._own(nodes, found.get(namespace, ()), spared.get(namespace, ()))
                 for namespace in found.keys() | spared.keys()
             }
-            self._verdicts = nodes, NamespaceVerdicts(self._own(nodes, (), ()), own)
-        return self._verdicts[1]
+            self._results = nodes, ResultsByNamespace(self._own(nodes, (), ()), own)
+        return self._results[1]
 
     # Internals
 
@@ -250,11 +251,11 @@ class PodProbes:
         before, self._unpinged = self._unpinged, self._node_probes.unpinged()
         if before is self._unpinged:
             return
-        self._verdicts = None
+        self._results = None
         for node in before.keys() - self._unpinged.keys():
-            for witness in self._by_node.pop(node).values():
-                del self._by_number[witness.number]
-        avoided = self._node_probes.verdicts().avoided if self._answering else ()
+            for check in self._by_node.pop(node).values():
+                del self._by_number[check.number]
+        avoided = self._node_probes.results().avoided if self._answering else ()
         for node in [*self._answering]:
             stays = node in before if node in self._unpinged else node in avoided
             if not stays:
@@ -265,113 +266,115 @@ class PodProbes:
                 self._by_node[node] = {}
                 self.touch(((node, namespace) for namespace in self._namespaces_on(node)), now)
 
-    def _own(self, nodes: Verdicts, witnesses: Sequence[_Witness], spared: Iterable[str]) -> OwnVerdicts:
+    def _own(
+        self, nodes: ProbeResults, checks: Sequence[_NamespaceProbe], spared: Iterable[str]
+    ) -> NamespaceResults:
         avoided = nodes.avoided.difference(spared)
         dead = avoided.intersection(
             each.node
-            for each in (witnesses if nodes.majority else ())
+            for each in (checks if nodes.majority else ())
             if each.misses >= ENDPOINT_MISSES and not each.answers
             if each.heard or each.node in nodes.heard
         )
         dead &= nodes.silent
-        in_grace = nodes.in_grace.union(each.node for each in witnesses if each.grace_until is not None)
+        in_grace = nodes.in_grace.union(each.node for each in checks if each.grace_until is not None)
         disputed = nodes.without_speaker.union(self._answering)
-        return OwnVerdicts(avoided, dead, (in_grace | nodes.without_speaker) & avoided, dead & disputed)
+        return NamespaceResults(avoided, dead, (in_grace | nodes.without_speaker) & avoided, dead & disputed)
 
-    def _changed(self, witness: _Witness) -> None:
-        if self._node_probes.watches(witness.node):
-            self._verdicts = None
+    def _changed(self, check: _NamespaceProbe) -> None:
+        if self._node_probes.watches(check.node):
+            self._results = None
 
-    def _set_due(self, witness: _Witness, due: float) -> None:
-        if due != witness.due:
-            witness.due = due
-            heapq.heappush(self._queue, (due, witness.number))
+    def _set_due(self, check: _NamespaceProbe, due: float) -> None:
+        if due != check.due:
+            check.due = due
+            heapq.heappush(self._queue, (due, check.number))
 
-    def _set_answers(self, witness: _Witness, now: float, *, answers: bool) -> None:
-        witness.answers, node = answers, witness.node
+    def _set_answers(self, check: _NamespaceProbe, now: float, *, answers: bool) -> None:
+        check.answers, node = answers, check.node
         namespaces = self._answering.pop(node, {})
-        before = namespaces.pop(witness.namespace, None)
+        before = namespaces.pop(check.namespace, None)
         if answers:
-            namespaces[witness.namespace] = now >= witness.booting_until
+            namespaces[check.namespace] = now >= check.booting_until
         if namespaces:
             self._answering[node] = namespaces
-        if before != namespaces.get(witness.namespace):
+        if before != namespaces.get(check.namespace):
             self._node_probes.set_forwarding(node, forwards=bool(namespaces))
-            self._changed(witness)
+            self._changed(check)
 
-    def _count_miss(self, witness: _Witness, now: float) -> None:
-        if witness.pending and witness.endpoints:
-            witness.pending = False
-            witness.missed.add(witness.endpoints[witness.turn % len(witness.endpoints)])
-            witness.misses += 1
-            witness.turn += 1
-            if witness.misses == ENDPOINT_MISSES:
-                self._changed(witness)
-            self._judge(witness, now)
+    def _count_miss(self, check: _NamespaceProbe, now: float) -> None:
+        if check.pending and check.endpoints:
+            check.pending = False
+            check.missed.add(check.endpoints[check.next_endpoint % len(check.endpoints)])
+            check.misses += 1
+            check.next_endpoint += 1
+            if check.misses == ENDPOINT_MISSES:
+                self._changed(check)
+            self._judge(check, now)
         # End the grace period only if a SYN was sent shortly before its end: the node may have returned while this
         # process was stalled.
-        until = witness.grace_until
-        if until is not None and until <= min(now, witness.sent + SILENT_S + LATE_S):
-            witness.grace_until = None
-            self._changed(witness)
+        until = check.grace_until
+        if until is not None and until <= min(now, check.sent + SILENT_S + LATE_S):
+            check.grace_until = None
+            self._changed(check)
 
-    def _judge(self, witness: _Witness, now: float) -> None:
-        quick = self._node_probes.given_up(witness.node) and not witness.outlives_speaker
-        if witness.answers and witness.misses >= (QUICK_MISSES if quick else PATIENT_MISSES):
-            witness.failing_since, witness.grace_until = now, now + self._node_probes.spared_s
-            self._set_answers(witness, now, answers=False)
+    def _judge(self, check: _NamespaceProbe, now: float) -> None:
+        quick = self._node_probes.missing_from_ring(check.node) and not check.outlives_speaker
+        if check.answers and check.misses >= (QUICK_MISSES if quick else PATIENT_MISSES):
+            check.failing_since, check.grace_until = now, now + self._node_probes.spared_s
+            self._set_answers(check, now, answers=False)
 
-    def _start_over(self, witness: _Witness, now: float) -> None:
+    def _start_over(self, check: _NamespaceProbe, now: float) -> None:
         """Discard the history of unanswered SYN probes, which says nothing about the current Pods.
 
         If their node's grace period is already over, the Pods get one of their own.
         """
-        witness.misses, witness.pending, witness.failing_since = 0, False, now
-        witness.missed.clear()
-        witness.booting_until = -math.inf
-        nodes = self._node_probes.verdicts()
-        if not witness.answers and witness.node in nodes.silent and witness.node not in nodes.in_grace:
-            witness.grace_until = now + self._node_probes.spared_s
-        self._changed(witness)
+        check.misses, check.pending, check.failing_since = 0, False, now
+        check.missed.clear()
+        check.booting_until = -math.inf
+        nodes = self._node_probes.results()
+        if not check.answers and check.node in nodes.silent and check.node not in nodes.in_grace:
+            check.grace_until = now + self._node_probes.spared_s
+        self._changed(check)
 
-    def _read_endpoints(self, witness: _Witness, now: float) -> None:
+    def _read_endpoints(self, check: _NamespaceProbe, now: float) -> None:
         """Re-read the endpoints, and probe next the one that answered last, or else one that missed no SYN."""
-        before, witness.outdated = witness.endpoints or (), False
-        witness.endpoints = found = self._endpoints_on(witness.node, witness.namespace)
+        before, check.outdated = check.endpoints or (), False
+        check.endpoints = found = self._endpoints_on(check.node, check.namespace)
         if not found:
             return
         if set(before).isdisjoint(found):
-            self._start_over(witness, now)
-        witness.missed.intersection_update(found)
-        if untried := [each for each in found if each not in witness.missed]:
-            witness.turn = found.index(witness.heard if witness.heard in untried else untried[0])
+            self._start_over(check, now)
+        check.missed.intersection_update(found)
+        if untried := [each for each in found if each not in check.missed]:
+            check.next_endpoint = found.index(check.heard if check.heard in untried else untried[0])
 
-    def _send(self, witness: _Witness, now: float) -> None:
-        if witness.outdated:
-            self._read_endpoints(witness, now)
-        witness.sent, witness.excused = now, False
-        if witness.endpoints:
-            witness.pending = True
-            endpoint = witness.endpoints[witness.turn % len(witness.endpoints)]
-            self._outputs.append(Probe(Kind.ECHO, self._unpinged[witness.node], witness.number, endpoint))
-        elif witness.answers:
-            witness.misses = 0
-            self._set_answers(witness, now, answers=False)
-        if witness.endpoints is None:
-            del self._by_node[witness.node][witness.namespace], self._by_number[witness.number]
-            self._changed(witness)
-        elif witness.endpoints or witness.grace_until is not None:
-            self._set_due(witness, now + self._interval(witness))
+    def _send(self, check: _NamespaceProbe, now: float) -> None:
+        if check.outdated:
+            self._read_endpoints(check, now)
+        check.sent, check.excused = now, False
+        if check.endpoints:
+            check.pending = True
+            endpoint = check.endpoints[check.next_endpoint % len(check.endpoints)]
+            self._outputs.append(Probe(Kind.ECHO, self._unpinged[check.node], check.number, endpoint))
+        elif check.answers:
+            check.misses = 0
+            self._set_answers(check, now, answers=False)
+        if check.endpoints is None:
+            del self._by_node[check.node][check.namespace], self._by_number[check.number]
+            self._changed(check)
+        elif check.endpoints or check.grace_until is not None:
+            self._set_due(check, now + self._interval(check))
 
-    def _interval(self, witness: _Witness) -> float:
+    def _interval(self, check: _NamespaceProbe) -> float:
         """Return the time until the next SYN probe. It follows the same schedule as the pings of nodes."""
-        if witness.pending and witness.misses < PATIENT_MISSES:
-            return RETRY_S if witness.misses < QUICK_MISSES else WATCH_S
+        if check.pending and check.misses < PATIENT_MISSES:
+            return RETRY_S if check.misses < QUICK_MISSES else WATCH_S
         steady = self._node_probes.steady_s()
-        if witness.answers:
-            interval = SILENT_S if self._node_probes.given_up(witness.node) else steady
-        elif witness.grace_until is None:
-            interval = min(max(SILENT_S, (witness.sent - witness.failing_since) * BACKOFF), steady)
+        if check.answers:
+            interval = SILENT_S if self._node_probes.missing_from_ring(check.node) else steady
+        elif check.grace_until is None:
+            interval = min(max(SILENT_S, (check.sent - check.failing_since) * BACKOFF), steady)
         else:
             interval = SILENT_S
-        return interval * max(1.0, len(self._by_node[witness.node]) / AT_FULL_RATE)
+        return interval * max(1.0, len(self._by_node[check.node]) / AT_FULL_RATE)

@@ -168,7 +168,7 @@ class Selection:
         del self._unneeded_since[name]
         if not healthy:
             self._stop_assuming(name)
-        elif name not in self._assumed and self._members.given_up(name):
+        elif name not in self._assumed and self._members.missing_from_ring(name):
             self._assume(name, until=now + RESTART_S)
         return True
 

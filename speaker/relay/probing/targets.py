@@ -7,8 +7,8 @@ from collections.abc import Collection, Container, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from speaker.relay.probing.grace import Grace
-from speaker.relay.probing.pathproofs import PathProofs
+from speaker.relay.probing.grace import NodeGrace
+from speaker.relay.probing.pathproofs import PathProbes
 from speaker.relay.probing.verdicts import State
 from speaker.relay.topology import Link, Place
 
@@ -39,14 +39,14 @@ class Target:
     answered_at: float = -math.inf
     outlives_speaker: bool = False
     """Whether the address has answered since its node dropped out of the ring."""
-    proof_due: float = -math.inf
-    proof_misses: int = 0
-    proof_pending: bool = False
+    relay_probe_due: float = -math.inf
+    relay_probe_misses: int = 0
+    relay_probe_pending: bool = False
     booting_until: float | None = None
     down_since: float = -math.inf
     """When the node last became `down`. Neither a second outage while it boots nor a change of address resets this."""
-    grace: Grace | None = None
-    paths: PathProofs = field(default_factory=PathProofs)
+    grace: NodeGrace | None = None
+    paths: PathProbes = field(default_factory=PathProbes)
     assumed: bool = False
     """Whether the neighbour is only assumed to be verified (PROVEN), because its probes have just begun."""
 
@@ -94,7 +94,7 @@ def new_target(place: Place, former: Sequence[Target], now: float) -> Target:
     if before is None and former and all(each.down for each in former):
         first = former[0]
         before = replace(
-            first, failing_since=now, grace=first.grace and replace(first.grace), paths=PathProofs()
+            first, failing_since=now, grace=first.grace and replace(first.grace), paths=PathProbes()
         )
     if before is None:
         return Target(place, due=now, failing_since=now)
@@ -111,7 +111,7 @@ def proven_neighbours(
 ) -> tuple[dict[Link, dict[str, bytes]], dict[Link, frozenset[str]]]:
     """Return the verified neighbours by link, and the neighbours that drop each secondary network's packets.
 
-    These are `Verdicts.proven` and `Verdicts.filtering`, limited to `nodes`. `paths` maps each secondary network to
+    These are `ProbeResults.proven` and `ProbeResults.filtering`, limited to `nodes`. `paths` maps each secondary network to
     its transit link. An `assumed` neighbour counts if it is not probed, and another one on its link passes relay
     probes.
     """

@@ -106,6 +106,6 @@ class TargetTable:
 
     def _add(self, target: Target) -> None:
         node, address, link = target.place
-        target.paths.set_links([second for second, carrier in self.paths.items() if carrier == link])
+        target.paths.set_links([secondary for secondary, transit in self.paths.items() if transit == link])
         self.by_address[address.packed] = target
         self.by_node.setdefault(node, []).append(target)

@@ -43,7 +43,7 @@ class NeighbourChanged:
 
 
 @dataclass(frozen=True, slots=True)
-class Verdicts:
+class ProbeResults:
     """The result of all probes so far."""
 
     proven: Mapping[Link, Mapping[str, bytes]] = field(default_factory=dict)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from announcer.relay.messages import ProbeClients
-from speaker.relay.probing.verdicts import Verdicts
-from speaker.relay.resetting.resetcounts import ResetCounts, Target
+from speaker.relay.probing.verdicts import ProbeResults
+from speaker.relay.resetting.resetcounts import ResetCounts, ResetKind
 
 
 class IdleClients:
@@ -20,17 +20,17 @@ class IdleClients:
         self._counts = counts
         self._probed: dict[str, ProbeClients] = {}
 
-    def follow(self, verdicts: Verdicts, now: float, *, behind: bool) -> list[ProbeClients]:
+    def follow(self, results: ProbeResults, now: float, *, behind: bool) -> list[ProbeClients]:
         """Return the commands that start or stop probing the clients of dead nodes, given the nodes' probe results.
 
         While connections wait for any unreachable node, the clients' replies may be dropped, so no client is probed.
         Nor does probing start while the rules are `behind` the probe results.
         """
-        waits = verdicts.awaited or not verdicts.majority
-        dead = frozenset() if waits else verdicts.dead - verdicts.in_grace
+        waits = results.awaited or not results.majority
+        dead = frozenset() if waits else results.dead - results.in_grace
         commands = [self._probed.pop(node)._replace(stop=True) for node in sorted(self._probed.keys() - dead)]
         for node in () if behind else sorted(dead - self._probed.keys()):
             command = self._probed[node] = ProbeClients(self._number_of(node))
-            self._counts.expect(command.order, node, Target.THROUGH_NODE, now)
+            self._counts.expect(command.order, node, ResetKind.THROUGH_NODE, now)
             commands.append(command)
         return commands

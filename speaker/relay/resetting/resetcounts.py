@@ -19,7 +19,7 @@ Order: TypeAlias = tuple[int, bytes, int]
 """The (death, endpoint, port) that match a `ConnectionsReset` event to the command that caused it."""
 
 
-class Target(StrEnum):
+class ResetKind(StrEnum):
     """What a connection had to do with the dead node."""
 
     API_SERVER = "apiServer"
@@ -38,12 +38,12 @@ class Withheld(StrEnum):
 
 
 def _zeros() -> dict[str, int]:
-    return {target.value: 0 for target in Target}
+    return {kind.value: 0 for kind in ResetKind}
 
 
 @dataclass(slots=True)
 class DeathSummary:
-    """The counts, by `Target`, of a dead node's connections that this node has ended.
+    """The counts, by `ResetKind`, of a dead node's connections that this node has ended.
 
     `unanswered` of them got no reset: only their conntrack entry was deleted.
     """
@@ -66,7 +66,7 @@ class ResetCounts:
     def __init__(self, grace_s: float = 0.0) -> None:
         self._first_summary_s = max(QUIET_S, grace_s + AFTER_GRACE_S)
         self.totals: Final = _zeros()
-        self._expected: dict[Order, tuple[str, Target]] = {}
+        self._expected: dict[Order, tuple[str, ResetKind]] = {}
         self._expected_until: float | None = None
         self._open: dict[str, DeathSummary] = {}
         self._outputs: list[DeathSummary] = []
@@ -80,9 +80,9 @@ class ResetCounts:
         if node in self._open:
             self._open[node].withheld.add(reason)
 
-    def expect(self, order: Order, node: str, target: Target, now: float) -> None:
-        """Register a reset command, so that the connections it ends are counted for `node` and `target`."""
-        self._expected[order], self._expected_until = (node, target), now + EXPECTED_S
+    def expect(self, order: Order, node: str, kind: ResetKind, now: float) -> None:
+        """Register a reset command, so that the connections it ends are counted for `node` and `kind`."""
+        self._expected[order], self._expected_until = (node, kind), now + EXPECTED_S
 
     def receive(self, event: ConnectionsReset, now: float) -> None:
         """Count the connections that the relay process reports as reset.
@@ -91,12 +91,12 @@ class ResetCounts:
         """
         if (expected := self._expected.get((event.death, event.endpoint, event.port))) is None:
             return
-        node, target = expected
+        node, kind = expected
         summary = self._summary(node, now + QUIET_S)
         ended = event.connections + event.unanswered
-        summary.counts[target] += ended
+        summary.counts[kind] += ended
         summary.unanswered += event.unanswered
-        self.totals[target] += ended
+        self.totals[kind] += ended
         if ended and summary.first_at is None:
             summary.first_at = now
 

@@ -32,8 +32,8 @@ from cluster.markedpods import MarkedNode
 from cluster.objects import Node
 from speaker.relay.probing.endpoints import pod_address
 from speaker.relay.probing.nodeprobes import LATE_S, NodeProbes
-from speaker.relay.probing.verdicts import Verdicts
-from speaker.relay.resetting.resetcounts import ResetCounts, Target, Withheld
+from speaker.relay.probing.verdicts import ProbeResults
+from speaker.relay.resetting.resetcounts import ResetCounts, ResetKind, Withheld
 
 SYN_GAP_S: Final = 0.05
 MISSES: Final = 3
@@ -99,7 +99,7 @@ class _Death:
 class _Target:
     death: _Death
     key: _Key
-    kind: Target
+    kind: ResetKind
     probe: Probe
     due: float
     """When the target is next probed with SYNs. Infinite once it has answered, or all its connections are reset."""
@@ -110,7 +110,7 @@ class _Target:
 
     @property
     def not_before(self) -> float:
-        at_once = self.kind is Target.API_SERVER and not self.death.patient
+        at_once = self.kind is ResetKind.API_SERVER and not self.death.patient
         return self.death.at if at_once else self.death.grace_until
 
 
@@ -145,7 +145,7 @@ class Resets:
         self._versions: Collection[int] = ()
         self._api_servers: list[_Key] = []
         self._marked: Mapping[str, MarkedNode] = {}
-        self._verdicts = Verdicts()
+        self._results = ProbeResults()
         self._deaths: dict[str, _Death] = {}
         self._returned: dict[str, tuple[str, float]] = {}
         """For each node that was recently considered dead: its boot ID at that time, and when it returned."""
@@ -176,10 +176,10 @@ class Resets:
 
     def follow(self, now: float) -> None:
         """Start handling newly dead nodes, and stop for those that returned. Call it after each input to `NodeProbes`."""
-        if self._options is None or (verdicts := self._node_probes.verdicts()) is self._verdicts:
+        if self._options is None or (declared_at := self._node_probes.results()) is self._results:
             return
-        self._verdicts = verdicts
-        dead = verdicts.dead
+        self._results = declared_at
+        dead = declared_at.dead
         if dead == self._deaths.keys():
             return
         self._returned = {node: last for node, last in self._returned.items() if now < last[1] + DISTRUST_S}
@@ -261,7 +261,7 @@ class Resets:
             for key, target in list(death.targets.items()):
                 # Keep an API server as a target after it has left its Service's endpoints, because its connections
                 # remain.
-                if key not in wanted and target.kind is not Target.API_SERVER:
+                if key not in wanted and target.kind is not ResetKind.API_SERVER:
                     self._remove(target)
             for key, (kind, port) in wanted.items():
                 if key not in death.targets:
@@ -273,7 +273,7 @@ class Resets:
                     death.targets[key] = self._by_sequence[probe.sequence] = target
         self._plan()
 
-    def _wanted(self, death: _Death) -> Iterator[tuple[_Key, Target, int]]:
+    def _wanted(self, death: _Death) -> Iterator[tuple[_Key, ResetKind, int]]:
         """Yield a dead node's API server and marked Pods, each as (key, kind, port to probe).
 
         On the node's own addresses, only specific ports are targets, never the whole address.
@@ -284,10 +284,10 @@ class Resets:
             if (address := pod_address(pod.address)) is None or pod.host_network != (address in own):
                 continue
             if pod.host_network:
-                yield from ((_Key(address, port), Target.MARKED_POD, port) for port in pod.ports)
+                yield from ((_Key(address, port), ResetKind.MARKED_POD, port) for port in pod.ports)
             else:
-                yield _Key(address, 0), Target.MARKED_POD, pod.ports[0]
-        yield from ((key, Target.API_SERVER, key.port) for key in self._api_servers if key.endpoint in own)
+                yield _Key(address, 0), ResetKind.MARKED_POD, pod.ports[0]
+        yield from ((key, ResetKind.API_SERVER, key.port) for key in self._api_servers if key.endpoint in own)
 
     def _stop(self, target: _Target) -> None:
         if target.sweep_until is not None:
@@ -316,7 +316,7 @@ class Resets:
     def _begin_round(self, now: float) -> None:
         due = [target for target in self._by_sequence.values() if target.due <= now]
         if due:
-            due.sort(key=lambda target: (target.kind is not Target.API_SERVER, target.due))
+            due.sort(key=lambda target: (target.kind is not ResetKind.API_SERVER, target.due))
             self._round = _Round(due[:TARGETS_A_ROUND], now)
             if not self._has_majority(self._round):
                 self._node_probes.ping_all(now)
@@ -327,8 +327,8 @@ class Resets:
 
         Earlier replies do not count, because this node may have been cut off since.
         """
-        verdicts = (target.death.at for target in probing.targets)
-        return self._node_probes.has_majority(max(probing.started - PING_VALID_S, *verdicts))
+        declared_at = (target.death.at for target in probing.targets)
+        return self._node_probes.has_majority(max(probing.started - PING_VALID_S, *declared_at))
 
     def _send(self, probing: _Round, now: float) -> None:
         self._outputs += (target.probe for target in probing.targets)
@@ -372,11 +372,11 @@ class Resets:
             target.due = target.not_before
             return
         own_ports: Collection[int] = ()
-        if target.kind is Target.API_SERVER and not target.others_reset:
+        if target.kind is ResetKind.API_SERVER and not target.others_reset:
             own_ports, target.others_reset = self._options.own_ports(), True
             self._outputs.append(ApiServerDead())
         target.due = now + self._options.rng.uniform(*OWN_DELAY_S) if own_ports else math.inf
-        if target.kind is Target.MARKED_POD:
+        if target.kind is ResetKind.MARKED_POD:
             # Refuse new connections before resetting the open ones, because a proxy redials the same Pod right after a
             # reset.
             self._outputs.append(RefuseConnections(death.number, *target.key))

@@ -58,7 +58,7 @@ def test_a_dead_node_leaves_the_groups_and_its_endpoints_are_avoided_at_the_ring
 def test_a_verdict_is_committed_before_other_work(monkeypatch):
     cluster = started(simulated=["n1"])
     cluster.power_off("n2")
-    monkeypatch.setattr("speaker.relay.planning.planner.WORK_A_SLICE", 100)
+    monkeypatch.setattr("speaker.relay.planning.planner.WORK_PER_SLICE", 100)
     for number in range(1, 20):
         cluster.set_service(f"s{number}", VIP + number)
     kernel, seen = cluster["n1"].kernel, []

@@ -78,7 +78,7 @@ def test_clients_are_probed_only_once_the_rules_no_longer_hold_their_answers(mon
     cluster = serving(Partitioned(3, resets=False))
     cluster.set_service("other", VIP + 1, on=cluster.machines)
     cluster.wait(1)
-    monkeypatch.setattr("speaker.relay.planning.planner.WORK_A_SLICE", 1)
+    monkeypatch.setattr("speaker.relay.planning.planner.WORK_PER_SLICE", 1)
     owner, heir, _ = members(cluster)
     kernel, probed_before = cluster[heir].kernel, {}
     cluster.after_commit = lambda: probed_before.setdefault(kernel.commits, bool(kernel.client_probes))

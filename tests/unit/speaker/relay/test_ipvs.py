@@ -19,7 +19,7 @@ def started(**options):
 
 def set_ipvs(cluster, *versions):
     for each in cluster.running():
-        each.core.set_second_chance_only(frozenset(versions), cluster.now)
+        each.core.set_connection_relaying_only(frozenset(versions), cluster.now)
 
 
 def kinds(machine):

@@ -185,7 +185,7 @@ def test_a_large_namespace_does_not_keep_a_small_one_waiting(monkeypatch, namesp
     for name, address, endpoints in sorted(services, key=lambda each: each[0]):
         cluster.set_service(f"s{address.packed[-1]}", address, on=endpoints, namespace=name)
     cluster.start_all().after_commit = lambda: seen.append((VIP, POD) in pairs(cluster))
-    monkeypatch.setattr("speaker.relay.planning.planner.WORK_A_SLICE", 300)
+    monkeypatch.setattr("speaker.relay.planning.planner.WORK_PER_SLICE", 300)
     cluster.power_off("n2")
     cluster.run(0)
     assert len(seen) > 5

@@ -37,9 +37,9 @@ class Firewalled(Cluster):
         return {pod for pod, every_flow in self.kernel.deleted_flows if every_flow}
 
 
-def with_a_silent_pod(*, given_up):
+def with_a_silent_pod(*, missing_from_ring):
     cluster = Firewalled(OLD).block()
-    if given_up:
+    if missing_from_ring:
         cluster.report("n2", DEAD)
     cluster.run(30)
     cluster.silent.add(OLD)
@@ -50,7 +50,7 @@ def with_a_silent_pod(*, given_up):
 @pytest.mark.parametrize("wait_s", [0, 1, 6])
 @pytest.mark.parametrize("pod", [OLD, NEW])
 def test_a_speakers_restart_spares_a_pod_that_has_recovered_or_is_new(pod, wait_s):
-    cluster = with_a_silent_pod(given_up=False)
+    cluster = with_a_silent_pod(missing_from_ring=False)
     cluster.silent.discard(pod)
     cluster.list_pods(pod)
     cluster.run(wait_s)
@@ -62,7 +62,7 @@ def test_a_speakers_restart_spares_a_pod_that_has_recovered_or_is_new(pod, wait_
 
 
 def test_a_pod_that_is_still_silent_loses_its_flows_after_a_grace_period():
-    cluster = with_a_silent_pod(given_up=False)
+    cluster = with_a_silent_pod(missing_from_ring=False)
     cluster.report("n2", DEAD)
     cluster.run(GRACE_S - 0.1)
     assert (cluster.kernel.dropped, cluster.emptied()) == ({(VIP, OLD)}, set())
@@ -72,7 +72,7 @@ def test_a_pod_that_is_still_silent_loses_its_flows_after_a_grace_period():
 
 @pytest.mark.parametrize("pods", [[NEW], [OLD, NEW]])
 def test_a_new_pod_keeps_its_flows_and_ends_the_avoidance_at_once(pods):
-    cluster = with_a_silent_pod(given_up=True)
+    cluster = with_a_silent_pod(missing_from_ring=True)
     assert cluster.kernel.dropped == {(VIP, OLD)}
     cluster.list_pods(*pods)
     cluster.run(SILENT_S + 0.1)
@@ -80,7 +80,7 @@ def test_a_new_pod_keeps_its_flows_and_ends_the_avoidance_at_once(pods):
 
 
 def test_a_pod_that_answers_again_stays_avoided_since_its_node_may_have_rebooted():
-    cluster = with_a_silent_pod(given_up=True)
+    cluster = with_a_silent_pod(missing_from_ring=True)
     cluster.silent.clear()
     cluster.run(BOOT_S / 2)
     assert (cluster.kernel.avoided, cluster.kernel.dropped) == ({OLD}, set())
@@ -108,7 +108,7 @@ def test_a_death_deletes_the_flows_of_a_pod_that_was_not_serving():
 
 
 def test_a_slice_that_changes_with_the_verdict_does_not_keep_flows_from_being_deleted():
-    cluster = with_a_silent_pod(given_up=False)
+    cluster = with_a_silent_pod(missing_from_ring=False)
     cluster.report("n2", DEAD)
     for _ in range(60):
         cluster.list_pods(OLD)

@@ -112,7 +112,7 @@ def test_without_the_option_only_load_balancers_are_touched():
 
 def test_nothing_is_reset_in_ipvs_mode(cluster):
     for machine in cluster.running():
-        machine.core.set_second_chance_only(frozenset({4, 6}), cluster.now)
+        machine.core.set_connection_relaying_only(frozenset({4, 6}), cluster.now)
     cut(cluster, "n3", 20)
     assert (cluster.resets, cluster.sweeps) == ([], [])
 

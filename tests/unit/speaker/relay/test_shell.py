@@ -152,7 +152,7 @@ async def test_in_ipvs_mode_the_speaker_is_ready_but_tells_the_ring_of_no_neighb
         await bench.send(Available(4, "ipvs"), Available(6, "ipvs"))
         await bench.send(Applied((await bench.commit()).serial, 0.0))
         assert (bench.relay.why_not_ready(), told()) == (None, [])
-        assert bench.relay._core._planner.second_chance_only == {4, 6}
+        assert bench.relay._core._planner.connection_relaying_only == {4, 6}
         await bench.send(Available(4, "nftables"))
         await bench.send(Available(4, "ipvs"))
         assert told() == [NeighboursProven(frozenset({neighbour})), NeighboursProven(frozenset())]

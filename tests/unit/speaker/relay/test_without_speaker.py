@@ -37,7 +37,7 @@ def test_its_pods_are_avoided_from_its_death_until_it_has_booted(protocol, dropp
     assert (kernel.avoided, kernel.dropped, kernel.of(InGrace)) == ({POD}, dropped, [])
     cluster.run(GRACE_S + REBOOT_S)
     assert (kernel.deleted_flows, kernel.of(Rejected), kernel.client_probes) == ([(POD, False)], [], [])
-    assert not cluster["n1"].core._node_probes.verdicts().dead
+    assert not cluster["n1"].core._node_probes.results().dead
     cluster["n2"].powered = True
     cluster.run(STEADY_S)
     assert (kernel.avoided, kernel.dropped) == ({POD}, set())

@@ -13,7 +13,7 @@ from typer.testing import CliRunner
 
 from chaos import released
 from speaker.journal.entries import NodeEntry
-from speaker.relay.resetting.resetcounts import Target
+from speaker.relay.resetting.resetcounts import ResetKind
 from speaker.relay.resetting.resets import ACTIVE_S
 from tests.unit.pages import DOCS
 from tests.unit.vipring.timeline.cluster import EPOCH, Cluster, vip
@@ -43,7 +43,7 @@ class Death:
         process = self.cluster.up[self.others[speaker]]
         name = self.node if node is None else node
         at = process.boot + self.at + after_s
-        process.journal.connections_reset(name, dict.fromkeys(Target, 0) | counts, at, unanswered)
+        process.journal.connections_reset(name, dict.fromkeys(ResetKind, 0) | counts, at, unanswered)
 
     def lines(self):
         return [
@@ -144,10 +144,10 @@ def test_periods_and_names_narrow_the_entries(death):
 
 
 def test_every_target_has_words_and_a_row_in_the_manual(death):
-    death.reset(0, 1.0, **dict.fromkeys(Target, 1))
+    death.reset(0, 1.0, **dict.fromkeys(ResetKind, 1))
     ((text, _),) = death.lines()
     page = (DOCS / "reference/timeline.md").read_text()
-    assert [each for each in Target if each in text or f"| `{each}` |" not in page] == []
+    assert [each for each in ResetKind if each in text or f"| `{each}` |" not in page] == []
 
 
 def test_an_unknown_target_counts_and_a_malformed_word_does_not(death):
