@@ -100,7 +100,7 @@ CONTROLS = {
     "failover": Control(
         "Services answer again half a second after a node dies.",
         "kube/test_relay.py::test_the_main_cases",
-        ("gossip/fastlane/timeouts.py", "max(base, 2 * self._longest(watch, now))", "15"),
+        ("gossip/fastlane/accusation.py", "max(base, 2 * earlier)", "15"),
         (r"owner-dies: the last request failed after [12]\.\d+ s at the median of \d",),
         slow_s=170,
     ),
@@ -122,9 +122,9 @@ CONTROLS = {
         "Detecting a recently stalled node's death takes up to 2 s.",
         "simulation/gossip/test_fast_lane.py::test_a_recently_stalled_member_is_found_dead_after_two_seconds",
         (
-            "gossip/fastlane/timeouts.py",
-            "min(MISSES_MAX, max(base, 2 * self._longest(watch, now)))",
-            "max(base, 3 * self._longest(watch, now))",
+            "gossip/fastlane/accusation.py",
+            "min(MISSES_MAX, max(base, 2 * earlier))",
+            "max(base, 3 * earlier)",
         ),
         (r"assert [23]\.\d+ <= 2\.\d",),
     ),
@@ -154,7 +154,7 @@ CONTROLS = {
     "refusals": Control(
         "With the reporter, no visitor waits for a proxy's dial timeout.",
         "kube/test_website.py::test_a_power_cut_in_the_ordinary_cluster_leaves_nothing_hanging",
-        ("speaker/relay/resetting/resets.py", "if target.kind is Target.MARKED_POD:", "if False:"),
+        ("speaker/relay/resetting/resets.py", "if target.kind is ResetKind.MARKED_POD:", "if False:"),
         (r"BROKEN +worst-death, a patient client's longest wait: [23]\d",),
         slow_s=150,
     ),

@@ -418,7 +418,7 @@ class FastLane:
         if answer is WireAnswer.ANSWERED:
             self._vouch(watch)
         else:
-            self._verdicts.judge_quickly(watch, now)
+            self._verdicts.judge(watch, now, by_retries=True)
 
     def give_up(self, name: str) -> None:
         """A dead member will not come back."""
@@ -481,7 +481,7 @@ class FastLane:
         # Before a watch begins, a member is heard only now and then. That does not date its silence.
         if (heard_at := watch.heard_at) is not None:
             heard_at = max(heard_at, self._verdicts.heard.get(watch.name, heard_at))
-        delays = self._timeouts.delays(watch, now)
+        delays = self._verdicts.delays(watch, now)
         self._context.emit(MemberDoubtful(member.view(), max(1, watch.misses), heard_at, delays))
 
     def _awaits_echo(self) -> bool:
@@ -502,7 +502,7 @@ class FastLane:
             self._context.emit(SendEcho(member.endpoint.host, watch.echoes.pending))
             self._pinger.direct(watch, member, now)
             watch.retried(punctual=now - due < QUICK_RETRY_S, proven=self._verdicts.link_proven(watch, now))
-            self._verdicts.judge_quickly(watch, now)
+            self._verdicts.judge(watch, now, by_retries=True)
         if self._awaits_echo():
             self._context.timers.set((TimerKind.QUICK_RETRY, 0), now + QUICK_RETRY_S)
 

@@ -10,13 +10,13 @@ With fewer than the misses that a verdict needs, the retries could never decide.
 class QuickRetries:
     """The retries to one member during one silence."""
 
-    __slots__ = ("_misses", "_proven", "_sent")
+    __slots__ = ("_sent", "misses", "with_link")
 
     def __init__(self) -> None:
         self._sent = 0
-        self._misses = 0
+        self.misses = 0
         """How many echoes in a row they have found unanswered."""
-        self._proven = 0
+        self.with_link = 0
         """How many of them in a row were sent after this node's link was proven."""
 
     @property
@@ -29,17 +29,12 @@ class QuickRetries:
         """Whether no more may be sent."""
         return self._sent >= _MOST
 
-    def show_silence(self, misses: int) -> bool:
-        """Whether so many echoes in a row got no answer, although this node's link works."""
-        # The latest retry may still be answered. So the one before it must have gone out over a proven link too.
-        return self._misses >= misses and self._proven > 1
-
     def sent(self, *, punctual: bool, proven: bool) -> None:
         """Another has gone out. A late timer shows a stall, which may have held back the echo, so it counts no miss."""
         self._sent += 1
-        self._misses += punctual
-        self._proven = self._proven + 1 if proven else 0
+        self.misses += punctual
+        self.with_link = self.with_link + 1 if proven else 0
 
     def reached(self) -> None:
         """The member's kernel has answered, or someone else has reached the member."""
-        self._misses = self._proven = 0
+        self.misses = self.with_link = 0

@@ -3,8 +3,7 @@
 from collections import deque
 from typing import Final
 
-from gossip.fastconfig import MISSES_ALLOWED, MISSES_MAX, FastLaneConfig
-from gossip.fastlane.watch import Watch, WireAnswer
+from gossip.fastconfig import FastLaneConfig
 
 _MEMORY_S: Final = 600.0
 """How long a silence from which a member recovered is remembered.
@@ -16,9 +15,6 @@ _LONGEST: Final = 10
 
 _EARLY: Final = 0.1
 """A silence ends at a tick, which may come early by this share of a pace. That pace still counts."""
-
-_STALL_S: Final = 0.3
-"""How much longer a member may be silent while its kernel answers. Derived: with four misses, that outlasts a stall of 0.6 s."""
 
 _MEMBERS_MAX: Final = 256
 """Beyond so many members with silences, those whose silences have expired are dropped."""
@@ -93,7 +89,6 @@ class Timeouts:
     def __init__(self, config: FastLaneConfig) -> None:
         self.lateness: Final = Lateness(config.pace_s)
         self._config = config
-        self._stall_paces = config.paces(_STALL_S)
         self._silences: dict[str, tuple[Silences, Silences]] = {}
         """For each member, the silences of its machine, and those of its process alone."""
 
@@ -108,52 +103,12 @@ class Timeouts:
         """A member was wrongly declared dead."""
         self._of(name, now)[0].refuted(now)
 
-    def needed(self, watch: Watch, now: float) -> int:
-        """The consecutive misses after which the member is accused."""
-        config = self._config
-        base = config.misses_without_wire
-        if watch.wire is WireAnswer.SILENT:
-            # A closed port counts as one miss. That makes up for the wait until the next signed ping.
-            base = max(MISSES_ALLOWED[0], config.misses - watch.port_closed)
-        needed = min(MISSES_MAX, max(base, 2 * self._longest(watch, now))) * self._stretch(watch)
-        # A watcher with a reason for patience relies on nobody else's count.
-        return needed if needed > base else max(MISSES_ALLOWED[0], base - watch.unseen_misses)
-
-    def may_be_stalled(self, watch: Watch) -> bool:
-        """Whether the kernel's answers still excuse the member's silence."""
-        patient = watch.silent_paces < self._config.misses + self._stall_paces
-        return patient and watch.echoes.works and not self._is_down(watch)
-
-    def allows_quick(self, watch: Watch, now: float) -> bool:
-        """Whether the member's machine has had no silence longer than a lost packet's."""
-        return watch.name not in self._silences or self._silences[watch.name][0].longest(now) <= 1
-
-    def delays(self, watch: Watch, now: float) -> tuple[str, ...]:
-        """Why a member that has missed the usual number of answers is not accused."""
-        if watch.misses < self._config.misses or watch.accused:
-            return ()
-        delays = {
-            "kernelAnswers": self.may_be_stalled(watch),
-            "recentSilence": 2 * self._longest(watch, now) > self._config.misses,
-            "lateWatcher": self._stretch(watch) > 1,
-            "noWire": watch.wire is WireAnswer.NO_WIRE,
-            "watcherCutOff": watch.held_back,
-        }
-        return tuple(code for code, applies in delays.items() if applies)
-
-    def _is_down(self, watch: Watch) -> bool:
-        """Whether the kernel is silent too, or says that the process is gone. A lack of CPU time explains neither."""
-        misses = watch.echoes.misses + watch.unseen_misses
-        return watch.port_closed or (watch.echoes.works and misses >= self._config.misses)
-
-    def _stretch(self, watch: Watch) -> int:
-        return 1 if self._is_down(watch) else self.lateness.stretch
-
-    def _longest(self, watch: Watch, now: float) -> int:
-        if watch.name not in self._silences:
-            return 0
-        machine, process = self._silences[watch.name]
-        return max(machine.longest(now), 0 if self._is_down(watch) else process.longest(now))
+    def longest(self, name: str, now: float) -> tuple[int, int]:
+        """Return the longest recent silence of a member's machine and of its process alone, in heartbeat intervals."""
+        if name not in self._silences:
+            return 0, 0
+        machine, process = self._silences[name]
+        return machine.longest(now), process.longest(now)
 
     def _of(self, name: str, now: float) -> tuple[Silences, Silences]:
         if name not in self._silences and len(self._silences) >= _MEMBERS_MAX:

@@ -5,12 +5,13 @@ from typing import Final
 
 from gossip.context import Context
 from gossip.fastconfig import FastLaneConfig
+from gossip.fastlane.accusation import Decision, Evidence, decide, delay_reasons
 from gossip.fastlane.circle import WATCHERS, Circle, in_order_after
 from gossip.fastlane.direct import Direct
 from gossip.fastlane.healing import Healing
 from gossip.fastlane.linkproof import LinkProof
 from gossip.fastlane.timeouts import Timeouts
-from gossip.fastlane.watch import Watch, WireAnswer
+from gossip.fastlane.watch import Watch
 from gossip.member import Member
 from gossip.state import Membership
 from gossip.transmit import Transmitter
@@ -53,24 +54,39 @@ class Verdicts:
         self._direct = direct
         self._healing = healing
 
-    def judge(self, watch: Watch, now: float) -> None:
-        """Accuse a member that has been silent for long enough, and declare it dead if others agree."""
-        needed = self._timeouts.needed(watch, now)
-        if watch.misses < needed or self._timeouts.may_be_stalled(watch):
-            return
-        if not (watch.is_to_blame(needed) and self.link_proven(watch, now)):
-            self._context.counters.vetoes += watch.hold_back()
-            return
-        self._accuse(watch, now)
-
-    def judge_quickly(self, watch: Watch, now: float) -> None:
-        """Accuse a member whose kernel, process and responder have all missed the quick retries."""
-        silent = watch.quick.show_silence(self._config.misses) and watch.wire is WireAnswer.SILENT
-        if not (silent and self.link_proven(watch, now) and self._timeouts.allows_quick(watch, now)):
-            return
-        # A node that reaches only its gateway would decide alone, and others would believe it after a short cut.
-        if self._jury(watch.name, now) or not self._has_third(watch.name):
+    def judge(self, watch: Watch, now: float, *, by_retries: bool = False) -> None:
+        """Accuse a silent member if `accusation.decide` says so, and declare it dead once a quorum agrees."""
+        decision = decide(self._evidence(watch, now), self._config, by_retries=by_retries)
+        if decision is Decision.ACCUSE:
             self._accuse(watch, now)
+        elif decision is Decision.HOLD_BACK:
+            self._context.counters.vetoes += watch.hold_back()
+
+    def delays(self, watch: Watch, now: float) -> tuple[str, ...]:
+        """Return the reasons why a member is not accused, although it has missed the usual number of heartbeats."""
+        if watch.misses < self._config.misses or watch.accused:
+            return ()
+        return delay_reasons(self._evidence(watch, now), self._config, held_back=watch.held_back)
+
+    def _evidence(self, watch: Watch, now: float) -> Evidence:
+        machine_silence, process_silence = self._timeouts.longest(watch.name, now)
+        return Evidence(
+            misses=watch.misses,
+            misses_with_link=watch.misses_with_link,
+            silent_intervals=watch.silent_paces,
+            unseen_misses=watch.unseen_misses,
+            echoes_work=watch.echoes.works,
+            echo_misses=watch.echoes.misses,
+            port_closed=watch.port_closed,
+            wire=watch.wire,
+            machine_silence=machine_silence,
+            process_silence=process_silence,
+            lateness_factor=self._timeouts.lateness.stretch,
+            link_works=watch.doubtful and self.link_proven(watch, now),
+            retry_misses=watch.quick.misses,
+            retries_with_link=watch.quick.with_link,
+            isolated=watch.quick.begun and not self._jury(watch.name, now) and self._has_third(watch.name),
+        )
 
     def agreed(self, watch: Watch, accuser: str, now: float) -> None:
         """Another watcher accuses the member too."""

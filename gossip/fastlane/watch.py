@@ -41,7 +41,6 @@ class Watch:
         self._doubted_at: float | None = None
         self._misses = self._silent_paces = 0
         self._counted = 0
-        """The first miss, and each during which someone else answered. The others may be this node's fault."""
         self._wire = WireAnswer.NO_WIRE
         self._stalled = self._port_closed = self._accused = self._held_back = False
         self._accusers: dict[str, float] = {}
@@ -237,9 +236,10 @@ class Watch:
         """Whether an accusation has waited because this node's link was not proven."""
         return self._held_back
 
-    def is_to_blame(self, misses: int) -> bool:
-        """Whether at least so many misses are the member's fault, and not this node's."""
-        return self._counted >= misses
+    @property
+    def misses_with_link(self) -> int:
+        """The first missed heartbeat, plus each later one during which another host answered this node."""
+        return self._counted
 
     def accusers_since(self, since: float) -> int:
         """How many other watchers have accused the member since then."""

@@ -81,15 +81,15 @@ def test_the_inputs_to_begin_with_lead_to_a_verdict_and_to_none_where_a_rule_for
 @pytest.mark.parametrize(
     ("rule", "broken", "script", "complaint"),
     [
-        ("Timeouts.needed", 1, tuple(step for step in ACCUSED if step[0] != 7), "lived"),
-        ("Verdicts._jury", [], UNACCUSED, "nobody else accused a"),
-        ("Verdicts.proven_since", True, CUT_OFF, "nobody else answered"),
+        ("accusation._misses_needed", 1, tuple(step for step in ACCUSED if step[0] != 7), "lived"),
+        ("verdicts.Verdicts._jury", [], UNACCUSED, "nobody else accused a"),
+        ("verdicts.Verdicts.proven_since", True, CUT_OFF, "nobody else answered"),
     ],
 )
 def test_a_lane_without_a_rule_is_found_out(
     rule: str, broken: object, script: Script, complaint: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(f"gossip.fastlane.lane.{rule}", lambda *_: broken)
+    monkeypatch.setattr(f"gossip.fastlane.{rule}", lambda *_: broken)
     with pytest.raises(AssertionError, match=complaint):
         verdicts(script)
 
