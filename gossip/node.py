@@ -132,7 +132,7 @@ class SwimNode:
             )
             self._membership.on_change = self._lane.changed
             self._prober.tick_near = self.tick_near
-            self._prober.is_idle = self._lane.is_idle
+            self._prober.is_idle = self._lane.monitor.is_idle
         self._delegate = Delegate(
             context, self._codec, self._queue, self._transmitter, self._membership, self._exchanges
         )
@@ -178,11 +178,11 @@ class SwimNode:
 
     def diagnostics(self, now: float) -> RingDiagnostics:
         """Return a snapshot of the heartbeat failure detector, for status pages."""
-        return self._lane.diagnostics(now) if self._lane is not None else RingDiagnostics()
+        return self._lane.monitor.diagnostics(now) if self._lane is not None else RingDiagnostics()
 
     def doubts(self) -> dict[str, float]:
         """The members that miss this node's heartbeats now, and since when."""
-        return self._lane.doubts() if self._lane is not None else {}
+        return self._lane.monitor.doubts() if self._lane is not None else {}
 
     def without_echoes(self) -> list[str]:
         """The watched members that get only signed heartbeats, because echoes are lost or cannot be sent."""
@@ -359,7 +359,7 @@ class SwimNode:
         A reply need not wake the process, unless the setting `quick` is on. But pass it in before `handle_timer`.
         """
         if self._lane is not None:
-            self._lane.echoed(host, nonce)
+            self._lane.monitor.echoed(host, nonce)
 
     def accept_stream(self, *, source: Endpoint, now: float) -> int | None:
         """A peer connected by TCP; the number of the stream, or None if it must be closed at once."""
@@ -388,7 +388,7 @@ class SwimNode:
             now: monotonic seconds.
         """
         if self._lane is not None:
-            self._lane.wire_evidence(name, answer, own_link_proven=own_link_proven, now=now)
+            self._lane.monitor.wire_evidence(name, answer, own_link_proven=own_link_proven, now=now)
 
     def give_up(self, name: str) -> None:
         """A member that died will not come back: it is asked after no more."""
@@ -405,7 +405,7 @@ class SwimNode:
         It is `at` itself if no heartbeat is within `within_s`. One that an idle member leaves out is replaced by that member's
         turn, up to two intervals earlier.
         """
-        return self._lane.tick_near(at, within_s) if self._lane is not None else at
+        return self._lane.monitor.schedule.tick_near(at, within_s) if self._lane is not None else at
 
     def handle_timer(self, now: float) -> None:
         """Do what is due, in the order of the deadlines; early calls do nothing."""
@@ -447,7 +447,7 @@ class SwimNode:
         elif isinstance(message, IndirectPing):
             self._relay.ask(message, source, now)
             if self._lane is not None:
-                self._lane.alerted(message.node, now)
+                self._lane.monitor.alerted(message.node, now)
         elif isinstance(message, Nack):
             self._prober.nacked(message.seq)
         elif message.payload:
@@ -464,7 +464,7 @@ class SwimNode:
             elif not self._relay.acked(ack.seq):
                 self._returning.acked(ack.seq, now)
         elif lane is not None and probed is not None:
-            lane.probed(probed, now, direct=direct)
+            lane.monitor.probed(probed, now, direct=direct)
 
     def _tcp_answered(self, sequence: int) -> None:
         if self._lane is None or not self._lane.tcp_answered(sequence):
@@ -478,7 +478,7 @@ class SwimNode:
         answer = self._delegate.answer(ping)
         if self._lane is not None and self._lane.watched_by(ping.source_node):
             self._transmitter.send_alone(to, answer)
-            self._lane.asked(ping.source_node, now)
+            self._lane.monitor.asked(ping.source_node, now)
         else:
             self._transmitter.send(to, answer)
         if ping.source_node and to.host == source.host:

@@ -255,8 +255,8 @@ class FastMember(LivingNode):
         assert set(lane._circle) == present | {"me"}, "it watches who is not there"
         plain = {name for name, view in members.items() if view.state.present} - present
         assert set(lane._plain) == plain | {"me"}
-        assert lane._watches.keys() <= present - {"me"}
-        assert len(lane._watches) <= _WATCHES_MAX
+        assert lane.monitor._watches.keys() <= present - {"me"}
+        assert len(lane.monitor._watches) <= _WATCHES_MAX
         assert lane._verdicts.heard.keys() <= present
         assert len(lane._healing) <= _DEAD_MAX
         assert len(lane._timeouts) <= _DEAD_MAX

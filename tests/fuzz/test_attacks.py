@@ -139,7 +139,7 @@ def timed(ring: Ring, name: str, process: int) -> Timed:
     lane = ring._node._lane
     assert lane is not None
     made = Timed(ring._node._context, name, process)
-    lane._probes = lane._pinger._probes = lane._healing._probes = made
+    lane._probes = lane.monitor._pinger._probes = lane._healing._probes = made
     return made
 
 
@@ -214,7 +214,7 @@ def test_a_million_invented_members_fill_no_memory() -> None:
     assert len(node._context.timers) < 1000
     assert node._lane is not None
     bench.wait(1.0)
-    assert len(node._lane._watches) <= 3 + 32
+    assert len(node._lane.monitor) <= 3 + 32
     assert len(node._lane._probes) < 10_000
     answers = bench.messages(bench.hear(Ping(1, "me")))
     assert Ack(1) in [message for _, message in answers]

@@ -70,11 +70,11 @@ def test_a_miss_counts_where_somebody_else_answered_meanwhile(misses: int, prove
     for seed in SEEDS:
         made = bench("a", "b", seed=seed)
         live(made, 1.0, set())
-        while lane(made)._watches["a"].misses < misses:
+        while lane(made).monitor._watches["a"].misses < misses:
             step(made, {"a"}, None)
-        while lane(made)._watches["a"].misses < 10:
+        while lane(made).monitor._watches["a"].misses < 10:
             step(made, {"a", "b"}, None)
-        assert lane(made)._watches["a"].accused is proven
+        assert lane(made).monitor._watches["a"].accused is proven
 
 
 class Sent(Transmitter):
