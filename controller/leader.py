@@ -42,7 +42,7 @@ from controller.metrics import Counts
 from controller.options import ControllerOptions
 from controller.outcome import LogFact, Step
 from controller.reconcile import Reconciler
-from controller.resourcestatus import LOOK_S, ResourceStatusWriter
+from controller.resourcestatus import BATCH_S, ResourceStatusWriter
 from controller.workqueue import WorkQueue
 
 log = structlog.get_logger()
@@ -117,7 +117,7 @@ class Leader:
         self._about = reference("ConfigMap", ObjectMeta(name=options.config_name))
         self._news = anyio.Event()
         self._write_news = anyio.Event()
-        self._statuses = Batches(LOOK_S)
+        self._statuses = Batches(BATCH_S)
         self._unconfirmed = Batches(OVERDUE_S)
         self._listed = anyio.Event()
         self._namespace = ""

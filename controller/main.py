@@ -25,7 +25,7 @@ from cluster.errors import ApiError, ClusterError, UnreachableError
 from cluster.services.inventory import VIEW, Inventory, inventory_in_batches
 from controller.leader import Leader
 from controller.leaderelection import ANSWER_S, LeaderElection
-from controller.lease import LOOK_S
+from controller.lease import POLL_S
 from controller.metrics import Counts, EventCounts, LeaderState, registry
 from controller.options import ControllerOptions
 from controller.predecessors import OF_DEPLOYMENTS, OwnedPod, predecessors, why_waiting
@@ -163,7 +163,7 @@ class Controller:
                 found = await self._list_predecessors(client, namespace)
             except ClusterError as error:
                 self._trouble("leases", Trouble(str(error), 0.0, error.status))
-                await anyio.sleep(max(LOOK_S, min(error.wait_s, MAX_RETRY_AFTER_S)))
+                await anyio.sleep(max(POLL_S, min(error.wait_s, MAX_RETRY_AFTER_S)))
                 continue
             self._trouble("leases", Recovered())
             before, self._blocked = self._blocked, why_waiting(found, namespace) if found else ""
@@ -171,7 +171,7 @@ class Controller:
                 break
             if self._blocked != before:
                 log.warning("waitingForOldController", pods=found, reason=self._blocked)
-            await anyio.sleep(LOOK_S)
+            await anyio.sleep(POLL_S)
         await self._lease.run(client)
 
     async def _list_predecessors(self, client: ApiClient, namespace: str) -> list[str]:
