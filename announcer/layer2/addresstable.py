@@ -42,7 +42,7 @@ class AddressTable:
         neighbours: Neighbours,
         claims: ClaimBook,
         priorities: Priorities,
-        announcing: Announcements,
+        announcements: Announcements,
         conflicts: ConflictDetector,
         counts: Counts,
         requesters: Requesters,
@@ -54,7 +54,7 @@ class AddressTable:
         self._neighbours = neighbours
         self._claims = claims
         self._priorities = priorities
-        self._announcing = announcing
+        self._announcements = announcements
         self._conflicts = conflicts
         self._counts = counts
         self._requesters = requesters
@@ -104,7 +104,7 @@ class AddressTable:
         for address in addresses:
             self._neighbours.selection.confine(address, names)
             if address in self._table:
-                self._announcing.anew(address, now)
+                self._announcements.anew(address, now)
         if any(address in self._claims for address in addresses):
             self._claims.interfaces_changed(now)
 
@@ -122,7 +122,7 @@ class AddressTable:
         self._table.clear()
         self._claims.clear()
         self._priorities.clear()
-        self._announcing.clear()
+        self._announcements.clear()
         if self._groups is not None:
             self._groups.clear()
 
@@ -135,9 +135,9 @@ class AddressTable:
                 case Silence(address):
                     self._remove(address)
                 case Reannounce(address):
-                    self._announcing.repeat(address, now)
+                    self._announcements.repeat(address, now)
                 case TellMembers(address):
-                    self._announcing.tell_members(address, now)
+                    self._announcements.tell_members(address, now)
                 case Changed(address, state, reason, holder, mac):
                     if state is State.IDLE:
                         self._priorities.forget(address)
@@ -163,7 +163,7 @@ class AddressTable:
         self._requesters.share(address)
         if self._groups is not None:
             self._groups.join(address)
-        self._announcing.add(address, now)
+        self._announcements.add(address, now)
 
     def _remove(self, address: bytes) -> None:
         if self._table.pop(address, None) is None:
@@ -171,6 +171,6 @@ class AddressTable:
         if self._groups is not None and address not in self._claims:
             self._groups.leave(address)
         self._pings.silenced(address)
-        self._announcing.remove(address)
+        self._announcements.remove(address)
         self._conflicts.forget(address)
         self._outputs.append(Withdrawn(unpacked(address)))

@@ -17,7 +17,7 @@ class Announcements:
     """Gratuitous frames for addresses, and on which interface each has been announced. Times are monotonic seconds, addresses
     packed, interfaces given by index.
 
-    Whoever asked for an address is told by itself: `settle` has `requesters` know of all requests until now.
+    Whoever asked for an address is told by itself: `flush_requests` has `requesters` know of all requests until now.
     """
 
     def __init__(
@@ -26,14 +26,14 @@ class Announcements:
         *,
         neighbours: Neighbours,
         requesters: Requesters,
-        settle: Callable[[float], None],
-        turns: Priorities,
+        flush_requests: Callable[[float], None],
+        priorities: Priorities,
     ) -> None:
         self._schedule = schedule
         self._neighbours = neighbours
         self._requesters = requesters
-        self._settle = settle
-        self._turns = turns
+        self._flush_requests = flush_requests
+        self._priorities = priorities
         self._interfaces: Mapping[int, InterfaceView] = {}
         self._unannounced: dict[int, set[bytes]] = {}
 
@@ -52,7 +52,7 @@ class Announcements:
             if index not in before or before[index].mac != view.mac:
                 self._unannounced[index] = set(table)
                 for address in table:
-                    self._make_known(address, index, now)
+                    self._start_burst(address, index, now)
             elif before[index].name != view.name:
                 known = table - self._unannounced.get(index, set())
                 told += [
@@ -67,7 +67,7 @@ class Announcements:
         """Make an address known everywhere."""
         for index in self._interfaces:
             self._unannounced.setdefault(index, set()).add(address)
-            self._make_known(address, index, now)
+            self._start_burst(address, index, now)
 
     def anew(self, address: bytes, now: float) -> None:
         """An address has other interfaces now: stop what is under way, and make it known on those."""
@@ -78,7 +78,9 @@ class Announcements:
         """Say once more where an address is."""
         for index in self._interfaces:
             if self._neighbours.selection.allows(index, address):
-                self._schedule.repeat(address, index, now=now, directed=self._users(address, index, now))
+                self._schedule.repeat(
+                    address, index, now=now, directed=self._unicast_targets(address, index, now)
+                )
 
     def tell_members(self, address: bytes, now: float) -> None:
         """Go on for a while with what was begun at `now`: a member may be there that hears nothing for a moment."""
@@ -104,7 +106,7 @@ class Announcements:
         """Begin again with every address that has not been announced yet: what had waited for the pace lost its turn in a stall."""
         for index, addresses in self._unannounced.items():
             for address in addresses:
-                self._make_known(address, index, now)
+                self._start_burst(address, index, now)
 
     def take(self, now: float) -> list[tuple[Due, bytes]]:
         """The frames to send now, as many as the pace allows."""
@@ -129,21 +131,23 @@ class Announcements:
             del self._unannounced[due.interface]
         return Announced(unpacked(due.address), self._interfaces[due.interface].name, now)
 
-    def _make_known(self, address: bytes, index: int, now: float) -> None:
+    def _start_burst(self, address: bytes, index: int, now: float) -> None:
         """Tell everybody on the interface, and those one by one who are known to have use for it."""
         if not self._neighbours.selection.allows(index, address):
             return
         at_home = index in self._neighbours.selection.home(address)
-        turn = self._turns.of(address) if at_home else ELSEWHERE
-        self._schedule.start(address, index, now=now, turn=turn, directed=self._users(address, index, now))
+        priority = self._priorities.of(address) if at_home else ELSEWHERE
+        self._schedule.start(
+            address, index, now=now, priority=priority, directed=self._unicast_targets(address, index, now)
+        )
 
-    def _users(self, address: bytes, index: int, now: float) -> list[Requester]:
+    def _unicast_targets(self, address: bytes, index: int, now: float) -> list[Requester]:
         """Who has use for an address on an interface: none where it is not at home."""
         if index not in self._neighbours.selection.home(address):
             return []
-        self._settle(now)
+        self._flush_requests(now)
         hosts = self._requesters.of(index, address, now)
-        gateway = self._neighbours.witnesses.gateway_at(index)
+        gateway = self._neighbours.link_probes.gateway_at(index)
         if gateway is not None and all(host.address != gateway[1] for host in hosts):
             hosts.append(Requester(*gateway))
         return hosts
@@ -153,7 +157,9 @@ class Announcements:
         wire = self._neighbours.sender.wire
         if due.to is not None:
             host, address = due.to
-            told = directed(wire.told_by, mac=view.mac, address=due.address, to_mac=host, to_address=address)
+            told = directed(
+                wire.unicast_operation, mac=view.mac, address=due.address, to_mac=host, to_address=address
+            )
             return [wire.encode(told)]
         frame = gratuitous(due.operation, mac=view.mac, address=due.address)
         signer = self._neighbours.sender.signer
@@ -164,4 +170,4 @@ class Announcements:
             return signer.sign_for_all(frame, Kind.ANNOUNCEMENT, to=listeners)
         flags = FLAG_PERIODIC if due.periodic else 0
         # Who holds one of two keys understands every second frame.
-        return [signer.sign_in_turn(frame, Kind.ANNOUNCEMENT, due.step, to=listeners, flags=flags)]
+        return [signer.sign_rotating(frame, Kind.ANNOUNCEMENT, due.step, to=listeners, flags=flags)]

@@ -65,6 +65,6 @@ class AnsweredRequests:
             if not isinstance(heard, Said) or self._members.trailer(request) is not None:
                 continue
             # Not `now`: this process may have stalled since.
-            self._neighbours.witnesses.notice(interface, heard, self._since)
+            self._neighbours.link_probes.notice(interface, heard, self._since)
             self._requesters.hear(interface, heard, now)
             self._unsigned.hear(interface, heard, now)

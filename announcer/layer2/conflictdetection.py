@@ -1,6 +1,6 @@
 """Address conflict detection (RFC 5227): finds other machines that use our addresses, and defends those. Sans-IO.
 
-An owner asks the segment for its own addresses in turn. Whoever else answers is looked at for LOOK_S first: a member may
+An owner asks the segment for its own addresses in turn. Whoever else answers is looked at for IDENTIFY_S first: a member may
 become known by its MAC meanwhile, and a host that answers for an address that nobody has answers for everything.
 docs/decisions/023-other-machines.md gives the reasons.
 """
@@ -18,20 +18,20 @@ from announcer.layer2.segment.places import Places
 from announcer.layer2.wire.frame import REPLY, Said, unpacked
 from announcer.layer2.wire.signed import NONCE_BYTES
 
-ASK_S: Final = 1.0
+PROBE_S: Final = 1.0
 """Between two questions for own addresses at least."""
-ASKED_TOGETHER: Final = 5
+RING_PROBES_PER_S: Final = 5
 """Such questions of all members together in a second: each is a broadcast that every host has to read."""
 ROUND_S: Final = 5.0
 """Between two questions for the same address at least."""
-LOOK_S: Final = 1.0
+IDENTIFY_S: Final = 1.0
 """How long whoever else answers is looked at before it is told of."""
 DEFEND_S: Final = 10.0
 """Between two announcements of an address against another machine at least (DEFEND_INTERVAL, RFC 5227 section 1.1)."""
 DEFENCES: Final = 6
 """Announcements against it: what goes on after that is no mistake that it would correct."""
 OVER_S: Final = 30.0
-OVER_QUESTIONS: Final = 3
+OVER_PROBES: Final = 3
 """How long nobody else was heard with an address, and how many questions for it only we have answered, before that counts as over."""
 ALARM_S: Final = 60.0
 """Seconds between two ForeignAnswer events for the same address and MAC at least."""
@@ -71,17 +71,19 @@ class ConflictDetector:
         self._neighbours = neighbours
         self._places = places
         self._entropy = entropy
-        self._looked_at: OrderedDict[tuple[bytes, bytes], tuple[float, Alarm, bytes | None]] = OrderedDict()
+        self._pending: OrderedDict[tuple[bytes, bytes], tuple[float, Alarm, bytes | None]] = OrderedDict()
         """Until when, by address and MAC, and which plain member it was at first."""
-        self._told: RateLimiter[tuple[bytes, bytes, Contest]] = RateLimiter(again_s=ALARM_S, most=MAX_ALARMED)
+        self._limiter: RateLimiter[tuple[bytes, bytes, Contest]] = RateLimiter(
+            again_s=ALARM_S, most=MAX_ALARMED
+        )
         self._contests: dict[bytes, _Contest] = {}
         self._proxies: OrderedDict[bytes, float] = OrderedDict()
         self._test = b""
         """The address that nobody has."""
         self._tested = float("-inf")
-        self._asked = (b"", b"")
+        self._last_probe = (b"", b"")
         """The address asked for last, and the nonce."""
-        self._ask_at = now + ROUND_S
+        self._probe_at = now + ROUND_S
         self._round: list[bytes] = []
         self._round_at = now + ROUND_S
         self._contested_next = False
@@ -93,11 +95,11 @@ class ConflictDetector:
     def alarm(self, alarm: Alarm, now: float) -> None:
         """Somebody says to have an address of ours."""
         key = alarm.address, alarm.mac
-        if key in self._looked_at or len(self._looked_at) >= MAX_ALARMED:
+        if key in self._pending or len(self._pending) >= MAX_ALARMED:
             return
-        self._looked_at[key] = now + LOOK_S, alarm, self._places.plain_with(alarm.mac)
+        self._pending[key] = now + IDENTIFY_S, alarm, self._places.plain_with(alarm.mac)
         if not alarm.marked and not self._answers_everything(alarm.mac, now):
-            self._ask_for_nobody(alarm.address, now)
+            self._test_for_proxy(alarm.address, now)
 
     def tested(self, frame: Said, now: float) -> bool:
         """Whether a frame answers for the address that nobody has."""
@@ -111,43 +113,43 @@ class ConflictDetector:
 
     def nonce(self, address: bytes) -> bytes:
         """The nonce of our last question for an own address, empty where it was for another one."""
-        asked, nonce = self._asked
+        asked, nonce = self._last_probe
         return nonce if asked == address else b""
 
     def forget(self, address: bytes) -> None:
         """The address is announced here no more, or nobody else uses it: whoever does again is told of at once."""
         contest = self._contests.pop(address, None)
         if contest is not None:
-            for word in Contest:
-                self._told.forget((address, contest.mac, word))
+            for response in Contest:
+                self._limiter.forget((address, contest.mac, response))
 
     # Time
 
     def next_deadline(self) -> float | None:
         """When `handle_timer` has something to do. Questions wait for the next look at the links (`ask`)."""
-        return next(iter(self._looked_at.values()))[0] if self._looked_at else None
+        return next(iter(self._pending.values()))[0] if self._pending else None
 
     def handle_timer(self, announced: Collection[bytes], now: float) -> None:
         """Judge those that were looked at for long enough."""
-        while self._looked_at:
-            due, alarm, plain = next(iter(self._looked_at.values()))
+        while self._pending:
+            due, alarm, plain = next(iter(self._pending.values()))
             if now < due:
                 return
-            self._looked_at.popitem(last=False)
-            self._judge(alarm, announced, now, plain=plain)
+            self._pending.popitem(last=False)
+            self._classify(alarm, announced, now, plain=plain)
 
     def ask(self, announced: Collection[bytes], now: float) -> None:
-        """Ask for the next own address, if it is time; to be called every ASK_S."""
-        if now < self._ask_at or not announced:
+        """Ask for the next own address, if it is time; to be called every PROBE_S."""
+        if now < self._probe_at or not announced:
             return
         # All members together ask no more often than few do.
-        self._ask_at = now + max(0.0, (self._neighbours.ring.living + 1) / ASKED_TOGETHER - ASK_S / 2)
+        self._probe_at = now + max(0.0, (self._neighbours.ring.living + 1) / RING_PROBES_PER_S - PROBE_S / 2)
         address = self._next(announced, now)
         if address is None:
             return
-        self._asked = address, self._entropy(NONCE_BYTES)
+        self._last_probe = address, self._entropy(NONCE_BYTES)
         for index in self._neighbours.selection.home(address):
-            self._neighbours.sender.question(index, address, self._asked[1], probe=True)
+            self._neighbours.sender.probe(index, address, self._last_probe[1], anonymous=True)
 
     def take_events(self) -> list[ForeignAnswer]:
         """Return what to tell since the last call."""
@@ -167,7 +169,7 @@ class ConflictDetector:
         if self._contests and self._contested_next:
             address = next(iter(self._contests))
             contest = self._contests[address] = self._contests.pop(address)
-            if contest.unanswered >= OVER_QUESTIONS and now - contest.heard >= OVER_S:
+            if contest.unanswered >= OVER_PROBES and now - contest.heard >= OVER_S:
                 self.forget(address)
                 self._events.append(ForeignAnswer(unpacked(address), contest.mac, b"", contest=Contest.OVER))
             contest.unanswered += 1
@@ -180,7 +182,7 @@ class ConflictDetector:
                 return address
         return None
 
-    def _ask_for_nobody(self, address: bytes, now: float) -> None:
+    def _test_for_proxy(self, address: bytes, now: float) -> None:
         """Ask for an address that nobody has: a link-local one, since whoever has one asked for it before (RFC 3927, section 2.1), or by
         NDP one of 2^64 beside the address."""
         if now - self._tested < TEST_S:
@@ -192,9 +194,9 @@ class ConflictDetector:
         else:
             self._test = address[:8] + self._entropy(8)
         for index in self._neighbours.selection.home(address):
-            self._neighbours.sender.ask_whoever(index, self._test)
+            self._neighbours.sender.probe_unsigned(index, self._test)
 
-    def _judge(
+    def _classify(
         self, alarm: Alarm, announced: Collection[bytes], now: float, *, plain: bytes | None = None
     ) -> None:
         who, member = self._who(alarm, now, plain)
@@ -204,7 +206,7 @@ class ConflictDetector:
         contest = Contest.NONE
         if alarm.address in announced and who in _CONTESTS:
             contest = self._contend(alarm, who, now)
-        if self._told.tell((alarm.address, alarm.mac, contest), now) is not None:
+        if self._limiter.tell((alarm.address, alarm.mac, contest), now) is not None:
             self._events.append(ForeignAnswer(unpacked(alarm.address), alarm.mac, member, who, contest))
 
     def _who(self, alarm: Alarm, now: float, plain: bytes | None) -> tuple[Who, bytes]:

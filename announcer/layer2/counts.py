@@ -76,19 +76,19 @@ class Counts:
         """What there is to tell; what is too much for one event comes in the next."""
         self.report_at = None
         self._reported = now
-        told = list(islice(self._moved, MAX_REPORTED))
-        if len(told) == len(self._moved):
+        batch = list(islice(self._moved, MAX_REPORTED))
+        if len(batch) == len(self._moved):
             # Rather than emptied, which would keep the memory of the fullest one.
             self._moved = {}
         else:
-            for address in told:
+            for address in batch:
                 del self._moved[address]
             self._plan(now, PART_S)
-        return Counters({unpacked(a): self._told(a) for a in told}, dict(self._drops))
+        return Counters({unpacked(a): self._counters_of(a) for a in batch}, dict(self._drops))
 
     def _plan(self, now: float, after_s: float) -> None:
         self.report_at = max(now, self._reported + after_s)
 
-    def _told(self, address: bytes) -> AddressCounters:
+    def _counters_of(self, address: bytes) -> AddressCounters:
         tally = self._tallies.get(address) or Tally()
         return AddressCounters(tally.requests, tally.responses, tally.gratuitous)

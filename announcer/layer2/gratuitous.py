@@ -24,7 +24,7 @@ while a switch still learns."""
 MEMBERS_S: Final[tuple[float, ...]] = (0.0, 0.1, 0.3, 0.6, 0.9, 1.2, 1.5, 1.8, 2.1, 2.4, 3.3, 4.4)
 """The same where members are to hear of it for a while: an owner or successor may have been there unheard. They ask nobody: a
 switch that suppresses broadcasts would answer from its cache. A node whose link stays dead finds out within 2.8 s
-(announcer/layer2/segment/linkproof.py), and nobody follows it within the first half second; where it cannot find out, the wire
+(announcer/layer2/segment/linkcheck.py), and nobody follows it within the first half second; where it cannot find out, the wire
 tells when it is back (announcer/layer2/claims/healprobes.py)."""
 MEMBERS_FOR_S: Final = 2.4
 MEMBERS_AT_ONCE: Final = 16
@@ -52,11 +52,11 @@ class _Burst:
     """The frames of one address on one interface; a heap entry of a replaced burst is told by identity. `waits`: its first frame
     has not had its turn yet; `answered`: the single hosts that need not be told again."""
 
-    __slots__ = ("answered", "started", "times", "turn", "waits")
+    __slots__ = ("answered", "priority", "started", "times", "waits")
 
-    def __init__(self, started: float, turn: int) -> None:
+    def __init__(self, started: float, priority: int) -> None:
         self.started = started
-        self.turn = turn
+        self.priority = priority
         self.waits = True
         self.times = FRAMES_S
         self.answered: tuple[bytes, ...] = ()
@@ -68,17 +68,17 @@ class _Burst:
 
 class _Entry(NamedTuple):
     """The next frame of a burst; the fields are in the order that decides whose turn it is. `step` counts the frames to all that
-    went before it. `silent`: it is no frame, and only keeps the burst until single hosts have had their turn."""
+    went before it. `placeholder`: it is no frame, and only keeps the burst until single hosts have had their turn."""
 
     step: int
-    turn: int
+    priority: int
     due: float
     serial: int
     address: bytes
     interface: int
     burst: _Burst
     to: Requester | None = None
-    silent: bool = False
+    placeholder: bool = False
 
 
 class GratuitousSchedule:
@@ -95,7 +95,7 @@ class GratuitousSchedule:
     ) -> None:
         self._forms = forms
         self._burst = burst
-        self.set_pace(frames_per_s)
+        self.set_rate(frames_per_s)
         self._allowed_at = now - self._saved
         self._bursts: dict[int, dict[bytes, _Burst]] = {}
         self._waiting: list[tuple[float, _Entry]] = []
@@ -104,7 +104,7 @@ class GratuitousSchedule:
         """Addresses of which members are told, and until when."""
         self._serial = 0
 
-    def set_pace(self, frames_per_s: float) -> None:
+    def set_rate(self, frames_per_s: float) -> None:
         """Let so many frames a second leave from now on."""
         self._interval = 1.0 / frames_per_s
         self._saved = (max(1, min(self._burst, int(frames_per_s * _AT_ONCE_S))) - 1) * self._interval
@@ -124,14 +124,14 @@ class GratuitousSchedule:
         interface: int,
         *,
         now: float,
-        turn: int = LAST_TURN,
+        priority: int = LAST_TURN,
         directed: Iterable[Requester] = (),
     ) -> None:
         """Begin a burst at `now`; one that is under way for the same address and interface begins again.
 
         The hosts in `directed` are each sent a request of their own DIRECTED_S after its start.
         """
-        self._begin(address, interface, _Burst(now, turn), now, directed)
+        self._begin(address, interface, _Burst(now, priority), now, directed)
 
     def repeat(
         self, address: bytes, interface: int, *, now: float, directed: Iterable[Requester] = ()
@@ -143,10 +143,10 @@ class GratuitousSchedule:
         before = self._bursts.get(interface, {}).get(address)
         if before is not None and before.waits:
             return
-        turn = before.turn if before is not None else LAST_TURN
+        priority = before.priority if before is not None else LAST_TURN
         # One that only waits for the pace, and has no frame to come, is no burst under way: a repeat on its heels would begin one.
         begins_again = before is not None and before.next_at(now) is not None
-        burst = _Burst(now if begins_again else now - FRAMES_S[-1], turn)
+        burst = _Burst(now if begins_again else now - FRAMES_S[-1], priority)
         self._begin(address, interface, burst, now, directed)
 
     def tell_members(self, address: bytes, interface: int, *, now: float) -> None:
@@ -232,13 +232,13 @@ class GratuitousSchedule:
             needed = not late and entry.to.address not in burst.answered
             return Due(address, interface, REQUEST, to=entry.to) if needed else None
         burst.waits = False
-        if late or entry.silent:
+        if late or entry.placeholder:
             self._schedule_next(entry, step, now)
             return None
         if step + 1 < len(self._forms):
             self._enqueue(step + 1, entry.due, address, interface, burst, ready=True)
         elif step < _DIRECTED_STEP and burst.next_at(now) is None:
-            self._enqueue(_DIRECTED_STEP, entry.due, address, interface, burst, ready=True, silent=True)
+            self._enqueue(_DIRECTED_STEP, entry.due, address, interface, burst, ready=True, placeholder=True)
         else:
             self._schedule_next(entry, step + 1, now)
         for_members = burst.times is MEMBERS_S and step >= len(self._forms)
@@ -268,10 +268,10 @@ class GratuitousSchedule:
         *,
         ready: bool = False,
         to: Requester | None = None,
-        silent: bool = False,
+        placeholder: bool = False,
     ) -> None:
         self._serial += 1
-        entry = _Entry(step, burst.turn, due, self._serial, address, interface, burst, to, silent)
+        entry = _Entry(step, burst.priority, due, self._serial, address, interface, burst, to, placeholder)
         if ready:
             heapq.heappush(self._ready, entry)
         else:

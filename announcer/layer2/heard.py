@@ -27,7 +27,7 @@ class HeardMembers:
         self._selection = selection
         self._members = members
         self._sender = sender
-        self._told: dict[str, tuple[Address, ...]] = {}
+        self._reported: dict[str, tuple[Address, ...]] = {}
         self._due = float("-inf")
 
     def news(self, now: float) -> list[MembersHeard]:
@@ -37,13 +37,13 @@ class HeardMembers:
         self._due = now + EVERY_S
         views = self._selection.interfaces.items()
         samples = {view.name: sample for index, view in views if (sample := self._sample(index, now))}
-        if samples == self._told:
+        if samples == self._reported:
             return []
-        self._told = samples
+        self._reported = samples
         return [MembersHeard(samples)]
 
     def _sample(self, interface: int, now: float) -> tuple[Address, ...]:
-        members = self._members.alive_on(interface, above=self._sender.nowhere)
+        members = self._members.alive_on(interface, above=self._sender.unspecified)
         senders = (member.address for member in members if now - member.heard < UNHEARD_S)
         distinct = (address for address, _ in groupby(senders))
         return tuple(map(unpacked, islice(distinct, SAMPLE)))

@@ -15,10 +15,10 @@ from announcer.layer2.messages import (
     InterfacesChanged,
     ResponderEvent,
 )
-from announcer.layer2.segment.carriers import PortState
 from announcer.layer2.segment.interfaces import MAX_INTERFACES, InterfaceView
-from announcer.layer2.segment.linkproof import LinkProof
+from announcer.layer2.segment.linkcheck import LinkCheck
 from announcer.layer2.segment.neighbours import Neighbours
+from announcer.layer2.segment.ports import PortState
 from announcer.layer2.segment.requesters import Requesters
 
 if TYPE_CHECKING:
@@ -35,20 +35,20 @@ class Links:
         self,
         *,
         neighbours: Neighbours,
-        link: LinkProof,
+        link_check: LinkCheck,
         claims: ClaimBook,
         table: Mapping[bytes, Tally],
-        announcing: Announcements,
+        announcements: Announcements,
         answered: AnsweredRequests,
         requesters: Requesters,
         groups: Groups | None,
         outputs: list[ResponderEvent],
     ) -> None:
         self._neighbours = neighbours
-        self._link = link
+        self._link_check = link_check
         self._claims = claims
         self._table = table
-        self._announcing = announcing
+        self._announcements = announcements
         self._answered = answered
         self._requesters = requesters
         self._groups = groups
@@ -86,21 +86,21 @@ class Links:
             self._claims.repeat(self._table, now)
         # This comes first, because it selects the interfaces for each address.
         self._neighbours.set_interfaces(wanted, now)
-        self._lost.look()
+        self._lost.refresh()
         if self._groups is not None:
             self._groups.report_all()
         for index in before.keys() - wanted.keys():
             self._requesters.stop_interface(index)
-        self._outputs += self._announcing.set_interfaces(wanted, self._table.keys(), now)
+        self._outputs += self._announcements.set_interfaces(wanted, self._table.keys(), now)
         self._outputs.append(InterfacesChanged(tuple(wanted.values())))
         # Report the links even if none came or went, because an interface may have taken another's name.
         # Lost links come first, so that this node never seems eligible in between.
-        for index, view in sorted(wanted.items(), key=lambda item: not self._link.is_lost(item[0])):
-            self._outputs += self._lost.tell(view.name, proven=not self._link.is_lost(index))
-        self._outputs += self._lost.tell_down()
+        for index, view in sorted(wanted.items(), key=lambda item: not self._link_check.is_lost(item[0])):
+            self._outputs += self._lost.report(view.name, proven=not self._link_check.is_lost(index))
+        self._outputs += self._lost.report_down()
         self._claims.interfaces_changed(now)
         self._report_vanished_links()
-        self._link.watch(self._claims.sole_homes(), now)
+        self._link_check.watch(self._claims.sole_homes(), now)
         return True
 
     def forget_deleted(self, names: Iterable[str], now: float) -> bool:
@@ -117,27 +117,27 @@ class Links:
     def set_unusable(self, unusable: Mapping[str, PortState]) -> None:
         """Record why each of the named interfaces cannot be used, and report any change."""
         self._lost.unusable = unusable
-        self._outputs += self._lost.tell_ports(self._link.is_lost)
+        self._outputs += self._lost.report_ports(self._link_check.is_lost)
 
     def members_joined(self) -> None:
         """Report links again after a join: a vanished interface counts as lost once one of its members is alive."""
-        self._lost.look()
+        self._lost.refresh()
         self._report_vanished_links()
-        self._outputs += self._lost.tell_ports(self._link.is_lost)
+        self._outputs += self._lost.report_ports(self._link_check.is_lost)
 
     def apply_check_results(self, now: float) -> None:
         """Withdraw the addresses behind each link that failed its check, and send a hello on each that recovered."""
-        for index, proven in self._link.take_changes():
+        for index, proven in self._link_check.take_changes():
             if proven:
                 self._neighbours.hellos.request_greetings(index, now)
             else:
                 self._claims.link_lost(index, now)
-            self._outputs += self._lost.tell(self._interfaces[index].name, proven=proven)
-            self._outputs += self._lost.tell_ports(self._link.is_lost)
+            self._outputs += self._lost.report(self._interfaces[index].name, proven=proven)
+            self._outputs += self._lost.report_ports(self._link_check.is_lost)
 
     def _report_vanished_links(self) -> None:
         """Report a vanished interface as lost if members were heard on it.
 
         They can announce its segment's addresses.
         """
-        self._outputs += self._lost.tell(*sorted(self._lost.left), proven=False)
+        self._outputs += self._lost.report(*sorted(self._lost.left), proven=False)

@@ -7,7 +7,7 @@ from announcer.layer2.claims.book import ClaimBook
 from announcer.layer2.claims.healprobes import HealProbes
 from announcer.layer2.claims.sightings import Sightings
 from announcer.layer2.conflictdetection import ConflictDetector
-from announcer.layer2.segment.evidence import MemberQuestions
+from announcer.layer2.segment.evidence import MemberProbes
 from announcer.layer2.segment.interfaces import InterfaceView
 from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.segment.requesters import Requesters
@@ -26,18 +26,18 @@ class MemberFrames:
         *,
         neighbours: Neighbours,
         claims: ClaimBook,
-        questions: MemberQuestions,
-        reunion: HealProbes,
+        member_probes: MemberProbes,
+        heal_probes: HealProbes,
         requesters: Requesters,
-        strangers: ConflictDetector,
+        conflicts: ConflictDetector,
         unsigned: UnsignedFrames,
     ) -> None:
         self._neighbours = neighbours
         self._claims = claims
-        self._questions = questions
-        self._reunion = reunion
+        self._member_probes = member_probes
+        self._heal_probes = heal_probes
         self._requesters = requesters
-        self._strangers = strangers
+        self._conflicts = conflicts
         self._unsigned = unsigned
         self.sightings = Sightings()
 
@@ -55,12 +55,12 @@ class MemberFrames:
         trailer: Trailer,
         now: float,
         *,
-        lives: bool,
+        speaker_alive: bool,
     ) -> bytes | DropReason:
         """The signed reply to a member's probe, or the reason to drop the probe.
 
         For an address that this node announces, `reply` is the ordinary reply. A probe for one of the node's
-        own addresses tests whether the member is alive, so it is answered only if `lives` is true.
+        own addresses tests whether the member is alive, so it is answered only if `speaker_alive` is true.
         """
         target = self._neighbours.sender.wire.target_ip(frame)
         # Most probes are for other members' addresses, whose interfaces are not cached.
@@ -73,21 +73,21 @@ class MemberFrames:
         own = {address.packed for address in self._neighbours.sender.own_addresses(view.index)}
         if not own and frame[:6] == view.mac:
             # The hellos of an interface without an address have the sender address zero, so members probe for that.
-            own = {self._neighbours.sender.nowhere}
+            own = {self._neighbours.sender.unspecified}
         if target not in own:
             if claimed_here:
                 self._claims.asked(target, trailer, now)
             return reply
-        if not lives:
+        if not speaker_alive:
             return reply
         reply = self._neighbours.sender.wire.answer(frame, view.mac, own)
         return reply if isinstance(reply, DropReason) else self._sign_answer(reply, trailer)
 
-    def _sign_answer(self, reply: bytes, question: Trailer, *, flags: int = 0) -> bytes:
+    def _sign_answer(self, reply: bytes, probe: Trailer, *, flags: int = 0) -> bytes:
         signer, answer = self._neighbours.sender.signer, self._neighbours.sender.wire.parse(reply)
         assert signer is not None
         assert isinstance(answer, Said)
-        return signer.sign(answer, Kind.ANSWER, to=question.name, flags=flags, nonce=question.proof)
+        return signer.sign(answer, Kind.ANSWER, to=probe.name, flags=flags, nonce=probe.proof)
 
     def receive(self, interface: int, frame: bytes, heard: Said, trailer: Trailer, now: float) -> bool:
         """Handle a frame that has a trailer and is not a probe. False if it has left nothing to send or to schedule."""
@@ -114,13 +114,13 @@ class MemberFrames:
         # If two speakers that start together both relied on the flag, neither would re-announce after a partition.
         starting = trailer.flags & FLAG_STARTING and not hellos.is_starting(now)
         if starting:
-            self._reunion.started(name, now)
-        silent = self._reunion.greeted(name, now)
+            self._heal_probes.started(name, now)
+        silent = self._heal_probes.greeted(name, now)
         missed = hellos.receive(interface, name, heard, welcome=bool(trailer.flags & FLAG_GO), now=now)
         # A large ring leaves the decision on an unheard member to its hello, which the join may have overtaken.
         new = starting and self._neighbours.ring.living > MANY
         if silent or (missed and not new):
-            self._claims.cut_ended(now)
+            self._claims.partition_healed(now)
             return True
         return hellos.greetings_wait or self._neighbours.members.members_on(interface) < MANY
 
@@ -131,18 +131,18 @@ class MemberFrames:
         signer = self._neighbours.sender.signer
         assert signer is not None
         address, name = heard.sender_ip, trailer.name
-        lost, asked = self._reunion.nonce(name), self._questions.nonce(name)
+        lost, asked = self._heal_probes.nonce(name), self._member_probes.nonce(name)
         reunited = lost is not None and signer.verifies(heard, trailer, lost)
         vouched = asked is not None and signer.verifies(heard, trailer, asked)
         claimed = self._neighbours.selection.is_home(interface, address) and any(
             signer.verifies(heard, trailer, nonce) for nonce in self._claims.nonces(address, name)
         )
-        audit = self._strangers.nonce(address)
+        audit = self._conflicts.nonce(address)
         twice = bool(audit) and signer.verifies(heard, trailer, audit)
         if reunited or vouched or claimed or twice:
-            self._neighbours.witnesses.prove(interface, heard, now)
+            self._neighbours.link_probes.prove(interface, heard, now)
         else:
-            self._neighbours.witnesses.hear(interface, heard, now)
+            self._neighbours.link_probes.hear(interface, heard, now)
             # A member's reply may sign a probe that is no longer outstanding. It was late, or one of the two nodes has
             # two interfaces on the segment. Only one MAC of a member is known, so the recent nonces are tried too.
             of_member = self._neighbours.members.is_at(interface, name, heard.sender_mac) or any(
@@ -150,11 +150,11 @@ class MemberFrames:
             )
             if not of_member:
                 self._unsigned.hear(interface, heard, now, marked=True)
-        if reunited and self._reunion.answered(name, now):
-            self._claims.cut_ended(now)
+        if reunited and self._heal_probes.answered(name, now):
+            self._claims.partition_healed(now)
             self._neighbours.hellos.reunited(interface, now)
         if vouched:
-            self._questions.answered(name)
+            self._member_probes.answered(name)
         elif claimed:
             self._claims.answered(address, name, now, go=bool(trailer.flags & FLAG_GO))
         elif twice and not trailer.flags & FLAG_GO:

@@ -12,9 +12,9 @@ from typing import Annotated, NamedTuple, TypeAlias
 from announcer.layer2.claims.states import Reason, State
 from announcer.layer2.conflicts import Contest, Who
 from announcer.layer2.priority import LAST_TURN
-from announcer.layer2.segment.carriers import Port
 from announcer.layer2.segment.evidence import Answer
 from announcer.layer2.segment.interfaces import InterfaceView
+from announcer.layer2.segment.ports import Port
 from announcer.layer2.wire.frame import Address, DropReason, Network
 
 # The codec refuses other lengths and values than these.

@@ -14,7 +14,7 @@ from announcer.layer2.wire.frame import Network
 PINGS_PER_S: Final = 1_000
 """Requests looked at in a second, so that a flood of them leaves time for everything else."""
 PINGS_AT_ONCE: Final = 50
-_REST_S: Final = 0.02
+_PAUSE_S: Final = 0.02
 _REMEMBERED: Final = 1_000
 
 
@@ -56,11 +56,11 @@ class Pings:
         """Addresses are announced here no more."""
         self._answering.difference_update(addresses)
 
-    def rests_until(self, now: float) -> float | None:
+    def paused_until(self, now: float) -> float | None:
         """When the next request may be read, None for at once. Those that come before may get lost."""
         self._left = min(PINGS_AT_ONCE, self._left + (now - self._counted) * PINGS_PER_S)
         self._counted = now
-        return None if self._left >= 1 else now + _REST_S
+        return None if self._left >= 1 else now + _PAUSE_S
 
     def answer(self, frame: bytes, mac: bytes, kernel_has: Callable[[bytes], bool]) -> bytes | None:
         """The reply to a frame that came to the interface with this MAC, to send there; None for no reply.

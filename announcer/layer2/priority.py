@@ -14,24 +14,24 @@ class Priorities:
     another turn by itself has nothing done, or done again."""
 
     def __init__(self) -> None:
-        self._turns: dict[bytes, int] = {}
+        self._priorities: dict[bytes, int] = {}
 
-    def give(self, addresses: Iterable[bytes], turn: int) -> None:
+    def give(self, addresses: Iterable[bytes], priority: int) -> None:
         """These addresses have this turn from now on."""
         for address in addresses:
-            if turn == LAST_TURN:
-                self._turns.pop(address, None)
+            if priority == LAST_TURN:
+                self._priorities.pop(address, None)
             else:
-                self._turns[address] = turn
+                self._priorities[address] = priority
 
     def of(self, address: bytes) -> int:
         """The turn of an address; LAST_TURN where none was given."""
-        return self._turns.get(address, LAST_TURN)
+        return self._priorities.get(address, LAST_TURN)
 
     def forget(self, address: bytes) -> None:
         """Nobody here has to do with the address any more."""
-        self._turns.pop(address, None)
+        self._priorities.pop(address, None)
 
     def clear(self) -> None:
         """Forget every address."""
-        self._turns.clear()
+        self._priorities.clear()

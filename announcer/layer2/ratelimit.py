@@ -24,29 +24,32 @@ class RateLimiter(Generic[K]):
     def __init__(self, *, again_s: float, most: int) -> None:
         self._again_s = again_s
         self._most = most
-        self._told: OrderedDict[K, _Last] = OrderedDict()
+        self._reported: OrderedDict[K, _Last] = OrderedDict()
 
     def tell(self, what: K, now: float, *, times: int = 1) -> int | None:
         """How often it was left out since it was told last, if it is to be told now, and then counts as told; else None.
 
         `times`: how often it happened.
         """
-        last = self._told.get(what)
+        last = self._reported.get(what)
         if last is not None and now - last.at < self._again_s:
             last.left_out += times
             return None
         if last is None and not self._has_room(now):
             return None
-        self._told[what] = _Last(now)
-        self._told.move_to_end(what)
+        self._reported[what] = _Last(now)
+        self._reported.move_to_end(what)
         return last.left_out if last is not None else 0
 
     def forget(self, what: K) -> None:
         """It was not told after all."""
-        self._told.pop(what, None)
+        self._reported.pop(what, None)
 
     def _has_room(self, now: float) -> bool:
         """Whether another is remembered. The order is that of time: what was told first is forgotten first."""
-        if len(self._told) >= self._most and now - next(iter(self._told.values())).at >= self._again_s:
-            self._told.popitem(last=False)
-        return len(self._told) < self._most
+        if (
+            len(self._reported) >= self._most
+            and now - next(iter(self._reported.values())).at >= self._again_s
+        ):
+            self._reported.popitem(last=False)
+        return len(self._reported) < self._most

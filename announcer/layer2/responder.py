@@ -60,13 +60,13 @@ from announcer.layer2.messages import (
 from announcer.layer2.periodic import PeriodicAnnouncements
 from announcer.layer2.pings import Pings
 from announcer.layer2.priority import Priorities
-from announcer.layer2.segment.carriers import PortState
-from announcer.layer2.segment.evidence import MemberQuestions
+from announcer.layer2.segment.evidence import MemberProbes
 from announcer.layer2.segment.gateways import Gateway
 from announcer.layer2.segment.interfaces import InterfaceView
-from announcer.layer2.segment.linkproof import CHECK_S, LinkProof
+from announcer.layer2.segment.linkcheck import CHECK_S, LinkCheck
 from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.segment.places import Places
+from announcer.layer2.segment.ports import PortState
 from announcer.layer2.segment.requesters import Requesters
 from announcer.layer2.segment.sender import Outgoing
 from announcer.layer2.unsigned import UnsignedFrames
@@ -142,10 +142,12 @@ class ResponderCore:
             self._groups, self._parse_query = Groups(neighbours.selection, neighbours.sender), parse_query
         priorities = Priorities()
         self._claims = ClaimBook(neighbours, priorities, entropy, now=now)
-        self._member_probes = MemberQuestions(
-            neighbours.members, neighbours.sender, neighbours.witnesses, entropy
+        self._member_probes = MemberProbes(
+            neighbours.members, neighbours.sender, neighbours.link_probes, entropy
         )
-        self._link = LinkProof(neighbours.selection, neighbours.members, neighbours.witnesses, entropy)
+        self._link_check = LinkCheck(
+            neighbours.selection, neighbours.members, neighbours.link_probes, entropy
+        )
         self._watch_at = now
         self._heard = HeardMembers(neighbours.selection, neighbours.members, neighbours.sender)
         self._requesters = Requesters()
@@ -153,15 +155,15 @@ class ResponderCore:
         self._places = Places()
         self._conflicts = ConflictDetector(neighbours, self._places, entropy, now=now)
         self._unsigned = UnsignedFrames(
-            neighbours=neighbours, places=self._places, claims=self._claims, strangers=self._conflicts
+            neighbours=neighbours, places=self._places, claims=self._claims, conflicts=self._conflicts
         )
         self._members = MemberFrames(
             neighbours=neighbours,
             claims=self._claims,
-            questions=self._member_probes,
-            reunion=self._heal_probes,
+            member_probes=self._member_probes,
+            heal_probes=self._heal_probes,
             requesters=self._requesters,
-            strangers=self._conflicts,
+            conflicts=self._conflicts,
             unsigned=self._unsigned,
         )
         self._answered = AnsweredRequests(
@@ -171,18 +173,18 @@ class ResponderCore:
             requesters=self._requesters,
             unsigned=self._unsigned,
         )
-        self._announcing = Announcements(
+        self._announcements = Announcements(
             self._schedule,
             neighbours=neighbours,
             requesters=self._requesters,
-            settle=self._answered.count,
-            turns=priorities,
+            flush_requests=self._answered.count,
+            priorities=priorities,
         )
         self._addresses = AddressTable(
             neighbours=neighbours,
             claims=self._claims,
             priorities=priorities,
-            announcing=self._announcing,
+            announcements=self._announcements,
             conflicts=self._conflicts,
             counts=self._counts,
             requesters=self._requesters,
@@ -193,10 +195,10 @@ class ResponderCore:
         )
         self._links = Links(
             neighbours=neighbours,
-            link=self._link,
+            link_check=self._link_check,
             claims=self._claims,
             table=self._addresses.announced,
-            announcing=self._announcing,
+            announcements=self._announcements,
             answered=self._answered,
             requesters=self._requesters,
             groups=self._groups,
@@ -236,12 +238,12 @@ class ResponderCore:
         """
         if not self.observe(now) and self.stalled:
             self.stalled = False
-            self._link.restart(now)
+            self._link_check.restart(now)
             self._member_probes.restart(now)
             self._claims.fence(now)
             self._drain_outputs(now)
             # Without a ring there are no claims, so nothing was fenced.
-            self._announcing.resume(now)
+            self._announcements.resume(now)
 
     def receive_command(self, command: Command, *, now: float) -> None:
         """Apply a command of the speaker. Renewals and table changes from an earlier epoch are ignored."""
@@ -287,7 +289,7 @@ class ResponderCore:
     def _set(self, command: Pace | RepeatEvery | Ping | Confine, now: float) -> None:
         match command:
             case Pace(frames_per_s=frames_per_s):
-                self._schedule.set_pace(frames_per_s)
+                self._schedule.set_rate(frames_per_s)
             case RepeatEvery(interval_s=interval_s):
                 self._periodic.set_interval(interval_s, now)
             case Ping(more=more, networks=networks):
@@ -311,7 +313,7 @@ class ResponderCore:
             self._neighbours.hellos.meet(command.names, now)
             self._links.members_joined()
             if self._heal_probes.back(command.names, now):
-                self._claims.cut_ended(now)
+                self._claims.partition_healed(now)
         else:
             self._neighbours.repeated.forget(*command.names)
             self._heal_probes.gone(command.names, now, left=command.left)
@@ -346,7 +348,7 @@ class ResponderCore:
 
     def set_gateways(self, gateways: Mapping[int, Gateway], *, now: float) -> None:
         """Set the default gateway of each interface that has one."""
-        self._neighbours.witnesses.set_gateways(gateways, now)
+        self._neighbours.link_probes.set_gateways(gateways, now)
 
     def interface_failed(self, interface: str, detail: str) -> None:
         """Report that an interface cannot be used."""
@@ -442,9 +444,9 @@ class ResponderCore:
         self._expire_if_due(now)
         if self.stalled:
             return []
-        return self._announcing.take(now) + self._announcing.encode(self._periodic.take(now))
+        return self._announcements.take(now) + self._announcements.encode(self._periodic.take(now))
 
-    def take_questions(self) -> list[Outgoing]:
+    def take_control_frames(self) -> list[Outgoing]:
         """Return the frames to send now for claims, hellos and member probes.
 
         The caller does not report their results.
@@ -452,7 +454,7 @@ class ResponderCore:
         frames, self._neighbours.sender.frames = self._neighbours.sender.frames, []
         return frames
 
-    def making_known(self) -> bool:
+    def has_bursts(self) -> bool:
         """Whether more gratuitous frames are scheduled."""
         return self._schedule.next_deadline() is not None
 
@@ -468,7 +470,7 @@ class ResponderCore:
             return
         tally.gratuitous += 1
         self._counts.moved(due.address, now)
-        announced = self._announcing.sent(due, now)
+        announced = self._announcements.sent(due, now)
         if announced is not None:
             self._outputs.append(announced)
 
@@ -484,7 +486,7 @@ class ResponderCore:
             self._heal_probes.next_deadline(),
             self._member_probes.next_deadline(),
             self._conflicts.next_deadline(),
-            self._link.next_deadline(),
+            self._link_check.next_deadline(),
             self._watch_at if len(self._claims) else None,
             self._neighbours.hellos.next_deadline(),
             self._groups.next_deadline() if self._groups is not None else None,
@@ -522,11 +524,11 @@ class ResponderCore:
         """Check the links that addresses depend on. Withdraw the addresses behind a lost link."""
         if now >= self._watch_at:
             self._watch_at = now + CHECK_S
-            self._link.watch(self._claims.sole_homes(), now)
+            self._link_check.watch(self._claims.sole_homes(), now)
             if not self.stalled:
                 self._conflicts.ask(self._table, now)
         if not self.stalled:
-            self._link.handle_timer(now)
+            self._link_check.handle_timer(now)
         self._links.apply_check_results(now)
 
     def take_outputs(self) -> list[ResponderEvent]:
@@ -548,7 +550,7 @@ class ResponderCore:
         heard = self._wire.parse(frame)
         if isinstance(heard, DropReason):
             return reply
-        self._neighbours.witnesses.notice(interface, heard, now)
+        self._neighbours.link_probes.notice(interface, heard, now)
         trailer = self._members.trailer(frame)
         if trailer is not None:
             if trailer.kind is Kind.QUESTION:
@@ -562,7 +564,7 @@ class ResponderCore:
                     reply,
                     trailer,
                     now,
-                    lives=self._lease.speaker_is_alive(now),
+                    speaker_alive=self._lease.speaker_is_alive(now),
                 )
             else:
                 self.busy |= self._members.receive(interface, frame, heard, trailer, now)
@@ -575,8 +577,8 @@ class ResponderCore:
         if isinstance(reply, bytes):
             return self._unsigned.answer(interface, heard, reply, now)
         if heard.operation == REPLY:
-            self._announcing.answered(interface, heard)
-            if self._neighbours.witnesses.hear(interface, heard, now):
+            self._announcements.answered(interface, heard)
+            if self._neighbours.link_probes.hear(interface, heard, now):
                 self._claims.gateway_back(interface, now)
         if self._unsigned.hear(interface, heard, now) or heard.operation == REPLY:
             self.busy = True

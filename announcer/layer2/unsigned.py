@@ -12,7 +12,7 @@ from announcer.layer2.segment.places import Places
 from announcer.layer2.segment.sender import GREET_ME
 from announcer.layer2.segment.strippedhellos import StrippedHellos
 from announcer.layer2.wire import arp, echo
-from announcer.layer2.wire.frame import BROADCAST, REPLY, REQUEST, DropReason, Said, is_nowhere
+from announcer.layer2.wire.frame import BROADCAST, REPLY, REQUEST, DropReason, Said, is_unspecified
 from announcer.layer2.wire.signed import Kind
 
 
@@ -20,12 +20,12 @@ class UnsignedFrames:
     """Finds out who speaks, and passes on what that means. Times are monotonic seconds."""
 
     def __init__(
-        self, *, neighbours: Neighbours, places: Places, claims: ClaimBook, strangers: ConflictDetector
+        self, *, neighbours: Neighbours, places: Places, claims: ClaimBook, conflicts: ConflictDetector
     ) -> None:
         self._neighbours = neighbours
         self._places = places
         self._claims = claims
-        self._strangers = strangers
+        self._conflicts = conflicts
         self._hellos = StrippedHellos()
 
     def hear(self, interface: int, heard: Said, now: float, *, marked: bool = False) -> bool:
@@ -37,16 +37,16 @@ class UnsignedFrames:
                 if self._neighbours.hellos.receive(
                     interface, member, heard, welcome=welcome, now=now, signs=False
                 ):
-                    self._claims.cut_ended(now)
-                    self._claims.look_again(now)
+                    self._claims.partition_healed(now)
+                    self._claims.retry_conflicted(now)
                 return self._neighbours.members.unsigned_at(interface, heard.sender_mac) is not None
             if self._is_unknown_hello(interface, heard, now):
                 self._claims.heard_unknown_speaker(interface, now)
-            if self._strangers.tested(heard, now):
+            if self._conflicts.tested(heard, now):
                 return True
         address = heard.sender_ip
         if address not in self._claims or not self._neighbours.selection.is_home(interface, address):
-            return is_nowhere(address) and self._asked(interface, heard, now)
+            return is_unspecified(address) and self._hear_probe(interface, heard, now)
         member = None if marked else self._neighbours.members.unsigned_at(interface, heard.sender_mac)
         if member is not None:
             self._hear_member(member, heard, now)
@@ -58,20 +58,20 @@ class UnsignedFrames:
             self._claims.announced_unsigned(heard, marked=marked)
         return True
 
-    def answer(self, interface: int, question: Said, reply: bytes, now: float) -> bytes:
+    def answer(self, interface: int, probe: Said, reply: bytes, now: float) -> bytes:
         """The answer to a question that only responders answer: whether the asker may have the address."""
-        if question.destination == BROADCAST or not self._neighbours.selection.is_home(
-            interface, question.target_ip
+        if probe.destination == BROADCAST or not self._neighbours.selection.is_home(
+            interface, probe.target_ip
         ):
             return reply
-        member = self._neighbours.members.member_with(question.sender_mac, now)
+        member = self._neighbours.members.member_with(probe.sender_mac, now)
         if member is None:
             return reply
-        trailer = self._places.trailer(Kind.QUESTION, member, question.target_ip)
+        trailer = self._places.trailer(Kind.QUESTION, member, probe.target_ip)
         answer = arp.parse(reply)
         if trailer is None or isinstance(answer, DropReason):
             return reply
-        go = self._claims.asked(question.target_ip, trailer, now)
+        go = self._claims.asked(probe.target_ip, trailer, now)
         return arp.encode(echo.let_go(answer)) if go else reply
 
     def _is_unknown_hello(self, interface: int, heard: Said, now: float) -> bool:
@@ -82,7 +82,7 @@ class UnsignedFrames:
             and not self._neighbours.selection.is_mine(heard.sender_mac)
         )
 
-    def _asked(self, interface: int, heard: Said, now: float) -> bool:
+    def _hear_probe(self, interface: int, heard: Said, now: float) -> bool:
         """A member asks for an address that this node asks for as well, perhaps."""
         if heard.target_ip not in self._claims or heard.operation != REQUEST:
             return False
@@ -94,7 +94,7 @@ class UnsignedFrames:
 
     def _hear_member(self, member: bytes, heard: Said, now: float) -> None:
         """A member says that it has an address: by an announcement, an answer that covers a question, or any other one."""
-        address, audit = heard.sender_ip, self._strangers.nonce(heard.sender_ip)
+        address, audit = heard.sender_ip, self._conflicts.nonce(heard.sender_ip)
         echoes = heard.operation == REPLY and echo.is_echo(heard.target_ip)
         if echoes and any(echo.covers(heard, nonce) for nonce in self._claims.nonces(address, member)):
             self._claims.answered(address, member, now, go=echo.lets_go(heard))
@@ -105,7 +105,7 @@ class UnsignedFrames:
             if trailer is not None:
                 self._claims.announced(address, trailer, now)
         elif heard.operation == REPLY and not echoes:
-            self._claims.ask_at(address, heard.sender_mac, audit)
+            self._claims.probe_at(address, heard.sender_mac, audit)
 
     def _is_kernel(self, heard: Said, now: float) -> bool:
         """Whether it is only the kernel of a member's node that has the address on `lo`: it answers an owner's question, or asks for

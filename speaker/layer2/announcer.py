@@ -38,7 +38,7 @@ from announcer.layer2.messages import (
     Withdrawn,
 )
 from announcer.layer2.process.handle import Responder
-from announcer.layer2.segment.carriers import PortState
+from announcer.layer2.segment.ports import PortState
 from cluster.address import Address
 from cluster.config.model import Config
 from gossip.member import MemberView

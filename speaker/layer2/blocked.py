@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable
 
-from announcer.layer2.segment.carriers import Carriers, Port, PortState, carriers
+from announcer.layer2.segment.ports import InterfaceRoles, Port, PortState, interface_roles
 from cluster.address import Address
 from speaker.decide.protocols import LAYER2
 from speaker.decide.readonly import DecisionView
@@ -21,7 +21,7 @@ class BlockedAddresses:
         self._decider = decider
         self._version = version
         self._ports: tuple[Port, ...] = ()
-        self._found: dict[Address, Carriers] = {}
+        self._found: dict[Address, InterfaceRoles] = {}
         self.to_move: set[Address] = set()
         """The blocked addresses that another node should announce."""
         self.revision = 0
@@ -41,7 +41,7 @@ class BlockedAddresses:
             self.to_move.discard(address)
             if not decider.is_elected(address) or address not in decider.in_use():
                 continue
-            found = carriers(address, self._ports, decider.interfaces(address))
+            found = interface_roles(address, self._ports, decider.interfaces(address))
             if found.blocked_by and self._is_selected(address):
                 self._found[address] = found
                 if found.should_move:

@@ -16,7 +16,7 @@ from announcer.layer2.messages import (
     Stalled,
     Withdrawn,
 )
-from announcer.layer2.segment.evidence import APART_S, QUESTIONS, Answer
+from announcer.layer2.segment.evidence import APART_S, PROBES_PER_WINDOW, Answer
 from cluster.address import Address
 from speaker.announcements import Announcements
 from speaker.journal.journal import Journal
@@ -24,7 +24,7 @@ from speaker.layer2.claims import Claims, word_of
 
 Write = Callable[[Journal], None]
 
-_SILENT_S: Final = EMPTY_POLLS * POLL_S + QUESTIONS * APART_S
+_SILENT_S: Final = EMPTY_POLLS * POLL_S + PROBES_PER_WINDOW * APART_S
 """The time from an address owner's last reply until it counts as unreachable: missed polls plus a probe window."""
 _AFTER_STALL_S: Final = 1.0
 """How long after a responder stall a watchdog expiry or fencing is attributed to that stall.

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from announcer.layer2.segment.carriers import Port, PortState
 from announcer.layer2.segment.interfaces import InterfaceView
+from announcer.layer2.segment.ports import Port, PortState
 from cluster.address import Network
 
 

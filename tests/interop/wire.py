@@ -17,7 +17,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 import anyio
 
-from announcer.layer2.segment.evidence import APART_S, QUESTIONS
+from announcer.layer2.segment.evidence import APART_S, PROBES_PER_WINDOW
 from gossip.fastlane.watch import WireAnswer
 
 PORT = 7947
@@ -31,7 +31,7 @@ async def ask(address: str, witnesses: Iterable[str]) -> tuple[WireAnswer, bool]
     heard: set[str] = set()
     with socket.socket(family, socket.SOCK_DGRAM) as asker:
         asker.setblocking(False)
-        for _ in range(QUESTIONS):
+        for _ in range(PROBES_PER_WINDOW):
             for host in (address, *witnesses):
                 with contextlib.suppress(OSError):
                     asker.sendto(nonce, (host, PORT))

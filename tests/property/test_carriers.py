@@ -9,7 +9,7 @@ from ipaddress import ip_network
 
 import pytest
 
-from announcer.layer2.segment.carriers import PortState, carriers
+from announcer.layer2.segment.ports import PortState, interface_roles
 from announcer.layer2.segment.routing import MAIN_TABLE, assess
 from announcer.layer2.segment.selection import InterfaceSelection
 from chaos import released
@@ -78,7 +78,7 @@ def test_generated_nodes(version):
         for address in (each[200] for each in SUBNETS[version]):
             named = frozenset(name for name in node.filters if rng.random() < 0.2)
             selection.confine(address.packed, named)
-            result = carriers(address, ports, named)
+            result = interface_roles(address, ports, named)
             answering = {view.name for view in found.usable if selection.allows(view.index, address.packed)}
             assert {*result.home, *result.clients, *result.spare} <= answering
             assert result.home == [selection.interfaces[each].name for each in selection.home(address.packed)]

@@ -36,7 +36,7 @@ def test_no_frames_raise_or_multiply(
     core.receive_command(Locate(0, bench.now, False, (("n2", MEMBER),)), now=bench.now)
     core.receive_command(Locate(0, bench.now, True, (("m1", PLAIN),)), now=bench.now)
     core.receive_command(Members(0, bench.now, True, (name_hash("n2"),)), now=bench.now)
-    core.take_questions()
+    core.take_control_frames()
     bench.sent.clear()
     broadcasts = 0
     for _ in range(STEPS):
@@ -44,6 +44,6 @@ def test_no_frames_raise_or_multiply(
             bench.say(arp.encode(frame) if signer is None else signer.sign(frame, kind))
         core.receive_command(Renew(0, bench.now), now=bench.now)
         bench.step(STEP_S)
-        broadcasts += sum(data[:6] == arp.BROADCAST for _, data in core.take_questions())
+        broadcasts += sum(data[:6] == arp.BROADCAST for _, data in core.take_control_frames())
     # In ten seconds: hellos to a member that is sought, questions for two addresses, and what two owners tell each other.
     assert broadcasts + len(bench.sent) < STEPS * 4

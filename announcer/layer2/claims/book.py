@@ -28,7 +28,7 @@ from announcer.layer2.wire.signed import Trailer, rank
 CONTEST_S: Final = 0.12
 """How long to back off when a higher-ranked member probes for the same address.
 It must outlast that member's probe window of 60 ms. A higher value delays the claim if that member gives up."""
-HEIRS_FIRST_S: Final = 0.7
+SUCCESSORS_FIRST_S: Final = 0.7
 """After a shutdown begins, only members that are alive in this speaker's ring may take over for this long.
 With a lower value, a member outside the ring could take addresses before their successors have probed. It must
 stay below the second after which the speaker exits, or no other member gets a handover."""
@@ -58,15 +58,15 @@ A lower value takes such a member for a conflicting host. A higher one reports a
 class ClaimBook:
     """All claims of this node. Times are monotonic seconds, addresses are packed, and names are hashed.
 
-    After every call, drain `take_outputs` and the frames in `neighbours`. `turns` gives the priority of
+    After every call, drain `take_outputs` and the frames in `neighbours`. `priorities` gives the priority of
     addresses that arrive together. It applies from the first probe to the end of the first window.
     """
 
     def __init__(
-        self, neighbours: Neighbours, turns: Priorities, entropy: Callable[[int], bytes], *, now: float
+        self, neighbours: Neighbours, priorities: Priorities, entropy: Callable[[int], bytes], *, now: float
     ) -> None:
         self._neighbours = neighbours
-        self._machine = ClaimMachine(neighbours, turns, entropy, now=now)
+        self._machine = ClaimMachine(neighbours, priorities, entropy, now=now)
         self._claims = self._machine.claims
         self._reannouncements = Reannouncements(self._claims, neighbours.selection, neighbours.members)
         self._sole_homes: set[int] = set()
@@ -204,7 +204,7 @@ class ClaimBook:
         if claim.successor != ANYONE:
             return claim.successor == name
         known = self._neighbours.ring.is_alive(name) or not self._neighbours.ring.living
-        return known or now - claim.since >= HEIRS_FIRST_S
+        return known or now - claim.since >= SUCCESSORS_FIRST_S
 
     def _ranks_higher(self, trailer: Trailer, address: bytes) -> bool:
         """Whether the sender ranks higher than this node for the address. Both nodes compute the same order."""
@@ -239,9 +239,9 @@ class ClaimBook:
             self._machine.hold(address, claim, name, Reason.HOLDER_ANSWERS, now)
             if not self._neighbours.ring.is_alive(name):
                 # The segment shows a healed partition before the ring does, and the ring may never show it.
-                self.cut_ended(now)
+                self.partition_healed(now)
 
-    def cut_ended(self, now: float) -> None:
+    def partition_healed(self, now: float) -> None:
         """A partition may have healed.
 
         Schedule a re-announcement, so that two owners of an address notice each other.
@@ -347,7 +347,7 @@ class ClaimBook:
             return
         self._machine.outputs.append(Alarm(address, frame.sender_mac, marked))
         if self._neighbours.members.member_with(frame.sender_mac, now) is not None:
-            self.ask_at(address, frame.sender_mac)
+            self.probe_at(address, frame.sender_mac)
         elif claim.known:
             return
         elif self._may_be_unknown_member(claim, now) and not marked:
@@ -391,7 +391,7 @@ class ClaimBook:
         ):
             self._machine.end(address, claim, Reason.TAKEN_OVER)
 
-    def ask_at(self, address: bytes, mac: bytes, audit: bytes = b"") -> None:
+    def probe_at(self, address: bytes, mac: bytes, audit: bytes = b"") -> None:
         """Send a unicast probe to a member's MAC, where only that member replies.
 
         The MAC was in an unsigned reply from an ARP cache, a kernel or the member's responder. The broadcast
@@ -405,9 +405,9 @@ class ClaimBook:
         if nonce and claim.unicast_nonce != nonce:
             claim.unicast_nonce = nonce
             for index in self._neighbours.selection.home(address):
-                self._neighbours.sender.question(index, address, nonce, to=mac, probe=True)
+                self._neighbours.sender.probe(index, address, nonce, to=mac, anonymous=True)
 
-    def look_again(self, now: float) -> None:
+    def retry_conflicted(self, now: float) -> None:
         """A member's MAC has become known.
 
         Probe again for conflicted addresses, since the conflicting host may be that member.

@@ -18,11 +18,11 @@ from announcer.layer2.segment.ringmembers import MANY, RingMembers
 from announcer.layer2.segment.sender import Sender
 from announcer.layer2.wire.signed import NONCE_BYTES
 
-ASK_S: Final = 0.2
+PROBE_S: Final = 0.2
 """The minimum interval between probes to one dead member, by all live members together.
 It is also the minimum interval between two rounds of one node. A higher value leaves two owners for longer
 after a partition heals. A lower one makes switches flood more frames."""
-A_ROUND: Final = 4
+MEMBERS_PER_ROUND: Final = 4
 """The most members that one round probes, in rotation.
 A lower value notices a healed partition later when many members are dead. A higher one floods more frames."""
 SILENT: Final = 2
@@ -165,7 +165,7 @@ class HealProbes:
 
     def _interval_s(self) -> float:
         """The interval between this node's rounds."""
-        return ASK_S * max(1.0, (self._ring.living + 1) / len(self._rotation))
+        return PROBE_S * max(1.0, (self._ring.living + 1) / len(self._rotation))
 
     def handle_timer(self, now: float) -> None:
         """Probe the next members, if a round is due."""
@@ -173,7 +173,7 @@ class HealProbes:
             return
         self._due = now + self._interval_s()
         share = len(self._rotation) // (self._ring.living + 1)
-        for _ in range(min(A_ROUND, max(1, share))):
+        for _ in range(min(MEMBERS_PER_ROUND, max(1, share))):
             name = self._rotation.popleft()
             lost = self._lost[name]
             if now - lost.since > KEPT_S:
@@ -183,4 +183,4 @@ class HealProbes:
             lost.misses += bool(lost.nonce)
             lost.nonce = self._entropy(NONCE_BYTES)
             for index, neighbour in self._members.find_signing(name):
-                self._sender.question(index, neighbour.address, lost.nonce, to=neighbour.mac)
+                self._sender.probe(index, neighbour.address, lost.nonce, to=neighbour.mac)

@@ -6,7 +6,7 @@ Each poll covers only a few of a member's addresses, in rotation, however many i
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from announcer.layer2.segment.evidence import APART_S, QUESTIONS
+from announcer.layer2.segment.evidence import APART_S, PROBES_PER_WINDOW
 from announcer.layer2.segment.membertable import MemberTable
 from announcer.layer2.segment.selection import InterfaceSelection
 from announcer.layer2.segment.sender import Sender
@@ -130,13 +130,13 @@ class Holders:
         for index, neighbour in self._members.find(name):
             for address in holder.probed:
                 if index in self._selection.home(address):
-                    self._sender.question(index, address, holder.nonce, to=neighbour.mac, probe=True)
-        holder.due = now + QUESTIONS * APART_S
+                    self._sender.probe(index, address, holder.nonce, to=neighbour.mac, anonymous=True)
+        holder.due = now + PROBES_PER_WINDOW * APART_S
 
     def _end_poll(self, holder: _Holder, now: float) -> list[bytes]:
         """End the poll. Return the addresses whose claims must probe again."""
         holder.polling = False
-        holder.due = now + POLL_S - QUESTIONS * APART_S
+        holder.due = now + POLL_S - PROBES_PER_WINDOW * APART_S
         holder.empty = 0 if holder.answered else holder.empty + 1
         if holder.empty >= EMPTY_POLLS:
             return list(holder.addresses)

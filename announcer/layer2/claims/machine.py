@@ -25,7 +25,7 @@ from announcer.layer2.claims.steps import StepQueue
 from announcer.layer2.claims.transitions import TRANSITIONS
 from announcer.layer2.claims.unanswered import Unanswered
 from announcer.layer2.priority import Priorities
-from announcer.layer2.segment.evidence import APART_S, QUESTIONS
+from announcer.layer2.segment.evidence import APART_S, PROBES_PER_WINDOW
 from announcer.layer2.segment.membertable import UNHEARD_S
 from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.wire.signed import NONCE_BYTES
@@ -39,13 +39,13 @@ class ClaimMachine:
     """Holds the claims, changes their states and runs their timers. Units are those of `ClaimBook`."""
 
     def __init__(
-        self, neighbours: Neighbours, turns: Priorities, entropy: Callable[[int], bytes], *, now: float
+        self, neighbours: Neighbours, priorities: Priorities, entropy: Callable[[int], bytes], *, now: float
     ) -> None:
         self.claims: dict[bytes, Claim] = {}
         self.revision = 0
         """It grows whenever an address enters or leaves `claims`."""
         self.holders = Holders(neighbours.selection, neighbours.members, neighbours.sender, entropy)
-        self.steps = StepQueue(self.claims, turns, now=now)
+        self.steps = StepQueue(self.claims, priorities, now=now)
         self.outputs: list[ClaimOutput] = []
         self.unknown_hellos: dict[int, float] = {}
         """When an unidentified speaker last sent a hello on each interface."""
@@ -175,7 +175,7 @@ class ClaimMachine:
         match claim.state:
             case State.ASKING if claim.reason is Reason.LINK_DOWN:
                 self.start_probing(address, claim, now, Reason.WANTED)
-            case State.ASKING if claim.probes < QUESTIONS:
+            case State.ASKING if claim.probes < PROBES_PER_WINDOW:
                 self._send_probes(address, claim, now)
             case State.ASKING:
                 self._close_window(address, claim, now)
@@ -211,7 +211,7 @@ class ClaimMachine:
             return
         claim.renew_nonce(self._entropy(NONCE_BYTES))
         for index in self._neighbours.selection.home(address):
-            self._neighbours.sender.question(index, address, claim.nonce, probe=True)
+            self._neighbours.sender.probe(index, address, claim.nonce, anonymous=True)
 
     def defend(self, address: bytes, claim: Claim, now: float) -> None:
         """Announce the address again, against a lower-ranked member that announces it too."""
@@ -234,15 +234,15 @@ class ClaimMachine:
             claim.started = now
         claim.probes += 1
         for index in self._neighbours.selection.home(address):
-            self._neighbours.sender.question(index, address, claim.nonce, probe=True)
-            self._neighbours.witnesses.ask_witnesses(index, claim.nonce, now, since=claim.started)
+            self._neighbours.sender.probe(index, address, claim.nonce, anonymous=True)
+            self._neighbours.link_probes.probe_neighbours(index, claim.nonce, now, since=claim.started)
         self.steps.schedule(address, claim, now + APART_S)
 
     def _close_window(self, address: bytes, claim: Claim, now: float) -> None:
         """The window has ended without a reply. Announce if the silence is evidence, and otherwise probe again."""
         claim.fresh = False
         home = self._neighbours.selection.home(address)
-        reason = reason_to_announce(self._neighbours.members, self._neighbours.witnesses, home, claim, now)
+        reason = reason_to_announce(self._neighbours.members, self._neighbours.link_probes, home, claim, now)
         if reason is not None:
             self.announce(address, claim, reason, now)
         elif now - claim.since < ALONE_S:

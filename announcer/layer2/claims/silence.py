@@ -7,8 +7,8 @@ from announcer.layer2.claims.claim import Claim
 from announcer.layer2.claims.states import (
     Reason,
 )
+from announcer.layer2.segment.linkprobes import LinkProbes
 from announcer.layer2.segment.membertable import MemberTable
-from announcer.layer2.segment.witnesses import Witnesses
 
 ALONE_S: Final = 1.0
 """How long to probe if no known neighbour could prove that the link works.
@@ -20,31 +20,31 @@ the link works, so a lower value may miss it on a quiet segment. A higher one de
 
 
 def reason_to_announce(
-    members: MemberTable, witnesses: Witnesses, home: Collection[int], claim: Claim, now: float
+    members: MemberTable, link_probes: LinkProbes, home: Collection[int], claim: Claim, now: float
 ) -> Reason | None:
     """Why the claim may announce after a window without a reply on its interfaces `home`. None if it may not."""
-    proven = {index for index in home if witnesses.proved_since(index, claim.started)}
-    witnessed = {index for index in home if witnesses.has_witness(index)}
+    proven = {index for index in home if link_probes.proved_since(index, claim.started)}
+    expected = {index for index in home if link_probes.expects_reply(index)}
     waited = now - claim.since >= ALONE_S
-    if proven and witnessed <= proven:
+    if proven and expected <= proven:
         return Reason.SILENCE
     if waited and proven:
         # One of several interfaces is cut off. An owner that is reachable at all would reply on the others.
         return Reason.LINK_NOT_PROVEN
-    if (waited and not witnessed) or (
-        now - claim.since >= LONELY_S and _hears_only_hosts(members, witnesses, witnessed, now)
+    if (waited and not expected) or (
+        now - claim.since >= LONELY_S and _hears_only_hosts(members, link_probes, expected, now)
     ):
         return Reason.ALONE
     return None
 
 
 def _hears_only_hosts(
-    members: MemberTable, witnesses: Witnesses, silent: Collection[int], now: float
+    members: MemberTable, link_probes: LinkProbes, silent: Collection[int], now: float
 ) -> bool:
     """Whether the `silent` interfaces hear no member, so that at most a gateway is missing, but do receive frames.
 
     A node that receives nothing may have a dead link, and the addresses may have other owners.
     """
     return not any(members.hears_members(index, now) for index in silent) and any(
-        witnesses.noticed_since(index, now - LONELY_S) for index in silent
+        link_probes.noticed_since(index, now - LONELY_S) for index in silent
     )

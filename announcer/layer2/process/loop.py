@@ -22,9 +22,9 @@ from announcer.layer2.process.protocol import COMMANDS, EVENTS, fit
 from announcer.layer2.process.routetable import RouteCache, read_assessment
 from announcer.layer2.process.sockets import FRAME_BYTES, is_deleted, open_socket
 from announcer.layer2.responder import ResponderCore
-from announcer.layer2.segment.carriers import PortState
 from announcer.layer2.segment.gateways import read_gateways
 from announcer.layer2.segment.interfaces import DEFAULT_EXCLUDE, InterfaceView, compile_exclude, has_ipv6
+from announcer.layer2.segment.ports import PortState
 from announcer.layer2.wire import arp
 from announcer.layer2.wire.frame import Wire
 
@@ -77,18 +77,18 @@ class _Loop:
         self._sockets: dict[int, socket.socket] = {}
         self._receivers: dict[int, tuple[int, socket.socket]] = {}
         self._failed: dict[str, str] = {}
-        self._making_known = False
+        self._had_bursts = False
         self._heap = Heap()
-        self._turn_at = monotonic()
+        self._wake_at = monotonic()
         """The latest time for the next turn. A longer gap means that this process stalled."""
-        self._due_at = self._turn_at
+        self._due_at = self._wake_at
         """When the next timer is due."""
         self._route_cache = RouteCache()
-        self._retry_at: float | None = self._turn_at
+        self._retry_at: float | None = self._wake_at
 
     def run(self) -> None:
         """Run until the speaker closes its end."""
-        while self._turn(self._answer()):
+        while self._iterate(self._answer()):
             pass
 
     def _answer(self) -> AbstractSet[int]:
@@ -97,14 +97,14 @@ class _Loop:
         This is the hot path. Each line adds to a reply's latency, because it has left the CPU's caches since the last
         request. Commands and timers that are ready go before a request: they may withdraw its address.
         """
-        poll, receivers, core, turn_at = self._poll.poll, self._receivers, self._core, self._turn_at
-        now = turn_at if core.stalled else monotonic()
+        poll, receivers, core, wake_at = self._poll.poll, self._receivers, self._core, self._wake_at
+        now = wake_at if core.stalled else monotonic()
         while True:
-            ready = poll((turn_at - now) * 1000 if now < turn_at else 0)
+            ready = poll((wake_at - now) * 1000 if now < wake_at else 0)
             now = monotonic()
             if not ready:
                 return _NOTHING
-            if len(ready) != 1 or now >= turn_at:
+            if len(ready) != 1 or now >= wake_at:
                 break
             if ready[0][0] in receivers:
                 self._read_frame(*receivers[ready[0][0]])
@@ -116,13 +116,13 @@ class _Loop:
                 break
         return {descriptor for descriptor, _ in ready}
 
-    def _turn(self, ready: AbstractSet[int]) -> bool:
+    def _iterate(self, ready: AbstractSet[int]) -> bool:
         """Do everything that is to be done. False once the speaker has closed its end."""
         now = monotonic()
         self._core.observe(now)
         idle = now < self._due_at and not self._core.waits
         if idle and (not ready or (ready is self._only_commands and self._read_renewal(now))):
-            self._turn_at = min(self._due_at, now + _MAX_SLEEP_S)
+            self._wake_at = min(self._due_at, now + _MAX_SLEEP_S)
             return True
         # Back pressure: while the speaker reads no events, its commands wait, and its lease expires.
         listen = not self._channel.congested and (self._core.stalled or self._channel.fileno() in ready)
@@ -143,16 +143,16 @@ class _Loop:
             self._pings.read(ready)
         now = monotonic()
         self._core.handle_timer(now)
-        self._send_questions()
+        self._send_control_frames()
         self._send_gratuitous(now)
         self._send_events()
         self._pings.follow(self._sockets, now)
-        making_known, self._making_known = self._making_known, self._core.making_known()
-        if making_known and not self._making_known:
+        had_bursts, self._had_bursts = self._had_bursts, self._core.has_bursts()
+        if had_bursts and not self._had_bursts:
             self._heap.trim(now)
-        deadlines = (self._core.next_deadline(), self._retry_at, self._pings.rest_ends)
+        deadlines = (self._core.next_deadline(), self._retry_at, self._pings.pause_ends)
         self._due_at = min((deadline for deadline in deadlines if deadline is not None), default=math.inf)
-        self._turn_at = min(self._due_at, now + _MAX_SLEEP_S)
+        self._wake_at = min(self._due_at, now + _MAX_SLEEP_S)
         return True
 
     def _read_renewal(self, now: float) -> bool:
@@ -304,8 +304,8 @@ class _Loop:
         self._retry_at = now + _RETRY_S
         self._due_at = min(self._due_at, self._retry_at)
 
-    def _send_questions(self) -> None:
-        for index, frame in self._core.take_questions():
+    def _send_control_frames(self) -> None:
+        for index, frame in self._core.take_control_frames():
             sender = self._sockets.get(index)
             if sender is not None:
                 _send(sender, frame)

@@ -91,7 +91,7 @@ class Inconsistent(NamedTuple):
     """What the kernel sent has a gap: only another dump tells the state."""
 
 
-_PATIENCE: Final = 2
+_MAX_INTERRUPTED_DUMPS: Final = 2
 """Interrupted dumps in a row before one is used: where addresses never rest (IPVS), no dump is ever whole, and the notices
 that came meanwhile are true."""
 
@@ -222,10 +222,10 @@ class LinkMonitor:
         if error:
             self.error = f"the kernel refused to list {ended}: {errno.errorcode.get(error, error)}"
             return None
-        if self._again and (ended == "addresses" or self._interrupted < _PATIENCE):
+        if self._again and (ended == "addresses" or self._interrupted < _MAX_INTERRUPTED_DUMPS):
             self._again = False
             self._interrupted += 1
-            if ended == "addresses" and self._interrupted > _PATIENCE:
+            if ended == "addresses" and self._interrupted > _MAX_INTERRUPTED_DUMPS:
                 self._settle()
             return self.restart()
         if ended == "links":

@@ -41,7 +41,7 @@ class PingSockets:
     """One socket for each interface."""
 
     def __init__(self, poll: select.poll, core: ResponderCore, version: int) -> None:
-        self.rest_ends: float | None = None
+        self.pause_ends: float | None = None
         """Until when nothing is read, None where it is."""
         self._poll = poll
         self._core = core
@@ -53,8 +53,8 @@ class PingSockets:
     def follow(self, interfaces: Mapping[int, socket.socket], now: float) -> None:
         """Be open on these interfaces while an address answers. Each comes with its other socket: where that is a new one, the
         interface is another one too."""
-        if self.rest_ends is not None and now >= self.rest_ends:
-            self.rest_ends = None
+        if self.pause_ends is not None and now >= self.pause_ends:
+            self.pause_ends = None
             for descriptor in self._sockets:
                 self._poll.register(descriptor, select.POLLIN)
         pings = self._core.pings
@@ -72,11 +72,11 @@ class PingSockets:
 
     def read(self, ready: AbstractSet[int]) -> bool:
         """Answer some of what waits at those of these descriptors that are of here. False where there is none, or a rest begins."""
-        ours = ready & self._sockets.keys() if self.rest_ends is None else ()
+        ours = ready & self._sockets.keys() if self.pause_ends is None else ()
         for descriptor in ours:
             self._answer(*self._sockets[descriptor])
-            self.rest_ends = self._core.pings.rests_until(monotonic())
-            if self.rest_ends is not None:
+            self.pause_ends = self._core.pings.paused_until(monotonic())
+            if self.pause_ends is not None:
                 for each in self._sockets:
                     self._poll.unregister(each)
                 return False
@@ -85,7 +85,7 @@ class PingSockets:
     def drop(self) -> None:
         """Forget what waits: `follow` opens other sockets."""
         for descriptor, (_, closed) in self._sockets.items():
-            if self.rest_ends is None:
+            if self.pause_ends is None:
                 self._poll.unregister(descriptor)
             closed.close()
         self._sockets.clear()
@@ -108,7 +108,7 @@ class PingSockets:
             self._routes = KernelRoutes()
         opened = _socket(index, name, self._version, self._core.pings.networks)
         self._sockets[opened.fileno()] = index, opened
-        if self.rest_ends is None:
+        if self.pause_ends is None:
             self._poll.register(opened, select.POLLIN)
 
 
@@ -141,10 +141,10 @@ def _requests_to(index: int, version: int, networks: Iterable[Network]) -> bytes
         program += [(_LOAD_BYTE, 0, 0, offset), (_EQUALS, 1, 0, value), refuse]
     for offset, bits in clear:
         program += [(_LOAD_HALF, 0, 0, offset), (_ANY_BIT, 0, 1, bits), refuse]
-    told = tuple(networks)
-    if len(told) > _MAX_NETWORKS:
+    listed = tuple(networks)
+    if len(listed) > _MAX_NETWORKS:
         return assembled(*program, accept)
-    for network in told:
+    for network in listed:
         words = zip(_words(network.network_address.packed), _words(network.netmask.packed), strict=True)
         checks = [(place, *pair) for place, pair in enumerate(words) if pair[1]]
         for left, (place, value, mask) in zip(range(len(checks), 0, -1), checks, strict=True):

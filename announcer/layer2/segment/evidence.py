@@ -4,12 +4,12 @@ from collections.abc import Callable
 from enum import IntEnum
 from typing import Final, NamedTuple
 
+from announcer.layer2.segment.linkprobes import LinkProbes
 from announcer.layer2.segment.membertable import MemberTable
 from announcer.layer2.segment.sender import Sender
-from announcer.layer2.segment.witnesses import Witnesses
 from announcer.layer2.wire.signed import NONCE_BYTES
 
-QUESTIONS: Final = 2
+PROBES_PER_WINDOW: Final = 2
 APART_S: Final = 0.03
 """A margin, in seconds: between the probes of a window, and from the last one to its end."""
 MAX_OPEN: Final = 256
@@ -44,15 +44,15 @@ class _Window:
         self.due = started
 
 
-class MemberQuestions:
+class MemberProbes:
     """Probes members on the interfaces where they were heard. A signed reply proves that their responder runs."""
 
     def __init__(
-        self, members: MemberTable, sender: Sender, witnesses: Witnesses, entropy: Callable[[int], bytes]
+        self, members: MemberTable, sender: Sender, link_probes: LinkProbes, entropy: Callable[[int], bytes]
     ) -> None:
         self._members = members
         self._sender = sender
-        self._witnesses = witnesses
+        self._witnesses = link_probes
         self._entropy = entropy
         self._open: dict[bytes, _Window] = {}
         self._results: list[Evidence] = []
@@ -93,7 +93,7 @@ class MemberQuestions:
             if now < window.due:
                 continue
             places = self._members.find_signing(name, window.address)
-            if window.asked == QUESTIONS:
+            if window.asked == PROBES_PER_WINDOW:
                 del self._open[name]
                 proven = any(self._witnesses.proved_since(index, window.started) for index, _ in places)
                 answer = Answer.SILENT if places else Answer.NO_WIRE
@@ -102,8 +102,8 @@ class MemberQuestions:
             window.asked += 1
             window.due = now + APART_S
             for index, neighbour in places:
-                self._sender.question(index, neighbour.address, window.nonce, to=neighbour.mac)
-                self._witnesses.ask_witnesses(index, window.nonce, now, since=window.started, but=name)
+                self._sender.probe(index, neighbour.address, window.nonce, to=neighbour.mac)
+                self._witnesses.probe_neighbours(index, window.nonce, now, since=window.started, but=name)
 
     def take_results(self) -> list[Evidence]:
         """Return what was found out since the last call."""

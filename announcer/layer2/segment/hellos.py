@@ -10,11 +10,11 @@ from itertools import islice
 from math import inf
 from typing import Final
 
+from announcer.layer2.segment.linkprobes import LinkProbes
 from announcer.layer2.segment.membertable import HELLO_S, MemberTable, SegmentMember
 from announcer.layer2.segment.ringmembers import MANY, RingMembers
 from announcer.layer2.segment.selection import InterfaceSelection
 from announcer.layer2.segment.sender import Sender
-from announcer.layer2.segment.witnesses import Witnesses
 from announcer.layer2.wire.frame import Said
 from announcer.layer2.wire.signed import Signer
 
@@ -66,13 +66,13 @@ class Hellos:
         ring: RingMembers,
         members: MemberTable,
         sender: Sender,
-        witnesses: Witnesses,
+        link_probes: LinkProbes,
     ) -> None:
         self._selection = selection
         self._ring = ring
         self._members = members
         self._sender = sender
-        self._witnesses = witnesses
+        self._witnesses = link_probes
         self._introduced = 0.0
         self._last_heal_hello = float("-inf")
         self._hello_at: float | None = None

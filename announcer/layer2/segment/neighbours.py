@@ -5,12 +5,12 @@ from typing import Final
 
 from announcer.layer2.segment.hellos import Hellos
 from announcer.layer2.segment.interfaces import InterfaceView
+from announcer.layer2.segment.linkprobes import LinkProbes
 from announcer.layer2.segment.membertable import MemberTable
 from announcer.layer2.segment.repeatedhellos import RepeatedHellos
 from announcer.layer2.segment.ringmembers import RingMembers
 from announcer.layer2.segment.selection import InterfaceSelection
 from announcer.layer2.segment.sender import Sender
-from announcer.layer2.segment.witnesses import Witnesses
 from announcer.layer2.wire import arp
 from announcer.layer2.wire.frame import Wire
 
@@ -23,9 +23,9 @@ class Neighbours:
         self.ring: Final = RingMembers(self.selection)
         self.members: Final = MemberTable(self.ring)
         self.sender: Final = Sender(wire, self.selection, self.members)
-        self.witnesses: Final = Witnesses(self.selection, self.ring, self.members, self.sender)
-        self.hellos: Final = Hellos(self.selection, self.ring, self.members, self.sender, self.witnesses)
-        self.repeated: Final = RepeatedHellos(self.ring, self.members, self.witnesses)
+        self.link_probes: Final = LinkProbes(self.selection, self.ring, self.members, self.sender)
+        self.hellos: Final = Hellos(self.selection, self.ring, self.members, self.sender, self.link_probes)
+        self.repeated: Final = RepeatedHellos(self.ring, self.members, self.link_probes)
 
     def set_interfaces(self, interfaces: Mapping[int, InterfaceView], now: float) -> None:
         """Set the interfaces in use. Send a hello on each one that came up or changed."""
@@ -35,12 +35,12 @@ class Neighbours:
         self.repeated.clear()
         for index in before.keys() - interfaces.keys():
             self.members.interface_gone(index, before[index].name)
-            self.witnesses.interface_gone(index)
+            self.link_probes.interface_gone(index)
         for index, view in interfaces.items():
             self.members.interface_used(index, view.name, now)
             if before.get(index) != view:
                 self.hellos.request_greetings(index, now)
-                self.witnesses.probe_gateway(index, now)
+                self.link_probes.probe_gateway(index, now)
         if interfaces:
             self.hellos.start(now)
 

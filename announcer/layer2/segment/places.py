@@ -7,7 +7,7 @@ requests from them. A *plain* member runs other software, such as MetalLB, and s
 from collections.abc import Iterable
 from collections.abc import Set as AbstractSet
 
-from announcer.layer2.wire.frame import REQUEST, Said, is_nowhere
+from announcer.layer2.wire.frame import REQUEST, Said, is_unspecified
 from announcer.layer2.wire.signed import Kind, Trailer, name_hash, rank
 
 
@@ -31,7 +31,7 @@ class Places:
             self._forget_address(member)
             self._addresses[member] = address
             self._names[member] = name
-            if not is_nowhere(address):
+            if not is_unspecified(address):
                 self._at[address] = member
             if plain:
                 self._plain.setdefault(member, b"")

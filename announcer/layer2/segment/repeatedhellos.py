@@ -4,18 +4,18 @@ A hello has no nonce, so equal bytes have an equally valid signature. With 1,000
 """
 
 from announcer.layer2.segment.hellos import YOUNG_S
+from announcer.layer2.segment.linkprobes import LinkProbes
 from announcer.layer2.segment.membertable import MemberTable, SegmentMember
 from announcer.layer2.segment.ringmembers import RingMembers
-from announcer.layer2.segment.witnesses import Witnesses
 
 
 class RepeatedHellos:
     """The last hello of each live member on each interface. Names are hashed, and times are monotonic seconds."""
 
-    def __init__(self, ring: RingMembers, members: MemberTable, witnesses: Witnesses) -> None:
+    def __init__(self, ring: RingMembers, members: MemberTable, link_probes: LinkProbes) -> None:
         self._ring = ring
         self._members = members
-        self._witnesses = witnesses
+        self._witnesses = link_probes
         self._frames: dict[int, dict[bytes, bytes]] = {}
         """By interface and name."""
         self._senders: dict[tuple[int, bytes], tuple[bytes, SegmentMember]] = {}

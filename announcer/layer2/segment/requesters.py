@@ -7,7 +7,7 @@ gratuitous ARP still do that if the request is for their own address.
 from collections import OrderedDict
 from typing import Final, NamedTuple
 
-from announcer.layer2.wire.frame import BROADCAST, REQUEST, Said, is_nowhere
+from announcer.layer2.wire.frame import BROADCAST, REQUEST, Said, is_unspecified
 
 MAX_REQUESTERS: Final = 256
 """The most pairs of host and address on one interface. The least recently heard pair is evicted."""
@@ -55,7 +55,7 @@ class Requesters:
         wanted, sender = frame.target_ip, frame.sender_ip
         if wanted not in self._shared or frame.operation != REQUEST or frame.destination != BROADCAST:
             return
-        if sender == wanted or is_nowhere(sender) or sender in self._shared or frame.sender_mac[0] & 1:
+        if sender == wanted or is_unspecified(sender) or sender in self._shared or frame.sender_mac[0] & 1:
             return
         heard = self._heard.setdefault(interface, OrderedDict[tuple[bytes, bytes], float]())
         heard[wanted, sender] = now

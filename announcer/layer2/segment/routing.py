@@ -4,8 +4,8 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from ipaddress import ip_interface, ip_network
 from typing import Final, NamedTuple
 
-from announcer.layer2.segment.carriers import PortState
 from announcer.layer2.segment.interfaces import Address, InterfaceView
+from announcer.layer2.segment.ports import PortState
 from announcer.layer2.wire.frame import Network
 
 MAIN_TABLE: Final = 254

@@ -3,8 +3,8 @@
 from collections.abc import Container, Iterable, Mapping
 from typing import Final
 
-from announcer.layer2.segment.carriers import Port, PortState, carriers
 from announcer.layer2.segment.interfaces import MAX_INTERFACES, Address, InterfaceView
+from announcer.layer2.segment.ports import Port, PortState, interface_roles
 from announcer.layer2.wire.frame import Network, unpacked
 
 MAX_HOMES: Final = 65_536
@@ -101,7 +101,7 @@ class InterfaceSelection:
 
     def _compute_home(self, address: bytes) -> tuple[int, ...]:
         self._ports = self._ports or self.ports({})
-        names = carriers(unpacked(address), self._ports, self.confined.get(address, ())).home
+        names = interface_roles(unpacked(address), self._ports, self.confined.get(address, ())).home
         # Built from a list: each tuple from a generator leaves one of another size behind, thousands of times.
         return tuple([i for i, view in self.interfaces.items() if view.name in names])
 

@@ -35,29 +35,29 @@ class Sender:
     def __init__(self, wire: Wire, selection: InterfaceSelection, members: MemberTable) -> None:
         self.wire = wire
         """ARP or NDP."""
-        self.nowhere = bytes(ADDRESS_BYTES[wire.version])
+        self.unspecified = bytes(ADDRESS_BYTES[wire.version])
         self.signer: Signer | None = None
         self.frames: list[Outgoing] = []
         self._selection = selection
         self._members = members
 
-    def question(
-        self, interface: int, target: bytes, nonce: bytes, *, to: bytes = BROADCAST, probe: bool = False
+    def probe(
+        self, interface: int, target: bytes, nonce: bytes, *, to: bytes = BROADCAST, anonymous: bool = False
     ) -> None:
         """Send a request for `target` with a nonce.
 
-        With `probe` (RFC 5227), it has no sender address from which a host could learn a wrong entry.
+        With `anonymous` (RFC 5227), it has no sender address from which a host could learn a wrong entry.
         """
         if self.signer is None:
             return
-        request = self._request_frame(interface, target, to, probe=probe)
-        if probe and to != BROADCAST and self._members.unsigned_at(interface, to) is not None:
+        request = self._request_frame(interface, target, to, anonymous=anonymous)
+        if anonymous and to != BROADCAST and self._members.unsigned_at(interface, to) is not None:
             request = request._replace(sender_ip=echo.sender(nonce))
-        self.frames.append((interface, self.signer.question(request, nonce)))
+        self.frames.append((interface, self.signer.probe(request, nonce)))
 
-    def ask_whoever(self, interface: int, target: bytes) -> None:
+    def probe_unsigned(self, interface: int, target: bytes) -> None:
         """Broadcast an ordinary probe for an address, as any host does before it uses one."""
-        self._send_request(interface, target, BROADCAST, probe=True)
+        self._send_request(interface, target, BROADCAST, anonymous=True)
 
     def probe_host(self, interface: int, target: bytes, to: bytes) -> None:
         """Probe a host that is not a member. This needs neither a nonce nor a signer."""
@@ -136,19 +136,19 @@ class Sender:
             frame = Said(member.mac, mac, REPLY, mac, address, member.mac, member.address)
             self.frames.append((interface, self.signer.sign(frame, kind, to=to)))
 
-    def _send_request(self, interface: int, target: bytes, to: bytes, *, probe: bool = False) -> None:
+    def _send_request(self, interface: int, target: bytes, to: bytes, *, anonymous: bool = False) -> None:
         self.frames.append(
-            (interface, self.wire.encode(self._request_frame(interface, target, to, probe=probe)))
+            (interface, self.wire.encode(self._request_frame(interface, target, to, anonymous=anonymous)))
         )
 
     def _hello_frame(self, interface: int, to: bytes) -> Said:
         view, own = self._selection.interfaces[interface], self._own_address(interface)
         return Said(to, view.mac, REQUEST, view.mac, own, _ZERO_MAC, own)
 
-    def _request_frame(self, interface: int, target: bytes, to: bytes, *, probe: bool = False) -> Said:
+    def _request_frame(self, interface: int, target: bytes, to: bytes, *, anonymous: bool = False) -> Said:
         view = self._selection.interfaces[interface]
-        nowhere = probe and self.wire.probes_from_nowhere
-        sender = self.nowhere if nowhere else self._own_address(interface, target)
+        unspecified = anonymous and self.wire.probes_from_unspecified
+        sender = self.unspecified if unspecified else self._own_address(interface, target)
         return Said(to, view.mac, REQUEST, view.mac, sender, _ZERO_MAC, target)
 
     def _own_address(self, interface: int, target: bytes | None = None) -> bytes:
@@ -161,4 +161,4 @@ class Sender:
         if target is not None and len(own) > 1:
             beside = unpacked(target)
             own = [one for one in own if beside in one.network] or own
-        return own[0].packed if own else self.nowhere
+        return own[0].packed if own else self.unspecified

@@ -17,17 +17,17 @@ __all__ = [
     "mark",
     "marked",
     "parse",
-    "probes_from_nowhere",
+    "probes_from_unspecified",
     "target_ip",
-    "told_by",
     "trailer",
+    "unicast_operation",
     "version",
 ]
 
 version = 4
 announced_as: tuple[int, ...] = (REQUEST, REPLY)
-told_by = REQUEST
-probes_from_nowhere = True
+unicast_operation = REQUEST
+probes_from_unspecified = True
 loses_trailers = True
 MINIMUM_FRAME = 60
 """Bytes of the shortest Ethernet frame without its checksum (IEEE 802.3); shorter ones are padded with zeros."""
@@ -50,9 +50,9 @@ mark = slice(_READ.size, _READ.size + 2)
 marked = b"vr"
 
 
-def encode(said: Said, trailer: bytes = b"") -> bytes:
+def encode(fields: Said, trailer: bytes = b"") -> bytes:
     """Return the frame as sent: padded to 60 bytes with zeros, or with a trailer in place of them."""
-    destination, source, *rest = said
+    destination, source, *rest = fields
     frame = _WRITE.pack(destination, source, _ARP_FOR_IPV4, *rest)
     return frame[: mark.start] + trailer if trailer else frame
 
@@ -100,14 +100,14 @@ def answer(frame: bytes, mac: bytes, announced: Container[bytes]) -> bytes | Dro
         return _foreign(frame, mac) if len(frame) == FOREIGN_BYTES else _unreadable(frame)
     if frame[20:22] != _REQUEST:
         return DropReason.NOT_REQUEST
-    destination, source, asker, target = frame[:6], frame[6:12], frame[22:28], frame[_TARGET_IP]
+    destination, source, requester, target = frame[:6], frame[6:12], frame[22:28], frame[_TARGET_IP]
     if destination not in (BROADCAST, mac):
         return DropReason.ETHERNET_DESTINATION
     if target not in announced:
         return DropReason.NOT_ANNOUNCED
-    if mac in (source, asker):
+    if mac in (source, requester):
         return DropReason.OWN_FRAME
-    if asker[0] & 1:
+    if requester[0] & 1:
         return DropReason.MALFORMED
     # The request's sender MAC and IP become the reply's target.
-    return asker + mac + _REPLY_HEADER + mac + target + frame[22:32] + _PADDING
+    return requester + mac + _REPLY_HEADER + mac + target + frame[22:32] + _PADDING

@@ -36,5 +36,5 @@ def lets_go(answer: Said) -> bool:
 
 def let_go(answer: Said) -> Said:
     """The answer that says so."""
-    asker = answer.target_ip
-    return answer._replace(target_ip=asker[:3] + bytes((asker[3] | _GO,)))
+    requester = answer.target_ip
+    return answer._replace(target_ip=requester[:3] + bytes((requester[3] | _GO,)))

@@ -73,10 +73,10 @@ class Wire(Protocol):
     """Of the addresses: 4 or 6."""
     announced_as: tuple[int, ...]
     """The forms in which an address is made known, the first one first: some hosts learn from one alone."""
-    told_by: int
+    unicast_operation: int
     """The form that tells a single host. By NDP the answer to a request would go to the address itself, and the kernels of its last two
     owners would pass that on to each other until its hops are used up."""
-    probes_from_nowhere: bool
+    probes_from_unspecified: bool
     """Whether a question that must teach nobody anything comes from no address (RFC 5227); by NDP that would end
     the other's detection of duplicates."""
     loses_trailers: bool
@@ -95,7 +95,7 @@ class Wire(Protocol):
     def target_ip(self, frame: bytes) -> bytes:
         """The target address of a frame that was written or read without complaint."""
 
-    def encode(self, said: Said, trailer: bytes = b"") -> bytes:
+    def encode(self, fields: Said, trailer: bytes = b"") -> bytes:
         """Return the frame as sent, with the trailer of a member (announcer/layer2/wire/signed.py) if there is one."""
 
     def trailer(self, frame: bytes) -> bytes:
@@ -116,7 +116,7 @@ def directed(operation: int, *, mac: bytes, address: bytes, to_mac: bytes, to_ad
     return Said(to_mac, mac, operation, mac, address, target, to_address)
 
 
-def is_nowhere(address: bytes) -> bool:
+def is_unspecified(address: bytes) -> bool:
     """Whether it is the address of who has none: 0.0.0.0 or ::."""
     return not any(address)
 

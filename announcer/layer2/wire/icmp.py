@@ -57,7 +57,7 @@ def read(frame: bytes, mac: bytes) -> Echo | None:
 def _read_v4(frame: bytes) -> Echo | None:
     if len(frame) < _IPV4.size + _ECHO_BYTES:
         return None
-    mac, asker, _, version, service, length, number, fragment, hops, protocol, _, source, asked = (
+    mac, requester, _, version, service, length, number, fragment, hops, protocol, _, source, asked = (
         _IPV4.unpack_from(frame)
     )
     end = _HEADER + length
@@ -76,19 +76,23 @@ def _read_v4(frame: bytes) -> Echo | None:
     if (kind, code) != (_REQUEST, 0):
         return None
     header = bytearray(
-        _IPV4.pack(asker, mac, IPV4, version, service, length, number, 0, _HOPS, protocol, 0, asked, source)
+        _IPV4.pack(
+            requester, mac, IPV4, version, service, length, number, 0, _HOPS, protocol, 0, asked, source
+        )
     )
     total = sum(_TEN_WORDS.unpack_from(header, _HEADER))
     header[24:26] = (_ONES - (total % _ONES or _ONES)).to_bytes(2, "big")
-    said = _ECHO.pack(_REPLY, 0, _less(checksum, _REQUEST << 8))
+    icmp_header = _ECHO.pack(_REPLY, 0, _adjusted_checksum(checksum, _REQUEST << 8))
     rest = frame[_IPV4.size + _ECHO.size : end]
-    return Echo(asked, bytes(header) + said + rest, hops, frame[18:20] + frame[26 : _IPV4.size + _ECHO_BYTES])
+    return Echo(
+        asked, bytes(header) + icmp_header + rest, hops, frame[18:20] + frame[26 : _IPV4.size + _ECHO_BYTES]
+    )
 
 
 def _read_v6(frame: bytes) -> Echo | None:
     if len(frame) < _IPV6.size + _ECHO_BYTES:
         return None
-    mac, asker, _, flow, length, following, hops, source, asked = _IPV6.unpack_from(frame)
+    mac, requester, _, flow, length, following, hops, source, asked = _IPV6.unpack_from(frame)
     end = _IPV6.size + length
     if (
         flow >> 28 != 6
@@ -102,13 +106,13 @@ def _read_v6(frame: bytes) -> Echo | None:
     kind, code, checksum = _ECHO.unpack_from(frame, _IPV6.size)
     if (kind, code) != (_REQUEST_V6, 0):
         return None
-    header = _IPV6.pack(asker, mac, IPV6, flow & _CLASS, length, following, _HOPS, asked, source)
-    said = _ECHO.pack(_REPLY_V6, 0, _less(checksum, (_REQUEST_V6 - _REPLY_V6) << 8))
+    header = _IPV6.pack(requester, mac, IPV6, flow & _CLASS, length, following, _HOPS, asked, source)
+    icmp_header = _ECHO.pack(_REPLY_V6, 0, _adjusted_checksum(checksum, (_REQUEST_V6 - _REPLY_V6) << 8))
     rest = frame[_IPV6.size + _ECHO.size : end]
-    return Echo(asked, header + said + rest, hops, frame[22 : _IPV6.size + _ECHO_BYTES])
+    return Echo(asked, header + icmp_header + rest, hops, frame[22 : _IPV6.size + _ECHO_BYTES])
 
 
-def _less(checksum: int, difference: int) -> int:
+def _adjusted_checksum(checksum: int, difference: int) -> int:
     """The checksum of a packet of which one word became smaller by so much (RFC 1624).
 
     So what was damaged on its way to here is recognised where the reply arrives.

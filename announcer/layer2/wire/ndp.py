@@ -25,19 +25,19 @@ __all__ = [
     "mark",
     "marked",
     "parse",
-    "probes_from_nowhere",
+    "probes_from_unspecified",
     "solicited",
     "target_ip",
-    "told_by",
     "trailer",
+    "unicast_operation",
     "version",
 ]
 
 version = 6
 announced_as: tuple[int, ...] = (REPLY,)
 """Hosts learn where an address is from advertisements alone."""
-told_by = REPLY
-probes_from_nowhere = False
+unicast_operation = REPLY
+probes_from_unspecified = False
 loses_trailers = False
 mark = slice(78, 82)
 marked = b"\xfd\x03vr"
@@ -68,7 +68,7 @@ _HEAD = struct.Struct("!6s6s2sIH2s16s16s2sH")
 _NO_CHECKSUM = bytes(2)
 _READ = struct.Struct("!6s6s2s4xH2s16s16s2s6x16s")
 """Up to the options, without flags and checksum."""
-_NOWHERE = bytes(16)
+_UNSPECIFIED = bytes(16)
 _TRAILER = slice(80, 98)
 _TRAILER_PADDING = bytes(4)
 
@@ -88,18 +88,18 @@ def _write(
     target: bytes,
     options: bytes,
 ) -> bytes:
-    said = kind + _NO_CHECKSUM + flags + target + options
-    summed = checksum(sender, to, said)
-    head = _HEAD.pack(to_mac, mac, _IPV6, 6 << 28, len(said), _ICMP_UNROUTED, sender, to, kind, summed)
-    return head + said[4:]
+    message = kind + _NO_CHECKSUM + flags + target + options
+    summed = checksum(sender, to, message)
+    head = _HEAD.pack(to_mac, mac, _IPV6, 6 << 28, len(message), _ICMP_UNROUTED, sender, to, kind, summed)
+    return head + message[4:]
 
 
-def checksum(sender: bytes, to: bytes, said: bytes) -> int:
+def checksum(sender: bytes, to: bytes, message: bytes) -> int:
     """Of a message of ICMPv6, whose own checksum is 0 (RFC 4443 2.3).
 
     The sum of all pairs of bytes, with carries added again, is the whole number modulo 65535.
     """
-    return 0xFFFF - (int.from_bytes(sender + to + said) + len(said) + _ICMP) % 0xFFFF
+    return 0xFFFF - (int.from_bytes(sender + to + message) + len(message) + _ICMP) % 0xFFFF
 
 
 def _read(frame: bytes) -> tuple[bytes, bytes, bytes, bytes, bytes, bytes, bytes] | DropReason:
@@ -143,22 +143,22 @@ def answer(frame: bytes, mac: bytes, announced: Container[bytes]) -> bytes | Dro
     read = _read(frame)
     if isinstance(read, DropReason):
         return read
-    destination, source, asker_ip, _, kind, target, options = read
+    destination, source, requester_ip, _, kind, target, options = read
     if kind != _SOLICITATION:
         return DropReason.NOT_REQUEST
     if destination != mac and not destination[0] & 1:
         return DropReason.ETHERNET_DESTINATION
     if target not in announced:
         return DropReason.NOT_ANNOUNCED
-    asker = _mac_option(options, _SOURCE_MAC) or source
-    if mac in (source, asker):
+    requester = _mac_option(options, _SOURCE_MAC) or source
+    if mac in (source, requester):
         return DropReason.OWN_FRAME
-    if asker[0] & 1:
+    if requester[0] & 1:
         return DropReason.MALFORMED
-    if asker_ip == _NOWHERE:
+    if requester_ip == _UNSPECIFIED:
         return _write(ALL_NODES_MAC, mac, target, ALL_NODES, _ADVERTISEMENT, _NEWS, target, _TARGET_MAC + mac)
     return _write(
-        asker, mac, target, asker_ip, _ADVERTISEMENT, _answer_for(target), target, _TARGET_MAC + mac
+        requester, mac, target, requester_ip, _ADVERTISEMENT, _answer_for(target), target, _TARGET_MAC + mac
     )
 
 
@@ -197,13 +197,13 @@ def trailer(frame: bytes) -> bytes:
     return frame[_TRAILER] if frame[mark] == marked else b""
 
 
-def encode(said: Said, trailer: bytes = b"") -> bytes:
+def encode(fields: Said, trailer: bytes = b"") -> bytes:
     """Return the frame as sent.
 
     A member's question goes to the group of its target also where one member alone is to get it: the kernel of a node would pass
     on what is addressed to a target that it does not have.
     """
-    to_mac, mac, operation, own_mac, sender, meant_for, target = said
+    to_mac, mac, operation, own_mac, sender, meant_for, target = fields
     option = marked[:2] + trailer + _TRAILER_PADDING if trailer else b""
     if operation == REPLY:
         to_all = to_mac == BROADCAST
@@ -216,7 +216,7 @@ def encode(said: Said, trailer: bytes = b"") -> bytes:
     to = solicited(target) if trailer or to_mac == BROADCAST else target
     if target == sender:
         to = ALL_NODES
-    if sender != _NOWHERE:
+    if sender != _UNSPECIFIED:
         option += _SOURCE_MAC + own_mac
     return _write(
         _group_mac(to) if to_mac == BROADCAST else to_mac,

@@ -24,7 +24,7 @@ from announcer.layer2.wire.frame import BROADCAST, Said, Wire, unpacked
 
 NONCE_BYTES: Final = 8
 NO_NONCE: Final = bytes(NONCE_BYTES)
-MAX_SPOKEN: Final = 4_096
+MAX_KEY_PREFERENCES: Final = 4_096
 """Members whose keys are remembered: who holds a key can make up more."""
 MAGIC: Final = b"vr"
 _TRAILER: Final = struct.Struct("!2sB4s3s8s")
@@ -110,12 +110,12 @@ class Signer:
         self.name = name
         self.hash = name_hash(name)
         self._keys = tuple(keys) or (b"",)
-        self._spoken: dict[bytes, bytes] = {}
+        self._preferred_keys: dict[bytes, bytes] = {}
         """Key by member (hashed name), for those that prefer another one than our first."""
-        self._alike: set[bytes] = set()
+        self._prefer_primary: set[bytes] = set()
         """Those that prefer our first."""
 
-    def question(self, frame: Said, nonce: bytes) -> bytes:
+    def probe(self, frame: Said, nonce: bytes) -> bytes:
         """Encode a request as a question."""
         return self._with_trailer(
             frame, Trailer(Kind.QUESTION, 0, self.hash, rank(self.name, frame.target_ip), nonce)
@@ -125,7 +125,7 @@ class Signer:
         self, frame: Said, kind: Kind, *, to: bytes = b"", flags: int = 0, nonce: bytes = NO_NONCE
     ) -> bytes:
         """Encode a frame with a signature for a member (hashed name); the answer to a question covers its nonce."""
-        return self._sign(self._spoken.get(to, self._keys[0]), frame, kind, flags, nonce)
+        return self._sign(self._preferred_keys.get(to, self._keys[0]), frame, kind, flags, nonce)
 
     def sign_for_all(
         self, frame: Said, kind: Kind, *, to: AbstractSet[bytes] | None = None, flags: int = 0
@@ -134,19 +134,19 @@ class Signer:
         any one key. Who understands all is to answer in our first, so that comes last."""
         return [self._sign(key, frame, kind, flags, NO_NONCE) for key in self._keys_of(to)]
 
-    def sign_in_turn(
-        self, frame: Said, kind: Kind, turn: int, *, to: AbstractSet[bytes] | None = None, flags: int = 0
+    def sign_rotating(
+        self, frame: Said, kind: Kind, step: int, *, to: AbstractSet[bytes] | None = None, flags: int = 0
     ) -> bytes:
         """Encode a frame that is one of several that say the same to all: the keys that `sign_for_all` uses take turns."""
         keys = self._keys_of(to)
-        return self._sign(keys[turn % len(keys)], frame, kind, flags, NO_NONCE)
+        return self._sign(keys[step % len(keys)], frame, kind, flags, NO_NONCE)
 
     def _keys_of(self, to: AbstractSet[bytes] | None) -> Sequence[bytes]:
         """The keys in which every member of `to` understands one frame, our first as the last."""
         if to is None or len(self._keys) == 1:
             return self._keys[::-1]
-        spoken = {key for name, key in self._spoken.items() if name in to}
-        return [key for key in self._keys[:0:-1] if key in spoken] + [self._keys[0]]
+        preferred = {key for name, key in self._preferred_keys.items() if name in to}
+        return [key for key in self._keys[:0:-1] if key in preferred] + [self._keys[0]]
 
     def _sign(self, key: bytes, frame: Said, kind: Kind, flags: int, nonce: bytes) -> bytes:
         place = rank(self.name, frame.sender_ip)
@@ -173,18 +173,20 @@ class Signer:
         """Speak to a member in the key that it prefers: the last one of those in which it speaks to everybody. What it says to us alone
         is in the key that it heard from us, and tells no more than that it holds it."""
         if key == self._keys[0]:
-            self._spoken.pop(name, None)
-            if len(self._alike) < MAX_SPOKEN:
-                self._alike.add(name)
-        elif frame.destination == BROADCAST or (name not in self._alike and name not in self._spoken):
-            self._alike.discard(name)
-            if len(self._spoken) < MAX_SPOKEN:
-                self._spoken[name] = key
+            self._preferred_keys.pop(name, None)
+            if len(self._prefer_primary) < MAX_KEY_PREFERENCES:
+                self._prefer_primary.add(name)
+        elif frame.destination == BROADCAST or (
+            name not in self._prefer_primary and name not in self._preferred_keys
+        ):
+            self._prefer_primary.discard(name)
+            if len(self._preferred_keys) < MAX_KEY_PREFERENCES:
+                self._preferred_keys[name] = key
 
 
 def _signature(key: bytes, frame: Said, trailer: Trailer, nonce: bytes) -> bytes:
     """Sign what the frame says, by whom, from which MAC; the receiver is free, since offers may go to several."""
-    said = bytes((trailer.kind, trailer.flags, frame.operation)) + b"".join(
+    message = bytes((trailer.kind, trailer.flags, frame.operation)) + b"".join(
         (trailer.name, trailer.rank, nonce, frame.source, frame.sender_mac, frame.sender_ip)
     )
-    return hmac.digest(key, said, "sha256")[:_MAC_BYTES]
+    return hmac.digest(key, message, "sha256")[:_MAC_BYTES]

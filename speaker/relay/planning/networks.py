@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from announcer.layer2.segment.carriers import Port, carriers
+from announcer.layer2.segment.ports import Port, interface_roles
 from announcer.relay.messages import Segment
 from announcer.relay.segments import LocalSegment
 from cluster.address import Address
@@ -150,7 +150,7 @@ class Networks:
         possible = [link for link in self._transit_segments if link.version == address.version]
         names: list[str] = []
         if possible and self._view.is_elected(address):
-            found = carriers(address, self._ports[address.version], self._view.interfaces(address))
+            found = interface_roles(address, self._ports[address.version], self._view.interfaces(address))
             names = found.clients + [each for each in found.spare if not (spread or each in self._addressed)]
         return [
             link

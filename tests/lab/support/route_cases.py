@@ -6,7 +6,7 @@ from ipaddress import ip_network
 
 from announcer.host.notices import ROUTING, Notices
 from announcer.layer2.process.routetable import MAX_ROUTES
-from announcer.layer2.segment.carriers import PortState
+from announcer.layer2.segment.ports import PortState
 from announcer.layer2.segment.routing import Route
 from announcer.relay.segments import listing
 from tests.generated_nodes import REMOTE, SUBNETS, TABLES, generate

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from announcer.layer2.claims.reannouncements import GATEWAY_BACK_ALONE_S
 from announcer.layer2.gratuitous import FRAMES_S
-from announcer.layer2.segment.askedgateway import GATEWAY_SILENT
+from announcer.layer2.segment.gatewayprobes import GATEWAY_SILENT
 from tests.simulation.announcer.api import Vip, Web
 from tests.simulation.announcer.hosts import Host, State
 from tests.simulation.announcer.node import Node

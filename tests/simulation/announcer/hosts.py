@@ -11,7 +11,7 @@ from enum import Enum
 from typing import Final, NamedTuple
 
 from announcer.layer2.wire import arp
-from announcer.layer2.wire.frame import Said, is_nowhere
+from announcer.layer2.wire.frame import Said, is_unspecified
 
 LOCKTIME_S: Final = 1.0
 """For so long after an entry has changed only a gratuitous request changes it again (arp(7), locktime)."""
@@ -119,7 +119,7 @@ class NeighbourTable:
         asker, at = frame.sender_mac, frame.sender_ip
         if asked:
             self._frames.append(Said(asker, self.mac, arp.REPLY, self.mac, self.address, asker, at))
-        if is_nowhere(at) or (not self._by_arp and frame.operation == arp.REQUEST and not asked):
+        if is_unspecified(at) or (not self._by_arp and frame.operation == arp.REQUEST and not asked):
             return
         if asked and at not in self._entries:
             self._entries[at] = Entry(State.FAILED, now)

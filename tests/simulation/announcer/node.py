@@ -370,7 +370,7 @@ class Node:
 
     def follow(self) -> None:
         self._answers.clear()
-        for lan, frame in self.core.take_questions():
+        for lan, frame in self.core.take_control_frames():
             self.segment.send(self, frame, lan)
         for due, frame in self.core.take_frames(self.now):
             self.segment.send(self, frame, due.interface)

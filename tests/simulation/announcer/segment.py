@@ -15,7 +15,7 @@ from typing import cast
 
 from announcer.layer2.claims.states import State
 from announcer.layer2.wire import arp, signed
-from announcer.layer2.wire.frame import REPLY, Said, is_nowhere
+from announcer.layer2.wire.frame import REPLY, Said, is_unspecified
 from cluster.address import Address
 from tests.simulation.announcer.api import Api, Vip
 from tests.simulation.announcer.hosts import BRISK, USUAL, Host, NeighbourTable, Times
@@ -139,7 +139,7 @@ class Segment:
                 self._deliver(lan, sender, node, out, frame)
         for host in lan.hosts:
             # A question without a sender says nothing to a host that is not asked.
-            meant = not is_nowhere(said.sender_ip) or said.target_ip == host.table.address
+            meant = not is_unspecified(said.sender_ip) or said.target_ip == host.table.address
             if meant and host is not sender and said.destination in (arp.BROADCAST, host.table.mac):
                 self._deliver(lan, sender, host, out, frame)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from announcer.layer2.wire import arp
-from announcer.layer2.wire.frame import Said, is_nowhere
+from announcer.layer2.wire.frame import Said, is_unspecified
 
 BRIEF_AGEING_S: Final = 2.0
 """An ageing time that is over several times in a schedule."""
@@ -29,7 +29,7 @@ class Switch:
     def learn(self, frame: Said, port: int, now: float) -> None:
         """A frame comes in at a port. Of two ports that a MAC is heard at the last one counts."""
         self.learn_source(frame.source, port, now)
-        if self.suppressing and not is_nowhere(frame.sender_ip):
+        if self.suppressing and not is_unspecified(frame.sender_ip):
             self._said[frame.sender_ip] = frame.sender_mac
 
     def learn_source(self, mac: bytes, port: int, now: float) -> None:

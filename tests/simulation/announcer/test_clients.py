@@ -9,7 +9,7 @@ import pytest
 
 from announcer.layer2.claims.book import ClaimBook
 from announcer.layer2.gratuitous import Due, GratuitousSchedule
-from announcer.layer2.segment.witnesses import Witnesses
+from announcer.layer2.segment.linkprobes import LinkProbes
 from announcer.layer2.wire import arp
 from announcer.layer2.wire.frame import Said, directed, gratuitous
 from speaker.ring.compatibility import CompatibilityMode
@@ -157,7 +157,7 @@ def test_a_speaker_that_starts_behind_a_dead_data_path_leaves_its_addresses_to_o
 ) -> None:
     """Whoever answers for them meanwhile is restarted next, as in an update of the DaemonSet."""
     if not noticed:
-        monkeypatch.setattr(Witnesses, "is_deaf", lambda *_: False)
+        monkeypatch.setattr(LinkProbes, "never_received", lambda *_: False)
     others = [Fault("leave", node, 24.0 + 3.0 * at, 1.2) for at, node in enumerate((0, 1, 2, 4))]
     assert bool(broken_by(written(5, Fault("deaf-restart", 3, 0.5, 40.0), *others))) is not noticed
 

@@ -72,7 +72,7 @@ class Bench:
             elif heard.target_ip == VIP:
                 self.asked.append((self.now, heard.destination))
             elif self.witness and heard.destination == OTHER_MAC:
-                self.neighbours.witnesses.hear(2, self.reply(OTHER_MAC, heard.target_ip), self.now)
+                self.neighbours.link_probes.hear(2, self.reply(OTHER_MAC, heard.target_ip), self.now)
 
     def reply(self, mac: bytes, address: bytes = VIP) -> Said:
         return Said(ETH0.mac, mac, REPLY, mac, address, ETH0.mac, bytes(4))

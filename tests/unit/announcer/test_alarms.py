@@ -5,7 +5,7 @@ from ipaddress import IPv4Address
 import pytest
 
 from announcer.layer2.claims.states import State
-from announcer.layer2.conflictdetection import ALARM_S, LOOK_S, MAX_ALARMED
+from announcer.layer2.conflictdetection import ALARM_S, IDENTIFY_S, MAX_ALARMED
 from announcer.layer2.conflicts import Contest, Who
 from announcer.layer2.messages import Add, ClaimChanged, ForeignAnswer, Introduce, Renew
 from announcer.layer2.segment.membertable import MemberTable
@@ -14,7 +14,7 @@ from announcer.layer2.wire.frame import Said, directed, gratuitous
 from announcer.layer2.wire.signed import Kind, Signer
 from tests.unit.announcer.bench import ASKER, HOME, OTHER, VIP, Bench, owner
 
-LOOKED_AT_S = LOOK_S + 0.2
+LOOKED_AT_S = IDENTIFY_S + 0.2
 
 
 @pytest.mark.parametrize("operation", [arp.REQUEST, arp.REPLY])
@@ -48,7 +48,7 @@ def test_a_members_probe_needs_the_timers_only_if_its_address_is_claimed_here(ou
     bench.core.handle_timer(bench.now)
     target = VIP if ours else bytes([198, 18, 9, 9])
     probe = Said(arp.BROADCAST, ASKER, arp.REQUEST, ASKER, bytes(4), bytes(6), target)
-    reply = bench.core.receive_frame(HOME.index, Signer("n2", (b"key",)).question(probe, bytes(8)), bench.now)
+    reply = bench.core.receive_frame(HOME.index, Signer("n2", (b"key",)).probe(probe, bytes(8)), bench.now)
     assert (reply is not None, bench.core.busy) == (ours, ours)
 
 
@@ -60,7 +60,7 @@ def test_members_probes_and_our_own_frames_are_no_strangers() -> None:
     probe = Said(arp.BROADCAST, ASKER, arp.REQUEST, ASKER, bytes(4), bytes(6), VIP)
     assert bench.say(arp.encode(probe)) is not None
     assert bench.say(arp.encode(probe._replace(sender_ip=OTHER))) is not None, "a kernel that has OTHER on lo"
-    assert bench.say(Signer("n2", (b"key",)).question(probe, bytes(8))) is not None
+    assert bench.say(Signer("n2", (b"key",)).probe(probe, bytes(8))) is not None
     to_host = directed(
         arp.REQUEST, mac=ASKER, address=VIP, to_mac=HOME.mac, to_address=bytes([198, 18, 0, 11])
     )
@@ -125,7 +125,7 @@ def test_an_answer_under_another_secret_does_what_one_without_a_signature_does(
     for _ in range(30):
         bench.step(0.05)
         bench.core.receive_command(Renew(0, bench.now), now=bench.now)
-        for _, asked in bench.core.take_questions():
+        for _, asked in bench.core.take_control_frames():
             question = signed.read(arp.trailer(asked))
             if question is not None and question.kind is Kind.QUESTION:
                 said = answer(ASKER)
@@ -172,7 +172,7 @@ def test_a_member_that_answers_from_two_macs_is_no_stranger() -> None:
         bench.say(n2.sign(Said(arp.BROADCAST, mac, arp.REQUEST, mac, own, bytes(6), own), Kind.HELLO))
     bench.core.receive_command(Add(0, bench.now, (VIP,), True), now=bench.now)
     bench.step(0.0)
-    asked = [signed.read(arp.trailer(frame)) for _, frame in bench.core.take_questions()]
+    asked = [signed.read(arp.trailer(frame)) for _, frame in bench.core.take_control_frames()]
     nonces = {question.proof for question in asked if question is not None and question.kind is Kind.QUESTION}
     for mac in reversed(macs):
         for nonce in nonces:

@@ -5,7 +5,7 @@ from ipaddress import IPv4Interface, IPv4Network
 import pytest
 
 from announcer.layer2.claims import book, silence
-from announcer.layer2.claims.book import EXCHANGED_S, HEIRS_FIRST_S
+from announcer.layer2.claims.book import EXCHANGED_S, SUCCESSORS_FIRST_S
 from announcer.layer2.claims.states import (
     ANYONE,
     Alarm,
@@ -193,7 +193,7 @@ def test_who_leaves_tells_everybody_to_take_over_whose_ring_is_whole() -> None:
     cut_off = trailer(Kind.QUESTION)._replace(name=name_hash("n9"))
     assert not bench.book.asked(VIP, cut_off, bench.now)
     assert bench.book.asked(VIP, trailer(Kind.QUESTION), bench.now)
-    assert bench.book.asked(VIP, cut_off, bench.now + HEIRS_FIRST_S), "nobody else wants it"
+    assert bench.book.asked(VIP, cut_off, bench.now + SUCCESSORS_FIRST_S), "nobody else wants it"
     bench.neighbours.ring.set_alive([OTHER], alive=False)
     assert bench.book.asked(VIP, cut_off, bench.now), "it may be our own ring"
 
@@ -545,8 +545,8 @@ def lonely() -> Bench:
     """A node whose gateway answered once and does not any more, and which wants an address."""
     bench = Bench()
     gateway = bytes([198, 18, 0, 1])
-    bench.neighbours.witnesses.set_gateways({2: Gateway(gateway, STRANGER_MAC)}, bench.now)
-    bench.neighbours.witnesses.hear(2, bench.reply(STRANGER_MAC, gateway), bench.now)
+    bench.neighbours.link_probes.set_gateways({2: Gateway(gateway, STRANGER_MAC)}, bench.now)
+    bench.neighbours.link_probes.hear(2, bench.reply(STRANGER_MAC, gateway), bench.now)
     bench.want()
     return bench
 
@@ -554,7 +554,7 @@ def lonely() -> Bench:
 def test_a_gateway_that_went_away_does_not_keep_the_last_member_silent() -> None:
     bench = lonely()
     bench.run(silence.LONELY_S - 0.5)
-    bench.neighbours.witnesses.notice(2, bench.reply(STRANGER_MAC, bytes([198, 18, 0, 9])), bench.now)
+    bench.neighbours.link_probes.notice(2, bench.reply(STRANGER_MAC, bytes([198, 18, 0, 9])), bench.now)
     assert not bench.answering()
     bench.run(1.0)
     assert (bench.answering(), bench.last().reason) == (True, Reason.ALONE)
@@ -566,7 +566,7 @@ def test_a_member_that_says_nothing_for_long_does_not_keep_the_other_of_two_sile
     bench.meet()
     bench.want()
     for _ in range(int(UNHEARD_S) - 1):
-        bench.neighbours.witnesses.notice(2, bench.reply(STRANGER_MAC, bytes([198, 18, 0, 9])), bench.now)
+        bench.neighbours.link_probes.notice(2, bench.reply(STRANGER_MAC, bytes([198, 18, 0, 9])), bench.now)
         bench.run(1.0)
     assert (bench.answering(), bench.last().reason) == (False, Reason.LINK_NOT_PROVEN)
     bench.run(2.0)
@@ -577,12 +577,12 @@ def test_who_hears_nothing_takes_nothing_until_somebody_is_heard() -> None:
     bench = lonely()
     bench.run(60.0)
     assert (bench.answering(), bench.last().reason) == (False, Reason.LINK_NOT_PROVEN)
-    bench.neighbours.witnesses.notice(
+    bench.neighbours.link_probes.notice(
         2, bench.reply(bench.neighbours.selection.interfaces[2].mac, bytes([198, 18, 0, 9])), bench.now
     )
     bench.run(1.0)
     assert not bench.answering()
-    bench.neighbours.witnesses.notice(2, bench.reply(STRANGER_MAC, bytes([198, 18, 0, 9])), bench.now)
+    bench.neighbours.link_probes.notice(2, bench.reply(STRANGER_MAC, bytes([198, 18, 0, 9])), bench.now)
     bench.run(1.0)
     assert (bench.answering(), bench.last().reason) == (True, Reason.ALONE)
 

@@ -82,7 +82,7 @@ def test_a_reply_to_a_probe_before_a_stall_is_foreign_only_with_another_secret(
     core.receive_command(Introduce(0, bench.now, "n1", (b"key",)), now=bench.now)
     core.receive_command(Add(0, bench.now, (VIP,), known=True), now=bench.now)
     bench.step(0.0)
-    sent = [signed.read(arp.trailer(frame)) for _, frame in core.take_questions()]
+    sent = [signed.read(arp.trailer(frame)) for _, frame in core.take_control_frames()]
     nonce = next(each.proof for each in sent if each is not None and each.kind is Kind.QUESTION)
     for _ in range(stalls):
         bench.now += GAP_S + 0.01

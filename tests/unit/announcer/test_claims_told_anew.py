@@ -28,7 +28,7 @@ def test_everything_is_announced_again_when_a_cut_may_have_ended_four_times_a_se
     bench.own()
     end = bench.now + 2.5 * REANNOUNCE_S
     while bench.now < end:
-        bench.book.cut_ended(bench.now)
+        bench.book.partition_healed(bench.now)
         bench.run(STEP_S)
     assert bench.reannounced() == 3
 
@@ -43,7 +43,7 @@ def test_thousands_are_announced_again_in_parts_that_keep_no_request_waiting() -
         bench.book.want(address, bench.now, known=True)
     bench.run(1.0)
     bench.outputs.clear()
-    bench.book.cut_ended(bench.now)
+    bench.book.partition_healed(bench.now)
     again = []
     while (deadline := bench.book.next_deadline()) is not None and deadline <= bench.now:
         bench.book.handle_timer(bench.now)
@@ -65,7 +65,7 @@ def test_a_gateway_that_comes_and_goes_is_followed_some_times_at_once_and_then_o
         bench.now += 1.0
     assert bench.reannounced() == GATEWAY_BACK_AT_ONCE + 5
     bench.book.gateway_back(2, bench.now)
-    bench.book.cut_ended(bench.now)
+    bench.book.partition_healed(bench.now)
     bench.run(STEP_S)
     assert bench.reannounced() == GATEWAY_BACK_AT_ONCE + 6, "what members tell waits for no gateway"
 
@@ -103,7 +103,7 @@ def test_the_first_member_that_answers_is_told_for_a_gateway_too() -> None:
     bench.book.gateway_back(2, bench.now)
     bench.run(10 * STEP_S)
     assert bench.reannounced() == 0
-    bench.book.cut_ended(bench.now)
+    bench.book.partition_healed(bench.now)
     bench.run(STEP_S)
     assert bench.reannounced() == 1
     bench.run(2 * GATEWAY_BACK_ALONE_S)

@@ -51,7 +51,7 @@ def play(rng, inputs):
         lambda: book.drop(VIP): 0.5,
         lambda: book.fence(bench.now): 2,
         lambda: book.link_lost(2, bench.now): 1,
-        lambda: book.look_again(bench.now): 0.5,
+        lambda: book.retry_conflicted(bench.now): 0.5,
         lambda: book.asked(VIP, sender(Kind.QUESTION), bench.now): 3,
         lambda: book.heard_unknown_speaker(2, bench.now): 0.5,
         lambda: book.answered(VIP, OTHER, bench.now, go=flip()): 2,
@@ -65,7 +65,7 @@ def play(rng, inputs):
         lambda: [wait(0.3) for _ in range(6)]: 1,
         lambda: neighbours.ring.set_alive([OTHER], alive=False): 0.5,
         lambda: len(neighbours.selection.interfaces) == 2 and meet_on_both(): 1,
-        lambda: neighbours.witnesses.prove(2, bench.reply(OTHER_MAC), bench.now + 1.0): 1,
+        lambda: neighbours.link_probes.prove(2, bench.reply(OTHER_MAC), bench.now + 1.0): 1,
         change_links: 2,
     }
     for happen in rng.choices(list(weights), list(weights.values()), k=inputs):

@@ -4,7 +4,7 @@ from ipaddress import IPv4Address
 
 import pytest
 
-from announcer.layer2.conflictdetection import ASK_S, DEFENCES, DEFEND_S, LOOK_S, OVER_S, ROUND_S
+from announcer.layer2.conflictdetection import DEFENCES, DEFEND_S, IDENTIFY_S, OVER_S, PROBE_S, ROUND_S
 from announcer.layer2.conflicts import Contest, Who
 from announcer.layer2.messages import Add, ForeignAnswer, Introduce, Locate, Lose, Members, Remove, Renew
 from announcer.layer2.wire import arp, signed
@@ -23,7 +23,7 @@ class Segment:
 
     def __init__(self, *has: bytes, everything: bool = False) -> None:
         self.bench = owner()
-        self.bench.core.take_questions()
+        self.bench.core.take_control_frames()
         self.has = has
         self.everything = everything
         self.signer: Signer | None = None
@@ -35,7 +35,7 @@ class Segment:
         end = self.bench.now + seconds
         while self.bench.now < end:
             self.bench.run(FRAME_S)
-            for _, data in self.bench.core.take_questions():
+            for _, data in self.bench.core.take_control_frames():
                 self._hear(data)
             self.told += [
                 event for event in self.bench.take(ForeignAnswer) if isinstance(event, ForeignAnswer)
@@ -60,7 +60,7 @@ class Segment:
 
 def test_a_silent_machine_is_found_named_and_defended_against_at_the_rate_of_rfc_5227() -> None:
     segment = Segment(VIP)
-    segment.run(2 * ROUND_S + LOOK_S)
+    segment.run(2 * ROUND_S + IDENTIFY_S)
     assert segment.told == [ForeignAnswer(IPv4Address(VIP), ASKER, b"", Who.HOST, Contest.DEFENDED)]
     segment.run(DEFENCES * (DEFEND_S + 2 * ROUND_S))
     gaps = [after - before for before, after in zip(segment.defended, segment.defended[1:], strict=False)]
@@ -72,7 +72,7 @@ def test_a_silent_machine_is_found_named_and_defended_against_at_the_rate_of_rfc
 
 def test_when_it_is_gone_that_is_told() -> None:
     segment = Segment(VIP)
-    segment.run(2 * ROUND_S + LOOK_S)
+    segment.run(2 * ROUND_S + IDENTIFY_S)
     segment.has = ()
     segment.told.clear()
     segment.run(OVER_S + 5 * ROUND_S)
@@ -84,13 +84,13 @@ def test_when_it_is_gone_that_is_told() -> None:
 
 def test_when_it_comes_back_that_is_told_at_once() -> None:
     segment = Segment(VIP)
-    segment.run(2 * ROUND_S + LOOK_S)
+    segment.run(2 * ROUND_S + IDENTIFY_S)
     segment.has = ()
     while not any(event.contest is Contest.OVER for event in segment.told):
         segment.run(1.0)
     segment.bench.say(announced(ASKER))
     segment.told.clear()
-    segment.run(LOOK_S + 0.2)
+    segment.run(IDENTIFY_S + 0.2)
     assert [event.contest for event in segment.told] == [Contest.DEFENDED]
 
 
@@ -98,13 +98,13 @@ def test_an_ordinary_request_from_the_address_gives_it_away() -> None:
     segment = Segment()
     asks = Said(arp.BROADCAST, ASKER, arp.REQUEST, ASKER, VIP, bytes(6), CLIENT)
     segment.bench.say(arp.encode(asks))
-    segment.run(LOOK_S + 0.2)
+    segment.run(IDENTIFY_S + 0.2)
     assert segment.told == [ForeignAnswer(IPv4Address(VIP), ASKER, b"", Who.HOST, Contest.DEFENDED)]
     segment = Segment()
     assert segment.bench.say(arp.encode(asks._replace(target_ip=OTHER))) is not None, (
         "it asks for one of ours"
     )
-    segment.run(LOOK_S + 0.4)
+    segment.run(IDENTIFY_S + 0.4)
     assert [event.who for event in segment.told] == [Who.HOST]
 
 
@@ -118,7 +118,7 @@ def test_a_host_that_answers_for_everything_is_called_that_and_not_defended_agai
 def test_a_speaker_with_another_secret_is_called_that() -> None:
     segment = Segment(VIP)
     segment.signer = Signer("n9", (b"another",))
-    segment.run(2 * ROUND_S + LOOK_S)
+    segment.run(2 * ROUND_S + IDENTIFY_S)
     assert [event.who for event in segment.told] == [Who.OTHER_RING]
 
 
@@ -129,7 +129,7 @@ def test_own_addresses_are_asked_for_in_turn_and_rarely() -> None:
     segment.run(ROUND_S + 3.0)
     segment.asked.clear()
     segment.run(60.0)
-    assert len(segment.asked) <= 60.0 / ASK_S + 1
+    assert len(segment.asked) <= 60.0 / PROBE_S + 1
     assert {address for _, address in segment.asked} == {VIP, OTHER, *more}
     members = tuple(name_hash(f"m{number}") for number in range(199))
     segment.bench.core.receive_command(Members(0, segment.bench.now, True, members), now=segment.bench.now)
@@ -167,7 +167,7 @@ def test_a_member_that_lets_go_takes_nothing_back() -> None:
     nonce = b""
     while not nonce:
         segment.bench.run(FRAME_S)
-        asked = [signed.read(arp.trailer(data)) for _, data in segment.bench.core.take_questions()]
+        asked = [signed.read(arp.trailer(data)) for _, data in segment.bench.core.take_control_frames()]
         nonce = next((one.proof for one in asked if one is not None and one.kind is Kind.QUESTION), b"")
     answer = Said(HOME.mac, ASKER, arp.REPLY, ASKER, VIP, HOME.mac, bytes(4))
     for name in ("n2", "n3", "n4", "n5"):
@@ -188,7 +188,7 @@ def announced(mac: bytes) -> bytes:
 
 
 def who(bench: Bench) -> list[tuple[Who, bytes, Contest]]:
-    bench.run(LOOK_S + 0.2)
+    bench.run(IDENTIFY_S + 0.2)
     told = [event for event in bench.take(ForeignAnswer) if isinstance(event, ForeignAnswer)]
     return [(event.who, event.member, event.contest) for event in told]
 
@@ -233,7 +233,7 @@ def test_two_rings_that_defend_the_same_address_make_no_storm() -> None:
         for bench, other in (benches, benches[::-1]):
             bench.core.receive_command(Renew(0, bench.now), now=bench.now)
             bench.step(0.1)
-            frames = [data for _, data in bench.core.take_questions()]
+            frames = [data for _, data in bench.core.take_control_frames()]
             frames += [arp.encode(frame) for frame in bench.sent]
             bench.sent.clear()
             for data in frames:

@@ -6,7 +6,7 @@ from ipaddress import IPv4Address, IPv4Interface
 
 import pytest
 
-from announcer.layer2.segment.evidence import Answer, Evidence, MemberQuestions
+from announcer.layer2.segment.evidence import Answer, Evidence, MemberProbes
 from announcer.layer2.segment.gateways import Gateway, parse_gateways, parse_neighbours
 from announcer.layer2.segment.interfaces import MAX_INTERFACES, InterfaceView
 from announcer.layer2.segment.membertable import MAX_NEIGHBOURS
@@ -41,14 +41,16 @@ def known() -> Neighbours:
 
 
 def test_a_member_is_asked_twice_where_its_ring_is(known: Neighbours) -> None:
-    questions = MemberQuestions(known.members, known.sender, known.witnesses, random.Random(1).randbytes)
+    questions = MemberProbes(known.members, known.sender, known.link_probes, random.Random(1).randbytes)
     questions.ask(N2, RING, 101.0)
     questions.ask(N2, RING, 101.0)
     questions.handle_timer(101.031)
     to_n2 = [index for index, frame in known.sender.frames if frame[:6] == b"\x02" + bytes(4) + b"\x02"]
     assert to_n2 == [2, 2]
     assert questions.take_results() == []
-    known.witnesses.hear(2, hello(b"\x02" + bytes(4) + b"\x03", N3_ADDRESS)._replace(operation=REPLY), 101.04)
+    known.link_probes.hear(
+        2, hello(b"\x02" + bytes(4) + b"\x03", N3_ADDRESS)._replace(operation=REPLY), 101.04
+    )
     questions.handle_timer(101.062)
     assert questions.take_results() == [Evidence(N2, Answer.SILENT, proven=True)]
     assert questions.next_deadline() is None
@@ -58,10 +60,10 @@ def test_who_proved_the_link_is_not_asked_again_beside_the_second_question(known
     n2, n3 = (b"\x02" + bytes(4) + bytes([number]) for number in (2, 3))
 
     def asked(now: float, *, answers: bool) -> list[bytes]:
-        questions = MemberQuestions(known.members, known.sender, known.witnesses, random.Random(1).randbytes)
+        questions = MemberProbes(known.members, known.sender, known.link_probes, random.Random(1).randbytes)
         questions.ask(N2, RING, now)
         if answers:
-            known.witnesses.hear(2, hello(n3, N3_ADDRESS)._replace(operation=REPLY), now + 0.001)
+            known.link_probes.hear(2, hello(n3, N3_ADDRESS)._replace(operation=REPLY), now + 0.001)
         questions.handle_timer(now + 0.031)
         frames, known.sender.frames = known.sender.frames, []
         return [frame[:6] for _, frame in frames]
@@ -72,12 +74,12 @@ def test_who_proved_the_link_is_not_asked_again_beside_the_second_question(known
 
 def test_a_gateway_that_answers_proves_the_link_in_place_of_a_member(known: Neighbours) -> None:
     gateway, mac = bytes([198, 18, 0, 1]), b"\x02" + bytes(4) + b"\xfe"
-    known.witnesses.set_gateways({2: Gateway(gateway, mac)}, 101.0)
-    known.witnesses.hear(2, hello(mac, gateway)._replace(operation=REPLY, destination=ETH0.mac), 101.0)
+    known.link_probes.set_gateways({2: Gateway(gateway, mac)}, 101.0)
+    known.link_probes.hear(2, hello(mac, gateway)._replace(operation=REPLY, destination=ETH0.mac), 101.0)
 
     def asked(now: float) -> int:
         known.sender.frames.clear()
-        known.witnesses.ask_witnesses(2, bytes(8), now)
+        known.link_probes.probe_neighbours(2, bytes(8), now)
         assert known.sender.frames[0][1][:6] == mac
         return len(known.sender.frames) - 1
 
@@ -86,7 +88,7 @@ def test_a_gateway_that_answers_proves_the_link_in_place_of_a_member(known: Neig
 
 
 def test_silence_is_not_proven_where_nobody_else_answers(known: Neighbours) -> None:
-    questions = MemberQuestions(known.members, known.sender, known.witnesses, random.Random(1).randbytes)
+    questions = MemberProbes(known.members, known.sender, known.link_probes, random.Random(1).randbytes)
     questions.ask(N2, RING, 101.0)
     questions.handle_timer(101.031)
     questions.handle_timer(101.062)
@@ -94,7 +96,7 @@ def test_silence_is_not_proven_where_nobody_else_answers(known: Neighbours) -> N
 
 
 def test_an_answer_ends_the_window_and_an_unknown_member_has_no_wire(known: Neighbours) -> None:
-    questions = MemberQuestions(known.members, known.sender, known.witnesses, random.Random(1).randbytes)
+    questions = MemberProbes(known.members, known.sender, known.link_probes, random.Random(1).randbytes)
     questions.ask(N2, RING, 101.0)
     assert questions.nonce(N2) is not None
     questions.answered(N2)
@@ -107,7 +109,7 @@ def test_an_answer_ends_the_window_and_an_unknown_member_has_no_wire(known: Neig
 
 def test_a_member_whose_signatures_get_lost_where_its_ring_is_has_no_wire(known: Neighbours) -> None:
     """They may get through on another network, where it is not asked."""
-    questions = MemberQuestions(known.members, known.sender, known.witnesses, random.Random(1).randbytes)
+    questions = MemberProbes(known.members, known.sender, known.link_probes, random.Random(1).randbytes)
     questions.ask(N2, RING, 101.0)
     known.hellos.receive(
         2, N2, hello(b"\x02" + bytes(4) + b"\x02", RING), welcome=True, now=101.01, signs=False
@@ -250,11 +252,11 @@ def test_only_an_answer_of_who_was_asked_from_its_own_place_proves_the_link(know
     n2, n3, cache = (bytes([2, 0, 0, 0, 0, number]) for number in (2, 3, 9))
 
     def proves(mac: bytes, address: bytes, *, operation: int = REPLY) -> bool:
-        known.witnesses.hear(2, hello(mac, address)._replace(operation=operation), 107.0)
-        return known.witnesses.proved_since(2, 106.0)
+        known.link_probes.hear(2, hello(mac, address)._replace(operation=operation), 107.0)
+        return known.link_probes.proved_since(2, 106.0)
 
     assert not proves(n2, RING), "nobody asked it"
-    known.witnesses.ask_witnesses(2, bytes(8), 106.5)
+    known.link_probes.probe_neighbours(2, bytes(8), 106.5)
     assert not proves(ETH1.mac, RING), "ourselves"
     assert not proves(n2, RING, operation=arp.REQUEST)
     assert not proves(n2, bytes([198, 18, 1, 0])), "a cache, of an address that moves"

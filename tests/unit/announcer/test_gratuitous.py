@@ -189,7 +189,7 @@ def test_at_one_frame_a_second_a_single_address_is_told_in_the_order_of_use() ->
 @pytest.mark.parametrize(("frames_per_s", "at_once"), [(100, 1), (1_000, 10), (50_000, 64)])
 def test_another_pace_counts_from_the_next_frame_on(frames_per_s: int, at_once: int) -> None:
     core = schedule(frames_per_s=10_000.0, burst=64)
-    core.set_pace(frames_per_s)
+    core.set_rate(frames_per_s)
     for host in range(200):
         core.start(bytes([198, 18, 1, host]), 2, now=START)
     taken = play(core, until=START + 60)
@@ -300,8 +300,8 @@ def test_a_repeat_of_what_still_waits_for_its_turn_keeps_it() -> None:
     first, last = ([bytes([198, 18, third, host]) for host in range(250)] for third in (2, 3))
     for turn, addresses in ((1, [*first, *(bytes([198, 18, 4, host]) for host in range(250))]), (3, last)):
         for address in addresses:
-            core.start(address, 2, now=START, turn=turn)
-    core.start(VIP, 2, now=START, turn=2)
+            core.start(address, 2, now=START, priority=turn)
+    core.start(VIP, 2, now=START, priority=2)
     play(core, until=START + 4.5)
     core.repeat(VIP, 2, now=START + 4.5)
     order = [due.address for _, batch in play(core, until=START + 60, since=START + 4.5) for due in batch]
@@ -329,10 +329,10 @@ def test_of_the_first_frames_those_of_a_lower_turn_leave_first_and_so_with_the_s
     turns = {bytes([198, 18, 1, host]): (30, -10, 20)[host % 3] for host in range(30)}
     late = {bytes([198, 18, 2, host]): -20 for host in range(10)}
     for address, turn in turns.items():
-        core.start(address, 2, now=START, turn=turn, directed=[HOST])
+        core.start(address, 2, now=START, priority=turn, directed=[HOST])
     frames = [due for _, batch in play(core, until=START + 0.045) for due in batch]
     for address, turn in late.items():
-        core.start(address, 2, now=START + 0.045, turn=turn)
+        core.start(address, 2, now=START + 0.045, priority=turn)
     frames += [due for _, batch in play(core, until=START + 60, since=START + 0.045) for due in batch]
     in_turn = sorted(turns, key=turns.__getitem__)
     first = list(dict.fromkeys(due.address for due in frames))

@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from announcer.layer2.claims.healprobes import A_ROUND, ASK_S, KEPT_S, REBOOTED_S, RESTARTED_S
+from announcer.layer2.claims.healprobes import KEPT_S, MEMBERS_PER_ROUND, PROBE_S, REBOOTED_S, RESTARTED_S
 from announcer.layer2.wire.signed import name_hash
 from tests.unit.announcer.healprobes_bench import NAMES, Bench, mac
 
@@ -67,9 +67,9 @@ def test_only_who_was_asked_has_a_nonce(bench: Bench) -> None:
 
 def test_many_are_asked_in_turn(bench: Bench) -> None:
     bench.reunion.gone(NAMES, bench.now)
-    assert len(bench.rounds(1)) == A_ROUND
+    assert len(bench.rounds(1)) == MEMBERS_PER_ROUND
     asked = Counter(bench.rounds(5 * len(NAMES)))
-    assert set(asked.values()) == {5 * A_ROUND}
+    assert set(asked.values()) == {5 * MEMBERS_PER_ROUND}
 
 
 def test_who_is_back_and_who_stayed_away_too_long_is_asked_no_more(bench: Bench) -> None:
@@ -88,7 +88,7 @@ def test_all_who_live_ask_together_as_often_as_one_alone(bench: Bench, living: i
     bench.rounds(1)
     begun = bench.now
     asked = len(bench.rounds(100))
-    assert asked * (1 + living) == pytest.approx((bench.now - begun) / ASK_S, rel=0.15)
+    assert asked * (1 + living) == pytest.approx((bench.now - begun) / PROBE_S, rel=0.15)
 
 
 def test_a_stranger_is_not_asked(bench: Bench) -> None:
@@ -99,5 +99,5 @@ def test_a_stranger_is_not_asked(bench: Bench) -> None:
 def test_questions_keep_their_distance(bench: Bench) -> None:
     bench.reunion.gone([N2], bench.now)
     bench.reunion.handle_timer(bench.now)
-    bench.reunion.handle_timer(bench.now + ASK_S / 2)
+    bench.reunion.handle_timer(bench.now + PROBE_S / 2)
     assert len(bench.neighbours.sender.frames) == 1

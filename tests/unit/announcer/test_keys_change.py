@@ -40,7 +40,7 @@ class Member:
         self.core.observe(now)
         self.core.receive_command(Renew(0, now), now=now)
         self.core.handle_timer(now)
-        frames = [frame for _, frame in self.core.take_questions()]
+        frames = [frame for _, frame in self.core.take_control_frames()]
         for due, frame in self.core.take_frames(now):
             frames.append(frame)
             self.core.frame_sent(due, success=True, now=now)
@@ -129,7 +129,7 @@ def test_who_was_heard_with_the_later_key_is_answered_in_it() -> None:
     assert understood(earlier, both.sign(frame, Kind.OFFER, to=earlier.hash))
     for said in (
         both.sign_for_all(frame, Kind.ANNOUNCEMENT),
-        [both.sign_in_turn(frame, Kind.ANNOUNCEMENT, turn) for turn in (0, 1)],
+        [both.sign_rotating(frame, Kind.ANNOUNCEMENT, turn) for turn in (0, 1)],
     ):
         for one in (earlier, later):
             assert [understood(one, data) for data in said].count(True) == 1
@@ -162,7 +162,7 @@ def test_what_goes_to_everybody_is_signed_once_where_all_were_heard_with_our_fir
     assert len(ours.sign_for_all(frame, Kind.HELLO, to=listeners)) == 1, "it is in the ring no more"
     said_to_all = ours.sign_for_all(frame, Kind.HELLO, to=listeners | {small.hash})
     assert [understood(small, data) for data in said_to_all] == [True, False], "our first comes last"
-    in_turn = [ours.sign_in_turn(frame, Kind.HELLO, turn, to=listeners | {small.hash}) for turn in (0, 1)]
+    in_turn = [ours.sign_rotating(frame, Kind.HELLO, turn, to=listeners | {small.hash}) for turn in (0, 1)]
     assert in_turn == said_to_all
 
 

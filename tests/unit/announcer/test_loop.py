@@ -16,8 +16,8 @@ from announcer.layer2.process import loop, routetable
 from announcer.layer2.process.protocol import COMMANDS, EVENTS
 from announcer.layer2.responder import GAP_S, LEASE_S
 from announcer.layer2.segment import routing
-from announcer.layer2.segment.carriers import PortState, carriers
 from announcer.layer2.segment.interfaces import InterfaceView
+from announcer.layer2.segment.ports import PortState, interface_roles
 from announcer.layer2.segment.routing import Assessment
 from announcer.layer2.wire import arp
 from announcer.layer2.wire.frame import Said
@@ -85,7 +85,7 @@ class Bench:
         assert self.receiver.replies == 1
 
     def turn(self) -> None:
-        assert self.loop._turn(self.loop._answer())
+        assert self.loop._iterate(self.loop._answer())
 
     def renew(self, at: float) -> None:
         self.speaker.send(*COMMANDS.encode([Renew(0, at)]))
@@ -215,9 +215,9 @@ def test_the_subnet_of_a_link_that_was_never_up_is_left_to_other_nodes(bench, mo
     bench.loop._routes.monitor.table.names = lambda: {"eth0", "eth1"}
     bench.loop._apply_interfaces(bench.now)
     (told,) = (each for each in bench.loop._core.take_outputs() if isinstance(each, PortsChanged))
-    found = carriers(subnet[100], told.ports)
+    found = interface_roles(subnet[100], told.ports)
     assert (found.home, found.should_move) == ([], True)
-    assert carriers(IPv4Address(VIP), told.ports).home == ["eth0"]
+    assert interface_roles(IPv4Address(VIP), told.ports).home == ["eth0"]
 
 
 def test_a_notice_that_changes_no_interface_reads_no_routes(bench, monkeypatch) -> None:

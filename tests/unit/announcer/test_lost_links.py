@@ -15,8 +15,8 @@ from announcer.layer2.messages import (
     Members,
     PortsChanged,
 )
-from announcer.layer2.segment.carriers import Port, PortState
 from announcer.layer2.segment.interfaces import InterfaceView
+from announcer.layer2.segment.ports import Port, PortState
 from announcer.layer2.wire import arp
 from announcer.layer2.wire.frame import Said
 from announcer.layer2.wire.signed import Kind, Signer
@@ -278,7 +278,7 @@ def test_clients_of_a_port_that_goes_are_called_to_the_other() -> None:
     bench = among(HOME, ETH1, heard_on=[ETH1])
     bench.core.receive_command(Add(0, bench.now, (VIP,)), now=bench.now)
     bench.run(25.0)
-    assert not bench.core.making_known()
+    assert not bench.core.has_bursts()
     bench.core.set_interfaces([HOME], now=bench.now)
     bench.core.handle_timer(bench.now)
     assert {due.interface for due, _ in bench.core.take_frames(bench.now)} == {HOME.index}
@@ -289,6 +289,6 @@ def test_a_member_with_two_ports_is_probed_at_the_one_of_the_ring() -> None:
     wifi, address = bytes([2, 0, 0, 0, 9, 2]), bytes([198, 18, 2, 12])
     hello = Said(arp.BROADCAST, wifi, arp.REQUEST, wifi, address, bytes(6), address)
     bench.core.receive_frame(HOME.index, signer.sign(hello, Kind.HELLO), now=bench.now)
-    bench.core.take_questions()
+    bench.core.take_control_frames()
     bench.core.receive_command(Ask(0, bench.now, signer.hash, bytes([198, 18, 0, 12])), now=bench.now)
-    assert [frame[:6] for _, frame in bench.core.take_questions()] == [bytes([2, 0, 0, 0, 1, 2])]
+    assert [frame[:6] for _, frame in bench.core.take_control_frames()] == [bytes([2, 0, 0, 0, 1, 2])]

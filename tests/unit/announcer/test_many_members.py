@@ -10,10 +10,10 @@ import pytest
 from announcer.layer2.claims.healprobes import JOINS_WITHIN_S
 from announcer.layer2.messages import Add, Ask, Introduce, Locate, Members
 from announcer.layer2.segment.hellos import GREETING_DELAY_S, MEETERS, STARTING_S, YOUNG_S
+from announcer.layer2.segment.linkprobes import ROUTINE_TARGETS
 from announcer.layer2.segment.membertable import SegmentMember
 from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.segment.ringmembers import MANY
-from announcer.layer2.segment.witnesses import ROUTINE_WITNESSES
 from announcer.layer2.wire import arp, signed
 from announcer.layer2.wire.frame import BROADCAST, REPLY, REQUEST, Said
 from announcer.layer2.wire.signed import FLAG_GO, FLAG_STARTING, Kind, Signer, name_hash
@@ -61,7 +61,7 @@ class Segment:
         sent = Counter()
         for _ in range(round(seconds * 10)):
             self.bench.run(0.1)
-            for _, frame in self.core.take_questions():
+            for _, frame in self.core.take_control_frames():
                 said, trailer = arp.parse(frame), signed.read(arp.trailer(frame))
                 to = said.destination
                 sent[trailer.kind, to] += 1
@@ -134,7 +134,7 @@ def test_only_a_new_speaker_without_addresses_says_that_it_starts(addresses, aft
     bench = Bench(*addresses, interfaces=())
     bench.core.receive_command(Introduce(0, bench.now, "n1", (b"key",)), now=bench.now)
     bench.core.set_interfaces([HOME], now=bench.now + after_s)
-    assert [signed.read(arp.trailer(frame)).flags for _, frame in bench.core.take_questions()] == [flags]
+    assert [signed.read(arp.trailer(frame)).flags for _, frame in bench.core.take_control_frames()] == [flags]
 
 
 def test_greetings_are_spread_on_a_large_segment():
@@ -158,7 +158,7 @@ def test_few_members_of_a_large_segment_search_for_a_member_elsewhere():
     assert MEETERS / 2 < searches < 4 * MEETERS
 
 
-@pytest.mark.parametrize(("others", "probed"), [(MANY - 1, MANY - 1), (MANY, ROUTINE_WITNESSES)])
+@pytest.mark.parametrize(("others", "probed"), [(MANY - 1, MANY - 1), (MANY, ROUTINE_TARGETS)])
 def test_the_data_path_check_probes_few_members_of_a_large_segment(others, probed):
     assert len({to for _, to in Segment(others).run(40)} - {BROADCAST}) == probed
 

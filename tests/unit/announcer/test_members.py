@@ -31,20 +31,20 @@ def test_a_member_proves_the_link_whether_or_not_it_has_an_address_there(
     asker.hellos.introduce(Signer("n2", (b"key",)), START)
     asker.set_interfaces({2: HERE}, START)
     asker.ring.set_alive([N1], alive=True)
-    for _, data in bench.core.take_questions():
+    for _, data in bench.core.take_control_frames():
         heard, trailer = arp.parse(data), signed.read(arp.trailer(data))
         assert isinstance(heard, Said)
         if trailer is not None and trailer.kind is Kind.HELLO:
             asker.hellos.receive(2, trailer.name, heard, welcome=False, now=START)
     asker.sender.frames.clear()
-    asker.witnesses.ask_witnesses(2, bytes(8), START + 1.0)
+    asker.link_probes.probe_neighbours(2, bytes(8), START + 1.0)
     [(_, question)] = asker.sender.frames
     reply = bench.say(question)
     assert reply is not None
     answer = arp.parse(reply)
     assert isinstance(answer, Said)
-    asker.witnesses.hear(2, answer, START + 1.1)
-    assert asker.witnesses.answered_since(2, START + 1.1)
+    asker.link_probes.hear(2, answer, START + 1.1)
+    assert asker.link_probes.answered_since(2, START + 1.1)
 
 
 @pytest.mark.parametrize("addresses", [(), HOME.addresses], ids=["none", "IPv4"])
@@ -58,8 +58,8 @@ def test_only_a_member_that_has_no_address_answers_for_none_and_only_where_it_al
     alone = Said(HOME.mac, HERE.mac, arp.REQUEST, HERE.mac, bytes(4), bytes(6), bytes(4))
     everybody = alone._replace(destination=arp.BROADCAST)
     assert bench.say(arp.encode(alone)) is None, "no member's"
-    assert bench.say(n2.question(everybody, bytes(8))) is None
-    assert (bench.say(n2.question(alone, bytes(8))) is not None) is (not addresses)
+    assert bench.say(n2.probe(everybody, bytes(8))) is None
+    assert (bench.say(n2.probe(alone, bytes(8))) is not None) is (not addresses)
 
 
 @pytest.mark.parametrize("left_behind", ["198.18.0.2/32", "198.18.1.9/32"])
@@ -70,12 +70,12 @@ def test_a_member_lives_where_its_network_is_not_at_what_a_load_balancer_left_be
     bench = Bench(interfaces=(HOME._replace(addresses=tuple(sorted((home, vip)))),))
     bench.core.receive_command(Introduce(0, bench.now, "n1", (b"key",)), now=bench.now)
     bench.core.receive_command(Renew(0, bench.now), now=bench.now)
-    hellos = [arp.parse(data) for _, data in bench.core.take_questions()]
+    hellos = [arp.parse(data) for _, data in bench.core.take_control_frames()]
     assert [hello.sender_ip for hello in hellos if isinstance(hello, Said)] == [home.packed]
     asker = Neighbours()
     asker.hellos.introduce(Signer("n2", (b"key",)), START)
     asker.set_interfaces({2: HERE}, START)
     asker.sender.frames.clear()
     for address in (home, vip):
-        asker.sender.question(2, address.packed, bytes(8), to=HOME.mac, probe=True)
+        asker.sender.probe(2, address.packed, bytes(8), to=HOME.mac, anonymous=True)
     assert [bench.say(question) is not None for _, question in asker.sender.frames] == [True, False]

@@ -90,7 +90,7 @@ def test_a_flood_is_read_at_a_pace():
     read = 0
     for tick in range(2_000):
         now = 100.0 + tick / 1_000
-        while bench.pings.rests_until(now) is None:
+        while bench.pings.paused_until(now) is None:
             bench.ask(number=read % 65_536)
             read += 1
     assert PINGS_PER_S < read / 2 <= PINGS_PER_S + PINGS_AT_ONCE

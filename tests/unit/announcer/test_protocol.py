@@ -43,9 +43,9 @@ from announcer.layer2.messages import (
 )
 from announcer.layer2.priority import LAST_TURN
 from announcer.layer2.process.protocol import COMMANDS, EVENTS, MAX_ADDRESSES, fit, split
-from announcer.layer2.segment.carriers import Port, PortState
 from announcer.layer2.segment.evidence import Answer
 from announcer.layer2.segment.interfaces import MAX_INTERFACES, InterfaceView
+from announcer.layer2.segment.ports import Port, PortState
 from announcer.layer2.wire.arp import DropReason
 
 VIP = IPv4Address("198.18.1.0")

@@ -351,7 +351,7 @@ def test_a_gateway_that_answers_after_a_silence_is_told_of_everything_once_more(
     bench = owner()
     bench.core.set_gateways({HOME.index: Gateway(GATEWAY)}, now=bench.now)
     for second in range(40):
-        asked = [arp.parse(data) for _, data in bench.core.take_questions()]
+        asked = [arp.parse(data) for _, data in bench.core.take_control_frames()]
         if silent and 10 <= second < 20:
             asked.clear()
         for frame in asked:
@@ -480,8 +480,8 @@ def test_requests_from_before_a_stall_tell_nothing_of_now() -> None:
     bench.core.observe(bench.now)
     bench.core.handle_timer(bench.now)
     neighbours = bench.core._neighbours
-    assert neighbours.witnesses.noticed_since(ETH0.index, heard_at)
-    assert not neighbours.witnesses.noticed_since(ETH0.index, heard_at + 1.0)
+    assert neighbours.link_probes.noticed_since(ETH0.index, heard_at)
+    assert not neighbours.link_probes.noticed_since(ETH0.index, heard_at + 1.0)
 
 
 def test_many_addresses_are_made_known_by_turn_and_another_turn_changes_nothing_else() -> None:

@@ -23,7 +23,7 @@ def bench() -> Bench:
     made.say(HELLO)
     made.run(10.0)
     made.core.receive_command(Members(0, made.now, alive=False, names=(N2.hash,)), now=made.now)
-    made.core.take_questions()
+    made.core.take_control_frames()
     made.sent.clear()
     made.run(1.0)
     assert announced(made) == set()
@@ -47,13 +47,15 @@ def test_a_hello_of_a_member_that_was_given_up_has_everything_announced_once_mor
 
 
 def test_who_is_answered_by_such_a_member_says_hello_to_all(bench: Bench) -> None:
-    questions = [data for _, data in bench.core.take_questions() if data[:6] == N2_MAC]
+    questions = [data for _, data in bench.core.take_control_frames() if data[:6] == N2_MAC]
     asked, trailer = arp.parse(questions[-1]), signed.read(arp.trailer(questions[-1]))
     assert isinstance(asked, Said)
     assert trailer is not None
     answer = Said(HOME.mac, N2_MAC, arp.REPLY, N2_MAC, N2_ADDRESS, HOME.mac, asked.sender_ip)
     bench.say(N2.sign(answer, Kind.ANSWER, to=trailer.name, nonce=trailer.proof))
-    trailers = [signed.read(arp.trailer(data)) for _, data in bench.core.take_questions() if data[0] == 0xFF]
+    trailers = [
+        signed.read(arp.trailer(data)) for _, data in bench.core.take_control_frames() if data[0] == 0xFF
+    ]
     assert [one.kind for one in trailers if one is not None] == [Kind.HELLO]
     bench.run(1.0)
     assert announced(bench) == {VIP, OTHER}

@@ -29,7 +29,7 @@ PEER_IP = bytes([198, 18, 0, 12])
 
 
 def test_the_trailer_byte_for_byte() -> None:
-    frame = Signer("n1", [b"key"]).question(FRAME._replace(operation=arp.REQUEST), NONCE)
+    frame = Signer("n1", [b"key"]).probe(FRAME._replace(operation=arp.REQUEST), NONCE)
     assert len(frame) == 60
     assert frame[:42] == arp.encode(FRAME._replace(operation=arp.REQUEST))[:42]
     # sha256("n1"), sha256("n1#198.18.1.0"): `printf n1#198.18.1.0 | sha256sum`
@@ -79,8 +79,8 @@ def said() -> dict[str, bytes]:
     neighbours.hellos.introduce(signer, 0.0)
     here = Said(arp.BROADCAST, PEER, arp.REQUEST, PEER, PEER_IP, bytes(6), PEER_IP)
     neighbours.hellos.receive(1, name_hash("n2"), here, welcome=False, now=0.0)
-    neighbours.sender.question(1, VIP, NONCE, probe=True)
-    neighbours.sender.question(1, PEER_IP, NONCE, to=PEER)
+    neighbours.sender.probe(1, VIP, NONCE, anonymous=True)
+    neighbours.sender.probe(1, PEER_IP, NONCE, to=PEER)
     neighbours.sender.announce(VIP, None)
     neighbours.sender.offer(VIP, name_hash("n2"))
     kinds = ("hello", "hello to a member", "question", "question to a member", "announcement", "offer")

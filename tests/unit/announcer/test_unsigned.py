@@ -91,7 +91,7 @@ class Segment:
         core.observe(self.now)
         core.receive_command(Renew(0, self.now), now=self.now)
         core.handle_timer(self.now)
-        frames = [frame for _, frame in core.take_questions()]
+        frames = [frame for _, frame in core.take_control_frames()]
         for due, frame in core.take_frames(self.now):
             frames.append(frame)
             core.frame_sent(due, success=True, now=self.now)

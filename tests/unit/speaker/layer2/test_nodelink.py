@@ -5,8 +5,8 @@ from ipaddress import ip_interface
 import pytest
 
 from announcer.layer2.messages import InterfacesChanged, PortsChanged
-from announcer.layer2.segment.carriers import Port, PortState
 from announcer.layer2.segment.interfaces import InterfaceView
+from announcer.layer2.segment.ports import Port, PortState
 from tests.unit.speaker.states import MEMBERS, layer2, state
 
 CABLE = InterfaceView(2, "eth0", bytes(6), (ip_interface("198.18.0.11/16"),))

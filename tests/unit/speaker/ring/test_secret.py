@@ -138,7 +138,7 @@ def test_frames_of_claims_are_understood_by_speakers_that_hold_one_size(
         return by.verifies(frame, trailer)
 
     assert [understood(released, said) for said in ours.sign_for_all(frame, Kind.HELLO)].count(True) == 1
-    turns = [understood(released, ours.sign_in_turn(frame, Kind.ANNOUNCEMENT, turn)) for turn in range(4)]
+    turns = [understood(released, ours.sign_rotating(frame, Kind.ANNOUNCEMENT, turn)) for turn in range(4)]
     assert turns.count(True) == 2
     assert understood(ours, released.sign(frame, Kind.HELLO))
     assert understood(released, ours.sign(frame, Kind.OFFER, to=released.hash))

@@ -5,7 +5,7 @@ from ipaddress import ip_network
 
 import pytest
 
-from announcer.layer2.segment.carriers import Port, PortState
+from announcer.layer2.segment.ports import Port, PortState
 from election.order import Order
 from gossip.meta import Meta
 from speaker.decide.decider import Decider

@@ -5,10 +5,10 @@ from ipaddress import IPv4Interface
 
 import pytest
 
-from announcer.layer2.segment.askedgateway import GATEWAY_SOUGHT_S
+from announcer.layer2.segment.gatewayprobes import GATEWAY_SOUGHT_S
 from announcer.layer2.segment.gateways import Gateway
 from announcer.layer2.segment.interfaces import InterfaceView
-from announcer.layer2.segment.linkproof import AGAIN_S, CHECK_S, MISSES, LinkChanged, LinkProof
+from announcer.layer2.segment.linkcheck import AGAIN_S, CHECK_S, MISSES, LinkChanged, LinkCheck
 from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.wire import arp
 from announcer.layer2.wire.frame import REPLY, Said
@@ -36,18 +36,18 @@ class Bench:
         for number in members:
             mac, address = bytes([2, 0, 0, 0, 0, number]), bytes([198, 18, 0, 10 + number])
             hello = Said(arp.BROADCAST, mac, arp.REQUEST, mac, address, bytes(6), address)
-            self.neighbours.witnesses.notice(2, hello, self.now)
+            self.neighbours.link_probes.notice(2, hello, self.now)
             self.neighbours.hellos.receive(2, name_hash(f"n{number}"), hello, welcome=False, now=self.now)
             self.answering.add(mac)
         self.neighbours.ring.set_alive([name_hash(f"n{number}") for number in members], alive=True)
         if gateway:
-            self.neighbours.witnesses.set_gateways({2: Gateway(GATEWAY, hint)}, self.now)
+            self.neighbours.link_probes.set_gateways({2: Gateway(GATEWAY, hint)}, self.now)
             self.answering.add(GATEWAY_MAC)
         self.greeting, self.neighbours.sender.frames = self.neighbours.sender.frames, []
-        self.proof = LinkProof(
+        self.proof = LinkCheck(
             self.neighbours.selection,
             self.neighbours.members,
-            self.neighbours.witnesses,
+            self.neighbours.link_probes,
             random.Random(1).randbytes,
         )
         self.proof.watch([2], self.now)
@@ -69,8 +69,8 @@ class Bench:
         mac = GATEWAY_MAC if heard.target_ip == GATEWAY else heard.destination
         if mac in self.answering:
             reply = Said(ETH0.mac, mac, REPLY, mac, heard.target_ip, ETH0.mac, heard.sender_ip)
-            self.neighbours.witnesses.notice(2, reply, self.now)
-            if self.neighbours.witnesses.hear(2, reply, self.now):
+            self.neighbours.link_probes.notice(2, reply, self.now)
+            if self.neighbours.link_probes.hear(2, reply, self.now):
                 self.returned.append(self.now)
 
 
@@ -170,7 +170,7 @@ def test_a_link_on_which_nothing_was_ever_heard_is_lost_where_others_live(
     assert bench.proof.is_lost(2) is lost
     stranger = bytes.fromhex("0200000000aa")
     frame = Said(arp.BROADCAST, stranger, arp.REQUEST, stranger, bytes(4), bytes(6), GATEWAY)
-    bench.neighbours.witnesses.notice(2, frame, bench.now)
+    bench.neighbours.link_probes.notice(2, frame, bench.now)
     bench.run(1.0)
     assert not bench.proof.is_lost(2), "frames come in, and nobody in particular is missing"
 
@@ -188,8 +188,8 @@ def test_a_gateway_that_answers_broadcasts_only_is_told_of_a_takeover_all_the_sa
     bench = Bench(2, 3, gateway=True, hint=GATEWAY_MAC)
     bench.answering.discard(GATEWAY_MAC)
     bench.run(5.0)
-    assert bench.neighbours.witnesses.gateway_at(2) == (GATEWAY_MAC, GATEWAY)
-    assert not bench.neighbours.witnesses.gateway_answers(2)
+    assert bench.neighbours.link_probes.gateway_at(2) == (GATEWAY_MAC, GATEWAY)
+    assert not bench.neighbours.link_probes.gateway_answers(2)
 
 
 def test_members_that_die_are_not_missed() -> None:
@@ -229,8 +229,8 @@ def test_a_gateway_is_asked_at_its_own_mac_until_it_is_silent() -> None:
     assert set(bench.asked[1:]) == {GATEWAY_MAC}
     stranger = bytes.fromhex("0200000000aa")
     reply = Said(ETH0.mac, stranger, REPLY, stranger, GATEWAY, ETH0.mac, bytes(4))
-    bench.neighbours.witnesses.hear(2, reply, bench.now)
-    assert bench.neighbours.witnesses.gateway_at(2) == (GATEWAY_MAC, GATEWAY), (
+    bench.neighbours.link_probes.hear(2, reply, bench.now)
+    assert bench.neighbours.link_probes.gateway_at(2) == (GATEWAY_MAC, GATEWAY), (
         "a second answer takes nobody's place"
     )
     bench.answering = set()
@@ -248,10 +248,10 @@ def test_an_answer_to_a_broadcast_proves_nothing_before_it_is_given_again_at_its
     for _ in range(20):
         bench.run(0.5)
         if bench.asked and bench.asked[-1] == arp.BROADCAST:
-            bench.neighbours.witnesses.hear(2, reply, bench.now)
+            bench.neighbours.link_probes.hear(2, reply, bench.now)
     assert GATEWAY_MAC in bench.asked
-    assert bench.neighbours.witnesses.has_witness(2) is alive
-    assert bench.neighbours.witnesses.answered_since(2, 0.0) is alive
+    assert bench.neighbours.link_probes.expects_reply(2) is alive
+    assert bench.neighbours.link_probes.answered_since(2, 0.0) is alive
 
 
 def test_of_two_hosts_that_answer_a_broadcast_the_gateway_also_answers_by_unicast() -> None:
@@ -259,12 +259,12 @@ def test_of_two_hosts_that_answer_a_broadcast_the_gateway_also_answers_by_unicas
     bench.answering = set()
     bench.run(0.5)
     for mac in (bytes.fromhex("0200000000aa"), GATEWAY_MAC):
-        bench.neighbours.witnesses.hear(
+        bench.neighbours.link_probes.hear(
             2, Said(ETH0.mac, mac, REPLY, mac, GATEWAY, ETH0.mac, bytes(4)), bench.now
         )
     bench.answering = {GATEWAY_MAC}
     bench.run(0.1)
-    assert bench.neighbours.witnesses.gateway_at(2) == (GATEWAY_MAC, GATEWAY)
+    assert bench.neighbours.link_probes.gateway_at(2) == (GATEWAY_MAC, GATEWAY)
 
 
 def test_made_up_gateways_are_asked_few_at_a_time() -> None:
@@ -274,7 +274,7 @@ def test_made_up_gateways_are_asked_few_at_a_time() -> None:
     bench.asked.clear()
     for number in range(100):
         mac = bytes([2, 0, 0, 1, 0, number])
-        bench.neighbours.witnesses.hear(
+        bench.neighbours.link_probes.hear(
             2, Said(ETH0.mac, mac, REPLY, mac, GATEWAY, ETH0.mac, bytes(4)), bench.now
         )
     bench.run(0.1)
@@ -289,11 +289,13 @@ def test_what_a_cache_answers_finds_no_lost_link_again() -> None:
     n2, vip = bytes([2, 0, 0, 0, 0, 2]), bytes([198, 18, 1, 0])
     for _ in range(500):
         bench.run(STEP_S)
-        bench.neighbours.witnesses.hear(2, Said(ETH0.mac, n2, REPLY, n2, vip, ETH0.mac, bytes(4)), bench.now)
+        bench.neighbours.link_probes.hear(
+            2, Said(ETH0.mac, n2, REPLY, n2, vip, ETH0.mac, bytes(4)), bench.now
+        )
         if bench.asked and bench.asked[-1] == arp.BROADCAST:
             bench.asked.clear()
             cached = Said(ETH0.mac, GATEWAY_MAC, REPLY, GATEWAY_MAC, GATEWAY, ETH0.mac, bytes(4))
-            bench.neighbours.witnesses.hear(2, cached, bench.now)
+            bench.neighbours.link_probes.hear(2, cached, bench.now)
     assert [change.proven for _, change in bench.changes] == [False]
 
 
@@ -309,7 +311,7 @@ def test_a_gateway_that_is_slow_to_answer_is_not_asked_by_broadcast() -> None:
     bench.run(6.0)
     bench.asked.clear()
     for step in range(10):
-        bench.neighbours.witnesses.ask_witnesses(2, bytes(8), bench.now + 0.025 * step)
+        bench.neighbours.link_probes.probe_neighbours(2, bytes(8), bench.now + 0.025 * step)
     frames = [arp.parse(frame) for _, frame in bench.neighbours.sender.frames]
     asked = [frame for frame in frames if isinstance(frame, Said) and frame.target_ip == GATEWAY]
     assert len(asked) == 10
@@ -334,7 +336,7 @@ def test_hellos_of_others_do_not_prove_that_we_are_heard() -> None:
         mac, address = bytes([2, 0, 0, 0, 0, 2]), bytes([198, 18, 0, 12])
         hello = Said(arp.BROADCAST, mac, arp.REQUEST, mac, address, bytes(6), address)
         bench.neighbours.hellos.receive(2, name_hash("n2"), hello, welcome=False, now=bench.now)
-        bench.neighbours.witnesses.hear(2, hello._replace(operation=REPLY), bench.now)
+        bench.neighbours.link_probes.hear(2, hello._replace(operation=REPLY), bench.now)
     assert [change.proven for _, change in bench.changes] == [False]
 
 
@@ -387,9 +389,9 @@ def test_a_gateway_that_is_slow_to_answer_was_not_silent(after_s: float, silent:
     bench.run(6.0)
     # For less than 0.3 s: then it is asked by broadcast, and an answer from where it was does not count.
     for step in range(10):
-        bench.neighbours.witnesses.ask_witnesses(2, bytes(8), bench.now + 0.025 * step)
+        bench.neighbours.link_probes.probe_neighbours(2, bytes(8), bench.now + 0.025 * step)
     reply = Said(ETH0.mac, GATEWAY_MAC, REPLY, GATEWAY_MAC, GATEWAY, ETH0.mac, bytes(4))
-    assert bench.neighbours.witnesses.hear(2, reply, bench.now + after_s) is silent
+    assert bench.neighbours.link_probes.hear(2, reply, bench.now + after_s) is silent
 
 
 def test_a_gateway_that_is_gone_for_long_is_sought_less_often() -> None:
@@ -401,7 +403,7 @@ def test_a_gateway_that_is_gone_for_long_is_sought_less_often() -> None:
     for _ in range(2):
         count = 0
         for second in range(100):
-            bench.neighbours.witnesses.ask_one(2, bytes(8), bench.now + second)
+            bench.neighbours.link_probes.probe_one(2, bytes(8), bench.now + second)
             frames = [arp.parse(frame) for _, frame in bench.neighbours.sender.frames]
             bench.neighbours.sender.frames.clear()
             count += sum(
@@ -419,7 +421,7 @@ def test_whoever_answers_for_a_silent_gateway_without_having_been_asked_does_not
     bench.answering.discard(GATEWAY_MAC)
     bench.run(10.0)
     stranger = bytes.fromhex("0200000000aa")
-    assert not bench.neighbours.witnesses.hear(
+    assert not bench.neighbours.link_probes.hear(
         2, Said(ETH0.mac, stranger, REPLY, stranger, GATEWAY, ETH0.mac, bytes(4)), bench.now
     )
 
@@ -440,7 +442,7 @@ def test_a_gateway_is_asked_from_the_address_beside_it() -> None:
     addresses = IPv4Interface("198.18.0.11/16"), IPv4Interface("198.19.0.11/16")
     neighbours.hellos.introduce(Signer("n1", [b"key"]), 100.0)
     neighbours.set_interfaces({2: ETH0._replace(addresses=addresses)}, 100.0)
-    neighbours.witnesses.set_gateways({2: Gateway(gateway)}, 100.0)
+    neighbours.link_probes.set_gateways({2: Gateway(gateway)}, 100.0)
     asked = [arp.parse(frame) for _, frame in neighbours.sender.frames]
     senders = [one.sender_ip for one in asked if isinstance(one, Said) and one.target_ip == gateway]
     assert senders == [addresses[1].packed]

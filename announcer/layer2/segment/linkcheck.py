@@ -16,9 +16,9 @@ Limits:
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
+from announcer.layer2.segment.linkprobes import LinkProbes
 from announcer.layer2.segment.membertable import SEVERAL, MemberTable
 from announcer.layer2.segment.selection import InterfaceSelection
-from announcer.layer2.segment.witnesses import Witnesses
 from announcer.layer2.wire.signed import NONCE_BYTES
 
 CHECK_S: Final = 1.0
@@ -56,19 +56,19 @@ class _Check:
         self.misses = 0
 
 
-class LinkProof:
+class LinkCheck:
     """Probes the neighbours in rotation on every watched interface. Times are monotonic seconds."""
 
     def __init__(
         self,
         selection: InterfaceSelection,
         members: MemberTable,
-        witnesses: Witnesses,
+        link_probes: LinkProbes,
         entropy: Callable[[int], bytes],
     ) -> None:
         self._selection = selection
         self._members = members
-        self._witnesses = witnesses
+        self._witnesses = link_probes
         self._entropy = entropy
         self._checks: dict[int, _Check] = {}
         self._gateways: set[int] = set()
@@ -119,7 +119,7 @@ class LinkProof:
             answers = self._witnesses.gateway_answers(index)
             (self._gateways.add if answers else self._gateways.discard)(index)
         known = self._members.members_on(index) + (index in self._gateways)
-        enough = known >= SEVERAL or self._witnesses.is_deaf(index)
+        enough = known >= SEVERAL or self._witnesses.never_received(index)
         if check.lost and (answered or not enough):
             check.lost = False
             self._changes.append(LinkChanged(index, proven=True))
@@ -129,7 +129,7 @@ class LinkProof:
         check.probed_at, check.enough = now, enough
         if check.lost or (enough and check.misses):
             check.due = now + AGAIN_S
-            self._witnesses.ask_witnesses(index, self._entropy(NONCE_BYTES), now)
+            self._witnesses.probe_neighbours(index, self._entropy(NONCE_BYTES), now)
         else:
             check.due = now + CHECK_S
-            self._witnesses.ask_one(index, self._entropy(NONCE_BYTES), now)
+            self._witnesses.probe_one(index, self._entropy(NONCE_BYTES), now)

@@ -37,18 +37,28 @@ _GATEWAY_CANDIDATES: Final = 4
 """The most MACs that get a unicast probe after they replied to one broadcast."""
 
 
-class AskedGateway:
+class GatewayProbes:
     """The probe state of one default gateway.
 
     `mac` is the MAC that last replied to a unicast probe, or empty before that. `hint` is the MAC in the
     kernel's neighbour table. `unanswered` counts the probes since the last reply, and `silent` is the time of
     the first of them.
 
-    `called` is the time of the last broadcast probe. An ARP cache or a proxy ARP host may reply to that, so
-    each sender gets a unicast probe. Only replies from those MACs, which `asked` lists, count.
+    `broadcast_at` is the time of the last broadcast probe. An ARP cache or a proxy ARP host may reply to that, so
+    each sender gets a unicast probe. Only replies from those MACs, which `probed` lists, count.
     """
 
-    __slots__ = ("address", "asked", "called", "calling", "hint", "mac", "silent", "sought", "unanswered")
+    __slots__ = (
+        "address",
+        "broadcast_at",
+        "broadcasting",
+        "hint",
+        "mac",
+        "probed",
+        "silent",
+        "sought",
+        "unanswered",
+    )
 
     def __init__(self, gateway: Gateway) -> None:
         self.address = gateway.address
@@ -57,11 +67,11 @@ class AskedGateway:
         self.unanswered = 0
         self.silent = 0.0
         self.sought = float("-inf")
-        self.called = float("-inf")
-        self.calling = False
-        self.asked: list[bytes] = []
+        self.broadcast_at = float("-inf")
+        self.broadcasting = False
+        self.probed: list[bytes] = []
 
-    def ask(self, now: float) -> bytes | None:
+    def next_target(self, now: float) -> bytes | None:
         """The MAC to probe now, or BROADCAST if the gateway may have any MAC.
 
         None while the last broadcast is unanswered and the former MAC was not probed again.
@@ -72,15 +82,15 @@ class AskedGateway:
         moved = self.unanswered >= misses and now - self.silent >= seconds
         if not moved and (expected := self.mac or self.hint):
             self.unanswered += 1
-            self.calling, self.asked = False, [expected]
+            self.broadcasting, self.probed = False, [expected]
             return expected
-        if now - self.called >= seconds:
+        if now - self.broadcast_at >= seconds:
             self.unanswered += 1
-            self.calling, self.called, self.asked = True, now, []
+            self.broadcasting, self.broadcast_at, self.probed = True, now, []
             return BROADCAST
-        return self.asked[0] if self.asked else None
+        return self.probed[0] if self.probed else None
 
-    def ask_again(self, now: float) -> bytes | None:
+    def extra_target(self, now: float) -> bytes | None:
         """The MAC for an extra probe outside the rotation.
 
         None unless a reply from that MAC is missing, and not for too long.
@@ -93,8 +103,8 @@ class AskedGateway:
             return None
         self.sought = now
         self.unanswered += 1
-        if self.mac not in self.asked:
-            self.asked.append(self.mac)
+        if self.mac not in self.probed:
+            self.probed.append(self.mac)
         return self.mac
 
     def is_silent(self, now: float) -> bool:
@@ -107,10 +117,10 @@ class AskedGateway:
 
     def answered(self, mac: bytes) -> bool:
         """Handle a reply for the gateway's address. True if this MAC was probed by unicast."""
-        if mac not in self.asked:
+        if mac not in self.probed:
             return False
         self.mac, self.unanswered = mac, 0
-        self.calling, self.asked = False, [mac]
+        self.broadcasting, self.probed = False, [mac]
         return True
 
     def answered_broadcast(self, mac: bytes) -> bool:
@@ -118,7 +128,7 @@ class AskedGateway:
 
         True if the sender should get a unicast probe, and it then counts as probed.
         """
-        if not self.calling or sum(one != self.mac for one in self.asked) >= _GATEWAY_CANDIDATES:
+        if not self.broadcasting or sum(one != self.mac for one in self.probed) >= _GATEWAY_CANDIDATES:
             return False
-        self.asked.append(mac)
+        self.probed.append(mac)
         return True

@@ -9,7 +9,7 @@ from collections.abc import Container, Mapping
 from itertools import cycle
 from typing import Final
 
-from announcer.layer2.segment.askedgateway import GATEWAY_MISSES, AskedGateway
+from announcer.layer2.segment.gatewayprobes import GATEWAY_MISSES, GatewayProbes
 from announcer.layer2.segment.gateways import Gateway
 from announcer.layer2.segment.membertable import SEVERAL, MemberTable, SegmentMember
 from announcer.layer2.segment.ringmembers import MANY, RingMembers
@@ -20,22 +20,22 @@ from announcer.layer2.wire.frame import (
     Said,
 )
 
-WITNESSES: Final = 2
+PROBED_MEMBERS: Final = 2
 """How many members are probed, beside each probe, to prove the link. The gateway is probed too.
 It replaces one of these members if it replied the last time."""
-ROUTINE_WITNESSES: Final = 4
+ROUTINE_TARGETS: Final = 4
 """On a large segment, the routine probes go to only this many members: those whose names follow this node's.
 Each probe leaves a neighbour entry in the member's kernel. After a miss, any member may be probed."""
-_WITNESS_GAP_S: Final = 0.02
+_ROUND_GAP_S: Final = 0.02
 """The minimum interval between rounds of witness probes on one interface.
 With a lower value, a takeover of many addresses sends more probes. With a higher one, claims wait longer for
 the proof of their link."""
-_RECENT_WITNESSES: Final = 64
+_RECENT_TARGETS: Final = 64
 """A reply proves the link if it comes from one of this many last probed members.
 That covers more than half a second."""
 
 
-class Witnesses:
+class LinkProbes:
     """The gateway of each interface, and the proof that its link works. Times are monotonic seconds."""
 
     def __init__(
@@ -45,7 +45,7 @@ class Witnesses:
         self._ring = ring
         self._members = members
         self._sender = sender
-        self._gateways: dict[int, AskedGateway] = {}
+        self._gateways: dict[int, GatewayProbes] = {}
         self._proved: dict[int, float] = {}
         self._answered: dict[int, float] = {}
         self._last_probed: dict[int, float] = {}
@@ -67,7 +67,7 @@ class Witnesses:
                 self._gateways[index] = known
                 known.hint = gateway.mac
             else:
-                self._gateways[index] = AskedGateway(gateway)
+                self._gateways[index] = GatewayProbes(gateway)
                 if index in self._selection.interfaces:
                     self.probe_gateway(index, now)
 
@@ -144,11 +144,11 @@ class Witnesses:
         """Whether a member or the gateway has replied to this node since `moment`, which proves both directions."""
         return self._answered.get(interface, float("-inf")) >= moment
 
-    def has_witness(self, interface: int) -> bool:
+    def expects_reply(self, interface: int) -> bool:
         """Whether a neighbour must reply if the link works: a member, or a gateway that has replied before."""
         return self._expects_gateway(interface) or self._members.expects_members(interface)
 
-    def is_deaf(self, interface: int) -> bool:
+    def never_received(self, interface: int) -> bool:
         """Whether the interface has never received a frame, although several neighbours may be there.
 
         Its link may have been dead from the start.
@@ -176,7 +176,7 @@ class Witnesses:
 
     # Probes
 
-    def ask_witnesses(
+    def probe_neighbours(
         self,
         interface: int,
         nonce: bytes,
@@ -192,12 +192,12 @@ class Witnesses:
         """
         if (
             self.proved_since(interface, since)
-            or now - self._last_probed.get(interface, float("-inf")) < _WITNESS_GAP_S
+            or now - self._last_probed.get(interface, float("-inf")) < _ROUND_GAP_S
         ):
             return
         self._last_probed[interface] = now
         gateway = self._gateways.get(interface)
-        count = WITNESSES - (gateway is not None and bool(gateway.mac) and not gateway.unanswered)
+        count = PROBED_MEMBERS - (gateway is not None and bool(gateway.mac) and not gateway.unanswered)
         self.probe_gateway(interface, now)
         members = self._members.on(interface)
         excluded = self._ring.ineligible_at(interface) | ({but} if but else set())
@@ -207,28 +207,28 @@ class Witnesses:
         groups = [names for names in (eligible, ineligible) if names]
         self._rotation[interface] += 1
         first = self._rotation[interface]
-        turns = zip(range(first, first + count), cycle(groups), strict=False)
-        for name in dict.fromkeys(group[turn % len(group)] for turn, group in turns):
+        positions = zip(range(first, first + count), cycle(groups), strict=False)
+        for name in dict.fromkeys(group[position % len(group)] for position, group in positions):
             self._probe_member(interface, members[name], nonce)
 
-    def ask_one(self, interface: int, nonce: bytes, now: float) -> None:
+    def probe_one(self, interface: int, nonce: bytes, now: float) -> None:
         """Probe one neighbour, rotating through the members and the gateway.
 
         A gateway that missed its last probe is probed too, so that its return is noticed.
 
         With many members, the gateway's turn comes rarely, so a short partition from it can go unnoticed.
         """
-        witnesses = self._members.index(interface).alive
+        names = self._members.index(interface).alive
         gateway = self._gateways.get(interface)
         self._rotation[interface] += 1
-        turn = self._rotation[interface] % (len(witnesses) + (gateway is not None) or 1)
-        if turn >= len(witnesses):
+        position = self._rotation[interface] % (len(names) + (gateway is not None) or 1)
+        if position >= len(names):
             self.probe_gateway(interface, now)
             return
-        if len(witnesses) >= MANY and (signer := self._sender.signer) is not None:
-            turn = (bisect_right(witnesses, signer.hash) + turn % ROUTINE_WITNESSES) % len(witnesses)
-        self._probe_member(interface, self._members.on(interface)[witnesses[turn]], nonce)
-        if gateway is not None and (to := gateway.ask_again(now)) is not None:
+        if len(names) >= MANY and (signer := self._sender.signer) is not None:
+            position = (bisect_right(names, signer.hash) + position % ROUTINE_TARGETS) % len(names)
+        self._probe_member(interface, self._members.on(interface)[names[position]], nonce)
+        if gateway is not None and (to := gateway.extra_target(now)) is not None:
             self._sender.probe_host(interface, gateway.address, to)
 
     def probe_gateway(self, interface: int, now: float) -> None:
@@ -239,12 +239,12 @@ class Witnesses:
         gateway = self._gateways.get(interface)
         if gateway is None:
             return
-        to = gateway.ask(now)
+        to = gateway.next_target(now)
         if to is not None:
             self._sender.probe_host(interface, gateway.address, to)
 
-    def _probe_member(self, interface: int, witness: SegmentMember, nonce: bytes) -> None:
+    def _probe_member(self, interface: int, member: SegmentMember, nonce: bytes) -> None:
         """Probe a member by unicast, so that no ARP cache replies. Its kernel may reply, which also proves the link."""
-        probed = self._probed.setdefault(interface, deque(maxlen=_RECENT_WITNESSES))
-        probed.append((witness.mac, witness.address))
-        self._sender.question(interface, witness.address, nonce, to=witness.mac)
+        probed = self._probed.setdefault(interface, deque(maxlen=_RECENT_TARGETS))
+        probed.append((member.mac, member.address))
+        self._sender.probe(interface, member.address, nonce, to=member.mac)

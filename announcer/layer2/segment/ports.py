@@ -1,4 +1,4 @@
-"""Which interfaces carry an address. The responders, the relay, eligibility and /status all ask `carriers`. Pure."""
+"""Which interfaces carry an address. The responders, the relay, eligibility and /status all ask `interface_roles`. Pure."""
 
 from collections.abc import Collection, Iterable
 from enum import Enum
@@ -29,7 +29,7 @@ class Port(NamedTuple):
     state: PortState = PortState.UP
 
 
-class Carriers(NamedTuple):
+class InterfaceRoles(NamedTuple):
     """What a node's interfaces mean for one address. The owner answers on all that are up and allowed."""
 
     home: list[str]
@@ -47,7 +47,7 @@ class Carriers(NamedTuple):
         return any(not self.home or port.state is PortState.LOST for port in self.blocked_by)
 
 
-def carriers(address: Address, ports: Iterable[Port], named: Collection[str] = ()) -> Carriers:
+def interface_roles(address: Address, ports: Iterable[Port], named: Collection[str] = ()) -> InterfaceRoles:
     """`named` are the `interfaces` of the address's L2Advertisements, and none means all."""
     allowed = [port for port in ports if not named or port.name in named]
     inside = [port for port in allowed if any(address in subnet for subnet in port.subnets)]
@@ -55,7 +55,7 @@ def carriers(address: Address, ports: Iterable[Port], named: Collection[str] = (
     expected = inside or (allowed if named else bare)
     # Interfaces in the address's subnet replace each other. Any other may be the only one with clients.
     lost = [] if inside else [port for port in expected if port.state is PortState.LOST]
-    return Carriers(
+    return InterfaceRoles(
         home=_up(inside or allowed),
         clients=_up(allowed if named else expected),
         spare=_up(bare) if inside and not named else [],
