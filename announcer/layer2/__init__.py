@@ -1,1 +1,1 @@
-"""Layer 2: answers ARP and NDP for the addresses that this node owns, and sees to it that no other node does."""
+"""Layer 2 mode: answers ARP and NDP for this node's addresses, and ensures that each has only one owner."""

@@ -142,7 +142,8 @@ class AddressTable:
                     if state is State.IDLE:
                         self._priorities.forget(address)
                     elif state is State.HANDING_OVER:
-                        # The successor may be the former owner, whose last frame crossed our first.
+                        # The successor's announcement must be reported, even if it is the former owner
+                        # and one of its frames arrived after this node took over.
                         self._sightings.forget(address)
                     if self._groups is not None:
                         (self._groups.leave if state is State.IDLE else self._groups.join)(address)

@@ -14,10 +14,10 @@ from announcer.layer2.wire.signed import FLAG_PERIODIC, Kind
 
 
 class Announcements:
-    """Gratuitous frames for addresses, and on which interface each has been announced. Times are monotonic seconds, addresses
-    packed, interfaces given by index.
+    """Schedules and encodes gratuitous frames, and tracks on which interfaces each address has been announced.
 
-    Whoever asked for an address is told by itself: `flush_requests` has `requesters` know of all requests until now.
+    Hosts that requested an address also get a unicast update. `flush_requests` is called first, to bring `requesters`
+    up to date. Times are monotonic seconds, addresses are packed, and interfaces are indexes.
     """
 
     def __init__(
@@ -40,8 +40,10 @@ class Announcements:
     def set_interfaces(
         self, interfaces: Mapping[int, InterfaceView], table: AbstractSet[bytes], now: float
     ) -> list[Announced]:
-        """Make the table known where an interface came up or changed its MAC. What was announced on one that was renamed is told
-        for its other name."""
+        """Announce all addresses of `table` on each interface that came up or changed its MAC.
+
+        For a renamed interface, return events that report its announced addresses under the new name.
+        """
         before, self._interfaces = self._interfaces, interfaces
         for index, view in before.items():
             if index not in interfaces or interfaces[index].mac != view.mac:
@@ -64,18 +66,18 @@ class Announcements:
         return told
 
     def add(self, address: bytes, now: float) -> None:
-        """Make an address known everywhere."""
+        """Start a burst of gratuitous frames for the address on every allowed interface."""
         for index in self._interfaces:
             self._unannounced.setdefault(index, set()).add(address)
             self._start_burst(address, index, now)
 
     def anew(self, address: bytes, now: float) -> None:
-        """An address has other interfaces now: stop what is under way, and make it known on those."""
+        """Cancel the address's bursts and start new ones, because its allowed interfaces have changed."""
         self.remove(address)
         self.add(address, now)
 
     def repeat(self, address: bytes, now: float) -> None:
-        """Say once more where an address is."""
+        """Announce the address again on every allowed interface."""
         for index in self._interfaces:
             if self._neighbours.selection.allows(index, address):
                 self._schedule.repeat(
@@ -83,37 +85,37 @@ class Announcements:
                 )
 
     def tell_members(self, address: bytes, now: float) -> None:
-        """Go on for a while with what was begun at `now`: a member may be there that hears nothing for a moment."""
+        """Add frames to the burst that began at `now`, to reach a member whose link is briefly down."""
         for index in self._neighbours.selection.home(address):
             self._schedule.tell_members(address, index, now=now)
 
     def answered(self, interface: int, heard: Said) -> None:
-        """A host answers a request: where that told it of an address of ours, it knows."""
+        """Handle a host's reply to a unicast update, so that the update is not repeated."""
         self._schedule.answered(heard.target_ip, interface, heard.sender_ip)
 
     def remove(self, address: bytes) -> None:
-        """Say nothing more of an address."""
+        """Cancel all scheduled announcements of the address."""
         self._schedule.stop_address(address)
         for unannounced in self._unannounced.values():
             unannounced.discard(address)
 
     def clear(self) -> None:
-        """Say nothing more."""
+        """Cancel all scheduled announcements."""
         self._schedule.clear()
         self._unannounced.clear()
 
     def resume(self, now: float) -> None:
-        """Begin again with every address that has not been announced yet: what had waited for the pace lost its turn in a stall."""
+        """Restart the burst of every address that is not announced yet, because a stall discards overdue frames."""
         for index, addresses in self._unannounced.items():
             for address in addresses:
                 self._start_burst(address, index, now)
 
     def take(self, now: float) -> list[tuple[Due, bytes]]:
-        """The frames to send now, as many as the pace allows."""
+        """Return the frames to send now, as many as the rate limit allows."""
         return self.encode(self._schedule.take(now))
 
     def encode(self, frames: Iterable[Due]) -> list[tuple[Due, bytes]]:
-        """The bytes of those frames whose interface still exists."""
+        """Encode the frames, except those whose interface no longer exists."""
         return [
             (due, frame)
             for due in frames
@@ -122,7 +124,7 @@ class Announcements:
         ]
 
     def sent(self, due: Due, now: float) -> Announced | None:
-        """A frame to everybody was sent; the first one makes the address announced on its interface."""
+        """Record that a broadcast was sent. Return an event if it was the first for its address and interface."""
         unannounced = self._unannounced.get(due.interface, set())
         if due.address not in unannounced:
             return None
@@ -132,7 +134,7 @@ class Announcements:
         return Announced(unpacked(due.address), self._interfaces[due.interface].name, now)
 
     def _start_burst(self, address: bytes, index: int, now: float) -> None:
-        """Tell everybody on the interface, and those one by one who are known to have use for it."""
+        """Schedule broadcasts of the address on the interface, and unicast updates for the hosts that use it."""
         if not self._neighbours.selection.allows(index, address):
             return
         at_home = index in self._neighbours.selection.home(address)
@@ -142,7 +144,7 @@ class Announcements:
         )
 
     def _unicast_targets(self, address: bytes, index: int, now: float) -> list[Requester]:
-        """Who has use for an address on an interface: none where it is not at home."""
+        """Return the gateway and the hosts that requested the address, if the interface is on its segment."""
         if index not in self._neighbours.selection.home(address):
             return []
         self._flush_requests(now)
@@ -153,7 +155,7 @@ class Announcements:
         return hosts
 
     def _frames(self, due: Due, view: InterfaceView) -> list[bytes]:
-        """The frame that is due, or one in each key that members need."""
+        """Encode a scheduled frame. A frame for the members gets one copy for each signing key that they use."""
         wire = self._neighbours.sender.wire
         if due.to is not None:
             host, address = due.to
@@ -169,5 +171,5 @@ class Announcements:
         if due.for_members:
             return signer.sign_for_all(frame, Kind.ANNOUNCEMENT, to=listeners)
         flags = FLAG_PERIODIC if due.periodic else 0
-        # Who holds one of two keys understands every second frame.
+        # The signing keys alternate, so a member with only one of two keys can verify every second frame.
         return [signer.sign_rotating(frame, Kind.ANNOUNCEMENT, due.step, to=listeners, flags=flags)]

@@ -15,7 +15,7 @@ _MAX_UNCOUNTED = 256
 
 
 class AnsweredRequests:
-    """Defers all work on a request but its reply. Times are monotonic seconds."""
+    """Queues answered requests, so that counting them does not delay a reply. Times are monotonic seconds."""
 
     def __init__(
         self,
@@ -64,7 +64,7 @@ class AnsweredRequests:
             heard = self._wire.parse(request)
             if not isinstance(heard, Said) or self._members.trailer(request) is not None:
                 continue
-            # Not `now`: this process may have stalled since.
+            # Use the oldest request's arrival time instead of `now`, because this process may have stalled since.
             self._neighbours.link_probes.notice(interface, heard, self._since)
             self._requesters.hear(interface, heard, now)
             self._unsigned.hear(interface, heard, now)

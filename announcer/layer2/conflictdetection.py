@@ -1,7 +1,7 @@
-"""Address conflict detection (RFC 5227): finds other machines that use our addresses, and defends those. Sans-IO.
+"""Address conflict detection (RFC 5227): finds foreign hosts that use our addresses, and defends those. Sans-IO.
 
-An owner asks the segment for its own addresses in turn. Whoever else answers is looked at for IDENTIFY_S first: a member may
-become known by its MAC meanwhile, and a host that answers for an address that nobody has answers for everything.
+An owner probes for its addresses in rotation. A host that replies is reported only after IDENTIFY_S. Meanwhile its MAC
+may turn out to be a member's, or its reply for an unused address may reveal proxy ARP.
 docs/decisions/023-other-machines.md gives the reasons.
 """
 
@@ -19,35 +19,37 @@ from announcer.layer2.wire.frame import REPLY, Said, unpacked
 from announcer.layer2.wire.signed import NONCE_BYTES
 
 PROBE_S: Final = 1.0
-"""Between two questions for own addresses at least."""
+"""The minimum interval between two conflict probes of this node."""
 RING_PROBES_PER_S: Final = 5
-"""Such questions of all members together in a second: each is a broadcast that every host has to read."""
+"""The most conflict probes per second of all members together. Each is a broadcast that every host must read."""
 ROUND_S: Final = 5.0
-"""Between two questions for the same address at least."""
+"""The minimum interval between two rounds of conflict probes through all announced addresses."""
 IDENTIFY_S: Final = 1.0
-"""How long whoever else answers is looked at before it is told of."""
+"""How long the report of a conflicting host is delayed, to identify it as a member or a proxy ARP host."""
 DEFEND_S: Final = 10.0
-"""Between two announcements of an address against another machine at least (DEFEND_INTERVAL, RFC 5227 section 1.1)."""
+"""The minimum interval between announcements that defend an address (DEFEND_INTERVAL, RFC 5227 section 1.1)."""
 DEFENCES: Final = 6
-"""Announcements against it: what goes on after that is no mistake that it would correct."""
+"""How often an address is defended by an announcement. A host that still uses it then will not give it up."""
 OVER_S: Final = 30.0
 OVER_PROBES: Final = 3
-"""How long nobody else was heard with an address, and how many questions for it only we have answered, before that counts as over."""
+"""A conflict has ended once the foreign host was not heard for OVER_S, and has not answered this many probes."""
 ALARM_S: Final = 60.0
-"""Seconds between two ForeignAnswer events for the same address and MAC at least."""
+"""The minimum interval between two ForeignAnswer events for the same address and MAC."""
 MAX_ALARMED: Final = 1_000
-"""Pairs of address and MAC told of within ALARM_S, and as many looked at, at most: anybody on the segment can make up more."""
+"""The most pairs of address and MAC that are reported within ALARM_S, and the most that await identification.
+The limit is needed because any host on the segment can forge more.
+"""
 MAX_CONTESTS: Final = 4_096
 MAX_PROXIES: Final = 64
 PROXY_S: Final = 600.0
-"""Hosts remembered for answering for everything, and for how long."""
+"""How long a MAC is remembered as that of a proxy ARP host."""
 TEST_S: Final = 0.5
-"""Between two questions for an address that nobody has."""
+"""The minimum interval between probes for an unused address, which detect proxy ARP hosts."""
 _CONTESTS: Final = (Who.HOST, Who.OTHER_RING, Who.EVERYTHING)
 
 
 class _Contest:
-    """An address that another machine uses as well. `unanswered`: our questions since it was `heard`."""
+    """The state of one address conflict. `unanswered` counts the probes since the foreign host was last `heard`."""
 
     __slots__ = ("defended", "heard", "mac", "times", "unanswered")
 
@@ -60,9 +62,10 @@ class _Contest:
 
 
 class ConflictDetector:
-    """Who else says that it has addresses of ours. Times are monotonic seconds, addresses packed.
+    """Detects and classifies other hosts that use this node's addresses.
 
-    `take_events` has what to tell, `take_defended` the addresses to announce once more.
+    The caller reports `take_events`, and announces the addresses of `take_defended` again. Times are monotonic
+    seconds, and addresses are packed.
     """
 
     def __init__(
@@ -72,17 +75,19 @@ class ConflictDetector:
         self._places = places
         self._entropy = entropy
         self._pending: OrderedDict[tuple[bytes, bytes], tuple[float, Alarm, bytes | None]] = OrderedDict()
-        """Until when, by address and MAC, and which plain member it was at first."""
+        """The alarms that await classification, by address and MAC.
+        Each has its deadline, and the non-vipring member that had the MAC when the alarm was raised.
+        """
         self._limiter: RateLimiter[tuple[bytes, bytes, Contest]] = RateLimiter(
             again_s=ALARM_S, most=MAX_ALARMED
         )
         self._contests: dict[bytes, _Contest] = {}
         self._proxies: OrderedDict[bytes, float] = OrderedDict()
         self._test = b""
-        """The address that nobody has."""
+        """The unused address of the last test for proxy ARP."""
         self._tested = float("-inf")
         self._last_probe = (b"", b"")
-        """The address asked for last, and the nonce."""
+        """The address and the nonce of the last conflict probe."""
         self._probe_at = now + ROUND_S
         self._round: list[bytes] = []
         self._round_at = now + ROUND_S
@@ -90,10 +95,10 @@ class ConflictDetector:
         self._events: list[ForeignAnswer] = []
         self._defended: list[bytes] = []
 
-    # What is heard
+    # Received frames
 
     def alarm(self, alarm: Alarm, now: float) -> None:
-        """Somebody says to have an address of ours."""
+        """Record that another host uses a claimed address, and begin to identify that host."""
         key = alarm.address, alarm.mac
         if key in self._pending or len(self._pending) >= MAX_ALARMED:
             return
@@ -102,7 +107,7 @@ class ConflictDetector:
             self._test_for_proxy(alarm.address, now)
 
     def tested(self, frame: Said, now: float) -> bool:
-        """Whether a frame answers for the address that nobody has."""
+        """Return whether the frame replies for the unused test address. If so, record its sender as a proxy ARP host."""
         if frame.operation != REPLY or not self._test or frame.sender_ip != self._test:
             return False
         self._proxies[frame.sender_mac] = now
@@ -112,25 +117,25 @@ class ConflictDetector:
         return True
 
     def nonce(self, address: bytes) -> bytes:
-        """The nonce of our last question for an own address, empty where it was for another one."""
+        """The nonce of the last conflict probe if that probe was for this address, or else empty."""
         asked, nonce = self._last_probe
         return nonce if asked == address else b""
 
     def forget(self, address: bytes) -> None:
-        """The address is announced here no more, or nobody else uses it: whoever does again is told of at once."""
+        """Forget the address's conflict and its rate limit, so that a new conflict is reported at once."""
         contest = self._contests.pop(address, None)
         if contest is not None:
             for response in Contest:
                 self._limiter.forget((address, contest.mac, response))
 
-    # Time
+    # Timers
 
     def next_deadline(self) -> float | None:
-        """When `handle_timer` has something to do. Questions wait for the next look at the links (`ask`)."""
+        """When `handle_timer` has something to do. Probes need no deadline, because `ask` is called periodically."""
         return next(iter(self._pending.values()))[0] if self._pending else None
 
     def handle_timer(self, announced: Collection[bytes], now: float) -> None:
-        """Judge those that were looked at for long enough."""
+        """Classify and report the conflicting hosts whose IDENTIFY_S has passed."""
         while self._pending:
             due, alarm, plain = next(iter(self._pending.values()))
             if now < due:
@@ -139,10 +144,10 @@ class ConflictDetector:
             self._classify(alarm, announced, now, plain=plain)
 
     def ask(self, announced: Collection[bytes], now: float) -> None:
-        """Ask for the next own address, if it is time; to be called every PROBE_S."""
+        """Send a conflict probe for the next announced address, if one is due. Call it every PROBE_S."""
         if now < self._probe_at or not announced:
             return
-        # All members together ask no more often than few do.
+        # The interval grows with the ring, so that the total rate of all members' probes stays bounded.
         self._probe_at = now + max(0.0, (self._neighbours.ring.living + 1) / RING_PROBES_PER_S - PROBE_S / 2)
         address = self._next(announced, now)
         if address is None:
@@ -152,19 +157,19 @@ class ConflictDetector:
             self._neighbours.sender.probe(index, address, self._last_probe[1], anonymous=True)
 
     def take_events(self) -> list[ForeignAnswer]:
-        """Return what to tell since the last call."""
+        """Return the conflict events since the last call."""
         events, self._events = self._events, []
         return events
 
     def take_defended(self) -> list[bytes]:
-        """Return the addresses to announce once more."""
+        """Return the addresses that must be announced again to defend them against a foreign host."""
         defended, self._defended = self._defended, []
         return defended
 
-    # Inside
+    # Probing and classification
 
     def _next(self, announced: Collection[bytes], now: float) -> bytes | None:
-        """Whose turn it is: every other question is for an address that another machine uses, if there is one."""
+        """Choose the next address to probe for. While there are conflicts, every second probe is for one of them."""
         self._contested_next = not self._contested_next
         if self._contests and self._contested_next:
             address = next(iter(self._contests))
@@ -183,8 +188,11 @@ class ConflictDetector:
         return None
 
     def _test_for_proxy(self, address: bytes, now: float) -> None:
-        """Ask for an address that nobody has: a link-local one, since whoever has one asked for it before (RFC 3927, section 2.1), or by
-        NDP one of 2^64 beside the address."""
+        """Probe for a random unused address, for which only a proxy ARP or NDP host replies.
+
+        For IPv4 the address is link-local, where such probes are normal (RFC 3927, section 2.1). For IPv6 it is in the
+        /64 of `address`.
+        """
         if now - self._tested < TEST_S:
             return
         self._tested = now
@@ -201,7 +209,7 @@ class ConflictDetector:
     ) -> None:
         who, member = self._who(alarm, now, plain)
         if member and who is Who.MEMBER and not self._neighbours.members.find_signing(member):
-            # It answered as a responder that nobody knew yet.
+            # No conflict: the reply came from a member whose signatures are stripped, before its MAC was known.
             return
         contest = Contest.NONE
         if alarm.address in announced and who in _CONTESTS:
@@ -210,7 +218,10 @@ class ConflictDetector:
             self._events.append(ForeignAnswer(unpacked(alarm.address), alarm.mac, member, who, contest))
 
     def _who(self, alarm: Alarm, now: float, plain: bytes | None) -> tuple[Who, bytes]:
-        """Who it is, and which member; `plain`: which plain member it was at first, who may have left since."""
+        """Return the kind of host that caused the alarm, and its hashed name if it is a member.
+
+        `plain` is the non-vipring member that had the MAC when the alarm was raised. It may have left since.
+        """
         if alarm.marked:
             return Who.OTHER_RING, b""
         member = self._neighbours.members.member_with(alarm.mac, now)
@@ -227,7 +238,7 @@ class ConflictDetector:
         return now - self._proxies.get(mac, float("-inf")) < PROXY_S
 
     def _contend(self, alarm: Alarm, who: Who, now: float) -> Contest:
-        """Another machine uses an address that is announced here: what to do against it."""
+        """Record a conflict for an announced address, defend the address if that is due, and return the response."""
         contest = self._contests.get(alarm.address)
         if contest is None:
             if len(self._contests) >= MAX_CONTESTS:

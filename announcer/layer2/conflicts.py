@@ -4,28 +4,28 @@ from enum import IntEnum
 
 
 class Who(IntEnum):
-    """Who says so. The values are part of the wire form of events."""
+    """The kind of host that uses one of this node's addresses. The values are part of the encoding of events."""
 
     HOST = 0
-    """Another machine."""
+    """A foreign host, which is not a member of the ring."""
     MEMBER = 1
-    """It has a member's MAC: a kernel that has the address, a proxy, or a switch that answers from its cache."""
+    """The reply has a member's MAC. It comes from a kernel with the address, a proxy, or a switch's ARP cache."""
     OTHER_RING = 2
-    """A speaker of ours with another ring secret."""
+    """A vipring speaker with another ring secret."""
     EVERYTHING = 3
-    """A host that answers for addresses that nobody has (proxy ARP)."""
+    """A host that answers even for unused addresses (proxy ARP)."""
     PLAIN = 4
-    """A speaker that signs nothing (MetalLB), or perhaps one: such a member is in the ring, and its MAC is not known."""
+    """A speaker that does not sign its frames (MetalLB). While such a member's MAC is unknown, any host may be it."""
 
 
 class Contest(IntEnum):
-    """What follows where the address is announced here. The values are part of the wire form of events."""
+    """The owner's response to an address conflict. The values are part of the encoding of events."""
 
     NONE = 0
-    """Nothing."""
+    """The address is not defended."""
     DEFENDED = 1
-    """It is announced once more (RFC 5227, section 2.4)."""
+    """The address is defended by another announcement (RFC 5227, section 2.4)."""
     GIVEN_UP = 2
-    """It was announced again and again in vain: from here on it is only answered for."""
+    """Repeated announcements did not end the conflict. The owner stops defending, but still answers requests."""
     OVER = 3
-    """Nobody else says so any more."""
+    """The conflict has ended: the foreign host no longer answers for the address."""

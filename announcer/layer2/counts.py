@@ -1,4 +1,4 @@
-"""What is counted of frames, by address and by reason, and when it is to be told. Sans-IO."""
+"""Counts frames by address and by drop reason, and decides when to report the counts to the speaker. Sans-IO."""
 
 from collections.abc import Mapping
 from itertools import islice
@@ -11,15 +11,17 @@ REPORT_S: Final = 1.0
 """The minimum interval between Counters events, unless the counts do not fit into one.
 A lower value wakes the speaker more often. A higher one makes the metrics lag."""
 DROPS_S: Final = 15.0
-"""The same if only drops were counted. Most segments have some every second, so a lower value wakes an idle
-speaker."""
+"""The minimum interval between Counters events if only the counts of dropped frames have changed.
+Most segments cause drops every second, so a lower value wakes an idle speaker.
+"""
 MAX_REPORTED: Final = 100
-"""Addresses of one Counters event. A bound on the time that it keeps requests waiting, and on the memory that it takes for a
-moment, which a process does not give back."""
+"""The most addresses in one Counters event.
+It bounds how long requests wait, and the peak memory, which the process never returns to the system.
+"""
 PART_S: Final = 0.1
-"""Until the next event where there are more of them."""
+"""The interval between Counters events while more addresses have changed than one event holds."""
 MAX_COUNTED: Final = 65_536
-"""Addresses whose counters are kept; beyond, those of addresses no longer announced are forgotten."""
+"""The most addresses whose counters are kept. At the limit, those of addresses no longer announced are deleted."""
 
 
 class Tally:
@@ -34,25 +36,25 @@ class Tally:
 
 
 class Counts:
-    """Counters since the start. Times are monotonic seconds, addresses packed."""
+    """The frame counters since the responder started. Times are monotonic seconds, and addresses are packed."""
 
     def __init__(self, now: float) -> None:
         self.report_at: float | None = None
-        """When `take_report` has something to tell, None for never."""
+        """When `take_report` should be called, or None if no counter has changed."""
         self._reported = now - REPORT_S
         self._tallies: dict[bytes, Tally] = {}
         self._drops = dict.fromkeys(DropReason, 0)
         self._moved: dict[bytes, None] = {}
-        """Addresses whose counters changed, in the order in which it is their turn to be told."""
+        """The addresses whose counters have changed, in the order in which they will be reported."""
 
     def tally(self, address: bytes, announced: Mapping[bytes, Tally]) -> Tally:
-        """The counters of an address, from which it goes on counting where it was `announced` before."""
+        """Return the address's counters, creating them if needed. At MAX_COUNTED, only those in `announced` are kept."""
         if address not in self._tallies and len(self._tallies) >= MAX_COUNTED:
             self._tallies = dict(announced)
         return self._tallies.setdefault(address, Tally())
 
     def of(self, address: bytes) -> Tally | None:
-        """The counters of an address that is announced or was, as far as they are kept."""
+        """The counters of a currently or formerly announced address, or None if there are none."""
         return self._tallies.get(address)
 
     def forget(self, address: bytes) -> None:
@@ -61,24 +63,24 @@ class Counts:
         self._moved.pop(address, None)
 
     def moved(self, address: bytes, now: float) -> None:
-        """The counters of an address changed."""
+        """Mark the address's counters as changed, and schedule a report."""
         if not self._moved:
             self._plan(now, REPORT_S)
         self._moved[address] = None
 
     def drop(self, reason: DropReason, now: float) -> None:
-        """A frame was dropped."""
+        """Count a dropped frame, and schedule a report."""
         self._drops[reason] += 1
         if self.report_at is None:
             self._plan(now, DROPS_S)
 
     def take_report(self, now: float) -> Counters:
-        """What there is to tell; what is too much for one event comes in the next."""
+        """Return an event with the changed counters. Addresses beyond MAX_REPORTED are left for the next event."""
         self.report_at = None
         self._reported = now
         batch = list(islice(self._moved, MAX_REPORTED))
         if len(batch) == len(self._moved):
-            # Rather than emptied, which would keep the memory of the fullest one.
+            # Use a new dict, because one whose entries are deleted keeps its peak memory.
             self._moved = {}
         else:
             for address in batch:

@@ -14,30 +14,35 @@ from announcer.layer2.segment.requesters import Requester
 from announcer.layer2.wire.frame import REPLY, REQUEST
 
 FRAMES_PER_S: Final = 10_000
-"""Gratuitous frames a second at most: about 5 Mbit/s, and half of one core."""
+"""The default limit of gratuitous frames per second. It takes about 5 Mbit/s, and half of one core."""
 FRAMES_PER_S_ALLOWED: Final = 1, 50_000
 _AT_ONCE_S: Final = 0.01
-"""What the pace allows in this time may leave at once."""
+"""The frames that the rate limit allows within this time may be sent back to back."""
 FRAMES_S: Final[tuple[float, ...]] = (0.0, 0.1, 0.3, 1.1, 2.2, 3.3, 4.4)
-"""Seconds after the start of a burst: MetalLB's rounds every 1.1 s while under 5 s, and two early ones for frames lost
-while a switch still learns."""
+"""When the frames of a burst are sent, in seconds after its start.
+MetalLB sends every 1.1 s for 5 s. The two early repeats replace frames that are lost while a switch still learns.
+"""
 MEMBERS_S: Final[tuple[float, ...]] = (0.0, 0.1, 0.3, 0.6, 0.9, 1.2, 1.5, 1.8, 2.1, 2.4, 3.3, 4.4)
-"""The same where members are to hear of it for a while: an owner or successor may have been there unheard. They ask nobody: a
-switch that suppresses broadcasts would answer from its cache. A node whose link stays dead finds out within 2.8 s
-(announcer/layer2/segment/linkcheck.py), and nobody follows it within the first half second; where it cannot find out, the wire
-tells when it is back (announcer/layer2/claims/healprobes.py)."""
+"""A denser schedule than FRAMES_S, to reach a previous owner or a successor whose link was briefly down.
+Announcements are used instead of probes, which a switch with ARP suppression would answer from its cache. A node
+detects a dead link within 2.8 s (announcer/layer2/segment/linkcheck.py), and no takeover happens in the first half
+second. If the node cannot detect it, announcer/layer2/claims/healprobes.py notices when the link is back.
+"""
 MEMBERS_FOR_S: Final = 2.4
 MEMBERS_AT_ONCE: Final = 16
-"""How long that takes, and of how many addresses members are told so at a time."""
+"""The most addresses that use the denser schedule MEMBERS_S at a time. Each counts for MEMBERS_FOR_S."""
 DIRECTED_S: Final = (0.0, 1.0)
-"""Seconds after the start of a burst at which single hosts are told; the second time only those that did not answer."""
+"""When unicast updates are sent, in seconds after a burst's start. Only hosts that did not reply get the second."""
 _DIRECTED_STEP: Final = 1
-"""After the first frame of every address that is due, beside the second."""
+"""The queue position of unicast updates: after every address's first broadcast, together with the second ones."""
 
 
 class Due(NamedTuple):
-    """A frame to send now: to everybody, the `step`-th that its burst has for all, or a request to one host. `for_members`: each of
-    them is to understand it. `periodic`: it belongs to no burst (announcer/layer2/periodic.py)."""
+    """A gratuitous frame to send now: a burst's broadcast number `step`, or a unicast update for the host `to`.
+
+    `for_members`: every member must be able to verify the frame. `periodic`: it belongs to no burst
+    (announcer/layer2/periodic.py).
+    """
 
     address: bytes
     interface: int
@@ -49,8 +54,11 @@ class Due(NamedTuple):
 
 
 class _Burst:
-    """The frames of one address on one interface; a heap entry of a replaced burst is told by identity. `waits`: its first frame
-    has not had its turn yet; `answered`: the single hosts that need not be told again."""
+    """The series of gratuitous frames for one address on one interface.
+
+    `waits`: the first frame is still queued. `answered`: the hosts that replied to their unicast update. Heap entries
+    of a replaced burst are recognised by object identity.
+    """
 
     __slots__ = ("answered", "priority", "started", "times", "waits")
 
@@ -62,13 +70,16 @@ class _Burst:
         self.answered: tuple[bytes, ...] = ()
 
     def next_at(self, now: float) -> float | None:
-        """When the first frame is due whose time has not come yet, None after the last one."""
+        """The time of the burst's next frame after `now`, or None after the last one."""
         return next((self.started + offset for offset in self.times if self.started + offset > now), None)
 
 
 class _Entry(NamedTuple):
-    """The next frame of a burst; the fields are in the order that decides whose turn it is. `step` counts the frames to all that
-    went before it. `placeholder`: it is no frame, and only keeps the burst until single hosts have had their turn."""
+    """A queued frame of a burst. The order of the fields is the sort order of the queue.
+
+    `step` counts the burst's earlier broadcasts. A `placeholder` sends nothing, and only keeps the burst alive until
+    its first unicast updates are sent.
+    """
 
     step: int
     priority: int
@@ -82,12 +93,15 @@ class _Entry(NamedTuple):
 
 
 class GratuitousSchedule:
-    """Bursts under way. Each begins with a frame of each of the `forms`, since some hosts learn from one alone; those that follow
-    are for hosts that missed these, and the forms take turns. A burst may tell single hosts as well.
+    """A rate-limited queue for all bursts of gratuitous frames.
 
-    At most `frames_per_s` frames a second leave, `burst` of them at once, fewer at a slow pace. The first frame of every
-    address goes before the second of any, of the first ones that of a lower turn (announcer/layer2/priority.py), and so with
-    the second ones. The first one is sent however late it is; any other that comes too late for its time is left out.
+    A burst begins with one frame of each of the `forms` (request, reply), because some hosts learn from only one.
+    Later frames cover packet loss, in alternating forms. A burst may include unicast updates for single hosts.
+
+    At most `frames_per_s` frames are sent per second, and at most `burst` at once, or fewer at a low rate. Every
+    address's first frame precedes all second frames. Within each step, priority decides
+    (announcer/layer2/priority.py). A first frame is sent however late it is, but any other is skipped if it is too
+    late.
     """
 
     def __init__(
@@ -101,21 +115,21 @@ class GratuitousSchedule:
         self._waiting: list[tuple[float, _Entry]] = []
         self._ready: list[_Entry] = []
         self._for_members: dict[bytes, float] = {}
-        """Addresses of which members are told, and until when."""
+        """The addresses that use the denser schedule MEMBERS_S, and until when."""
         self._serial = 0
 
     def set_rate(self, frames_per_s: float) -> None:
-        """Let so many frames a second leave from now on."""
+        """Set the rate limit for gratuitous frames."""
         self._interval = 1.0 / frames_per_s
         self._saved = (max(1, min(self._burst, int(frames_per_s * _AT_ONCE_S))) - 1) * self._interval
 
     @property
     def allowed_at(self) -> float:
-        """When the pace allows the next frame. After `take(now)`, that is later than `now` if a burst still waits."""
+        """When the rate limit allows the next frame. After `take(now)`, it is later than `now` if a frame still waits."""
         return self._allowed_at
 
     def count_frame(self) -> None:
-        """Count one frame against the pace."""
+        """Count one frame against the rate limit."""
         self._allowed_at += self._interval
 
     def start(
@@ -127,30 +141,32 @@ class GratuitousSchedule:
         priority: int = LAST_TURN,
         directed: Iterable[Requester] = (),
     ) -> None:
-        """Begin a burst at `now`; one that is under way for the same address and interface begins again.
+        """Begin a burst at `now`, replacing any running burst for the same address and interface.
 
-        The hosts in `directed` are each sent a request of their own DIRECTED_S after its start.
+        Each host in `directed` also gets unicast updates, at the times in DIRECTED_S.
         """
         self._begin(address, interface, _Burst(now, priority), now, directed)
 
     def repeat(
         self, address: bytes, interface: int, *, now: float, directed: Iterable[Requester] = ()
     ) -> None:
-        """Send one frame of each form now, and one to each host in `directed`.
+        """Announce an address again: broadcast one frame of each form now, and update each host in `directed`.
 
-        A burst that is under way starts again. An address without a burst gets the last turn, so that frequent repeats cannot
-        delay other addresses. One that still waits for its first frame keeps its place."""
+        A running burst starts again. An address without a burst gets the lowest priority, so that frequent repeats
+        cannot delay other addresses. An address that still waits for its first frame keeps its queue position.
+        """
         before = self._bursts.get(interface, {}).get(address)
         if before is not None and before.waits:
             return
         priority = before.priority if before is not None else LAST_TURN
-        # One that only waits for the pace, and has no frame to come, is no burst under way: a repeat on its heels would begin one.
+        # A burst whose last frame only waits for the rate limit counts as finished.
+        # Otherwise two repeats in quick succession would start a whole burst.
         begins_again = before is not None and before.next_at(now) is not None
         burst = _Burst(now if begins_again else now - FRAMES_S[-1], priority)
         self._begin(address, interface, burst, now, directed)
 
     def tell_members(self, address: bytes, interface: int, *, now: float) -> None:
-        """Have the burst that has just begun go on for members, unless that is so for many addresses already."""
+        """Switch a new burst to the denser schedule MEMBERS_S, unless MEMBERS_AT_ONCE addresses already use it."""
         burst = self._bursts.get(interface, {}).get(address)
         self._for_members = {one: until for one, until in self._for_members.items() if until > now}
         full = len(self._for_members) >= MEMBERS_AT_ONCE and address not in self._for_members
@@ -159,7 +175,7 @@ class GratuitousSchedule:
             burst.started, burst.times = now, MEMBERS_S
 
     def answered(self, address: bytes, interface: int, host: bytes) -> None:
-        """A single host that was told of the address has answered, and so has learnt of it."""
+        """Record that a host has replied to its unicast update, so that it gets no second one."""
         burst = self._bursts.get(interface, {}).get(address)
         if burst is not None and host not in burst.answered:
             burst.answered += (host,)
@@ -184,14 +200,14 @@ class GratuitousSchedule:
         self._bursts.pop(interface, None)
 
     def clear(self) -> None:
-        """Send nothing more."""
+        """Cancel all bursts."""
         self._bursts.clear()
         self._waiting.clear()
         self._ready.clear()
         self._for_members.clear()
 
     def skip_overdue(self, now: float) -> None:
-        """Leave out every frame that was due before `now`: after a stall it would tell what was true long ago."""
+        """Skip every frame that was due before `now`. After a stall, its address may have another owner."""
         entries = [*self._ready, *(entry for _, entry in self._waiting)]
         self._ready.clear()
         self._waiting.clear()
@@ -205,16 +221,16 @@ class GratuitousSchedule:
                 heapq.heappush(self._waiting, (entry.due, entry))
 
     def next_deadline(self) -> float | None:
-        """Return when `take` has something to give at the earliest (monotonic seconds), None for never."""
+        """Return the earliest time at which `take` may return a frame (monotonic seconds), or None for never."""
         if self._ready:
             return self._allowed_at
         return self._waiting[0][0] if self._waiting else None
 
     def take(self, now: float) -> list[Due]:
-        """Return the frames to send now, as many as the pace allows."""
+        """Return the frames to send now, as many as the rate limit allows."""
         while self._waiting and self._waiting[0][0] <= now:
             heapq.heappush(self._ready, heapq.heappop(self._waiting)[1])
-        # The pace as a time from which the next frame may go; idle time counts for a burst at most.
+        # A token bucket, stored as the earliest time of the next frame. Idle time earns at most `_saved` of credit.
         self._allowed_at = max(self._allowed_at, now - self._saved)
         frames: list[Due] = []
         while self._ready and self._allowed_at <= now:
@@ -225,7 +241,7 @@ class GratuitousSchedule:
         return frames
 
     def _next(self, entry: _Entry, now: float) -> Due | None:
-        """The frame of an entry whose turn has come, None where it comes too late, or nobody needs it any more."""
+        """Advance the entry's burst and return its frame, or None if the frame is too late or no longer needed."""
         address, interface, burst, step = entry.address, entry.interface, entry.burst, entry.step
         late = bool(step) and now >= entry.due + FRAMES_S[-1]
         if entry.to is not None:
@@ -248,7 +264,7 @@ class GratuitousSchedule:
         return self._bursts.get(entry.interface, {}).get(entry.address) is entry.burst
 
     def _schedule_next(self, entry: _Entry, step: int, now: float) -> None:
-        """Have the burst go on at its next time, or end."""
+        """Queue the burst's next frame, or delete the burst if it has no more."""
         due = entry.burst.next_at(now)
         if due is not None:
             self._enqueue(step, due, entry.address, entry.interface, entry.burst)

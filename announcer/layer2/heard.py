@@ -14,14 +14,17 @@ from announcer.layer2.segment.sender import Sender
 from announcer.layer2.wire.frame import Address, unpacked
 
 SAMPLE: Final = 3
-"""Addresses for each interface. With several, two nodes' samples overlap although one of them has missed a member."""
+"""How many members' addresses are reported for each interface.
+With several, two nodes' samples overlap even if one node has missed a member.
+"""
 EVERY_S: Final = 1.0
-"""The minimum interval between two looks.
-A lower value costs CPU time. A higher one leaves /status outdated for longer."""
+"""The minimum interval between two computations of the samples.
+A lower value costs CPU time. A higher one leaves /status outdated for longer.
+"""
 
 
 class HeardMembers:
-    """Times are monotonic seconds."""
+    """Samples the lowest addresses of the live members on each interface. Times are monotonic seconds."""
 
     def __init__(self, selection: InterfaceSelection, members: MemberTable, sender: Sender) -> None:
         self._selection = selection
@@ -31,7 +34,7 @@ class HeardMembers:
         self._due = float("-inf")
 
     def news(self, now: float) -> list[MembersHeard]:
-        """A report, if a look is due and the samples have changed."""
+        """Return an event if the samples have changed. They are compared at most once in EVERY_S."""
         if now < self._due:
             return []
         self._due = now + EVERY_S

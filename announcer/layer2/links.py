@@ -84,7 +84,7 @@ class Links:
         if any(self._neighbours.members.members_on(index) for index in before.keys() - wanted.keys()):
             # Clients may have learnt the MAC of the interface that is gone, and another may be on their segment.
             self._claims.repeat(self._table, now)
-        # This comes first, because it selects the interfaces for each address.
+        # `_neighbours` is updated before the other parts, because it selects the interfaces for each address.
         self._neighbours.set_interfaces(wanted, now)
         self._lost.refresh()
         if self._groups is not None:
@@ -136,8 +136,5 @@ class Links:
             self._outputs += self._lost.report_ports(self._link_check.is_lost)
 
     def _report_vanished_links(self) -> None:
-        """Report a vanished interface as lost if members were heard on it.
-
-        They can announce its segment's addresses.
-        """
+        """Report a vanished interface as lost if members were heard on it, so that they take over its addresses."""
         self._outputs += self._lost.report(*sorted(self._lost.left), proven=False)

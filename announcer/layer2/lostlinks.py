@@ -1,4 +1,4 @@
-"""Which links the speaker is told are lost: those that carry nothing, and those without which an address has no home. Sans-IO.
+"""Reports lost links to the speaker: those that fail their link check, and those that have vanished. Sans-IO.
 
 `LinkProven` covers the addresses in a link's prefixes. For all others, the speaker decides by `PortsChanged`.
 """
@@ -13,28 +13,32 @@ from announcer.layer2.wire.frame import Network
 
 
 class LostLinks:
-    """Tells each link once, by name: methods return what is to be said."""
+    """Remembers which links were reported as lost, so that its methods return events only for changes."""
 
     def __init__(self, selection: InterfaceSelection, members: MemberTable) -> None:
         self._selection = selection
         self._members = members
         self._used: frozenset[str] = frozenset()
         self._reported: dict[str, tuple[Network, ...]] = {}
-        """Those told as lost, with the prefixes that are missed with them."""
+        """The names of the links that were reported as lost, each with the prefixes that this node cannot serve."""
         self.left: frozenset[str] = frozenset()
-        """Interfaces that are gone, and on which members were heard that have lived since."""
+        """The vanished interfaces on which a member was heard that has been alive at some time since they vanished."""
         self.unusable: Mapping[str, PortState] = {}
         """The kernel's links that cannot be used."""
         self._ports: tuple[Port, ...] = ()
 
     def refresh(self) -> None:
-        """Other interfaces are in use, or members are back, as `neighbours` knows by now."""
+        """Recompute the used and the vanished interfaces, after interfaces have changed or members have joined."""
         self._used = frozenset(view.name for view in self._selection.interfaces.values())
         left = self._members.left_behind
         self.left = (self.left & left(living=False) | left(living=True)) - self._used
 
     def report(self, *names: str, proven: bool) -> list[LinkProven]:
-        """These links are lost, or back. If it is the only one in use, all addresses miss it; else those in its prefixes that no other has."""
+        """Return the events that report these links as working (`proven`) or lost, unless already reported.
+
+        The loss of the only link in use affects all addresses. Any other loss affects the prefixes that no other link
+        covers.
+        """
         events = []
         for name in names:
             alone = self._used == {name}
@@ -48,15 +52,15 @@ class LostLinks:
         return events
 
     def report_down(self) -> list[LinkProven]:
-        """Links told as lost that are in use no more: what is missed with them may be another by now."""
+        """Report again the lost links that are no longer in use, if the prefixes that they affect have changed."""
         return self.report(*sorted(self._reported.keys() - self._used), proven=False)
 
     def forget(self, *, but: Collection[str]) -> list[LinkProven]:
-        """Links that nothing waits for are lost no more."""
+        """Return the events that clear the lost state of all links except those in `but`."""
         return self.report(*sorted(self._reported.keys() - but), proven=True)
 
     def report_ports(self, is_silent: Callable[[int], bool]) -> list[PortsChanged]:
-        """The states of the interfaces, if they have changed. `is_silent` takes the index of one in use."""
+        """Return an event if any interface's state has changed. `is_silent(index)` is true after a failed link check."""
         silent = [view.name for index, view in self._selection.interfaces.items() if is_silent(index)]
         states = dict(self.unusable)
         for name in sorted(self.left.union(silent)):

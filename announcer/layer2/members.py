@@ -63,7 +63,7 @@ class MemberFrames:
         own addresses tests whether the member is alive, so it is answered only if `speaker_alive` is true.
         """
         target = self._neighbours.sender.wire.target_ip(frame)
-        # Most probes are for other members' addresses, whose interfaces are not cached.
+        # Test the claim first: most probes are for other members' addresses, for which `is_home` has no cache.
         claimed_here = target in self._claims and self._neighbours.selection.is_home(view.index, target)
         if isinstance(reply, bytes):
             go = claimed_here and self._claims.asked(target, trailer, now)
@@ -90,7 +90,7 @@ class MemberFrames:
         return signer.sign(answer, Kind.ANSWER, to=probe.name, flags=flags, nonce=probe.proof)
 
     def receive(self, interface: int, frame: bytes, heard: Said, trailer: Trailer, now: float) -> bool:
-        """Handle a frame that has a trailer and is not a probe. False if it has left nothing to send or to schedule."""
+        """Handle a frame that has a signature trailer and is not a probe. Return whether timers or frames may be due."""
         signer = self._neighbours.sender.signer
         assert signer is not None
         if trailer.kind is Kind.ANSWER:
@@ -103,21 +103,26 @@ class MemberFrames:
                 self._neighbours.repeated.remember(interface, trailer.name, frame)
             return busy
         else:
-            # The frame may have changed the key that this node uses for the member. Only a verified hello corrects that.
+            # Verifying this frame may have changed which key this node uses for the member.
+            # So the member's next hello must be verified too, which restores its preferred key.
             self._neighbours.repeated.forget(trailer.name)
             self._receive_news(interface, heard, trailer, now)
         return True
 
     def _receive_hello(self, interface: int, heard: Said, trailer: Trailer, now: float) -> bool:
-        """Handle a verified hello. False for a routine one on a large segment, where dozens arrive each second."""
+        """Handle a verified hello, and return whether timers or frames may be due.
+
+        The result is False only for a routine hello on a large segment, where dozens arrive each second.
+        """
         hellos, name = self._neighbours.hellos, trailer.name
-        # If two speakers that start together both relied on the flag, neither would re-announce after a partition.
+        # A starting speaker ignores FLAG_STARTING. Otherwise neither of two speakers that start together would
+        # re-announce after a partition.
         starting = trailer.flags & FLAG_STARTING and not hellos.is_starting(now)
         if starting:
             self._heal_probes.started(name, now)
         silent = self._heal_probes.greeted(name, now)
         missed = hellos.receive(interface, name, heard, welcome=bool(trailer.flags & FLAG_GO), now=now)
-        # A large ring leaves the decision on an unheard member to its hello, which the join may have overtaken.
+        # A new member's join may arrive before its hello. In a large ring, that order is no sign of a partition.
         new = starting and self._neighbours.ring.living > MANY
         if silent or (missed and not new):
             self._claims.partition_healed(now)
@@ -125,9 +130,7 @@ class MemberFrames:
         return hellos.greetings_wait or self._neighbours.members.members_on(interface) < MANY
 
     def _receive_answer(self, interface: int, heard: Said, trailer: Trailer, now: float) -> None:
-        """Handle a reply with a trailer. It counts as a member's answer only if it signs an outstanding probe's
-        nonce.
-        """
+        """Handle a reply with a signature trailer. It counts only if it signs the nonce of an outstanding probe."""
         signer = self._neighbours.sender.signer
         assert signer is not None
         address, name = heard.sender_ip, trailer.name

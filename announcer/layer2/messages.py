@@ -17,7 +17,7 @@ from announcer.layer2.segment.interfaces import InterfaceView
 from announcer.layer2.segment.ports import Port
 from announcer.layer2.wire.frame import Address, DropReason, Network
 
-# The codec refuses other lengths and values than these.
+# Each annotation lists the lengths or values that the codec accepts.
 Packed: TypeAlias = Annotated[bytes, (4, 16)]
 NameHash: TypeAlias = Annotated[bytes, (4,)]
 OptionalNameHash: TypeAlias = Annotated[bytes, (0, 4)]
@@ -28,15 +28,18 @@ Count: TypeAlias = Annotated[int, range(2**63)]
 
 
 class Renew(NamedTuple):
-    """The decision loop lives: the lease runs from `at`."""
+    """Renew the responder's lease from the time `at`. It shows that the speaker's decision loop still runs."""
 
     epoch: int
     at: float
 
 
 class Add(NamedTuple):
-    """Announce these addresses as well; also arms or renews the lease. `known`: members announced them before; `turn`: lower
-    ones go first where many have to wait, and to tell another one for what is announced changes nothing else."""
+    """Claim and announce these addresses too, and start or renew the lease.
+
+    `known`: a member announced them before. `turn` is their priority in rate-limited queues, lowest first. A new
+    priority for an announced address causes no new announcement.
+    """
 
     epoch: int
     at: float
@@ -46,7 +49,7 @@ class Add(NamedTuple):
 
 
 class Remove(NamedTuple):
-    """Announce these addresses no longer; also renews the lease."""
+    """Stop announcing these addresses, and renew the lease."""
 
     epoch: int
     at: float
@@ -54,7 +57,7 @@ class Remove(NamedTuple):
 
 
 class HandOver(NamedTuple):
-    """The member `to` (hashed name), or whoever asks, is to have these addresses; also renews the lease."""
+    """Hand these addresses over to the member `to` (a hashed name, or ANYONE), and renew the lease."""
 
     epoch: int
     at: float
@@ -65,7 +68,7 @@ class HandOver(NamedTuple):
 
 
 class Introduce(NamedTuple):
-    """Be this member, with these keys of the ring: from here on the wire is asked before an address is announced."""
+    """Set this node's member name and signing keys. From then on, the responder probes before it announces."""
 
     epoch: int
     at: float
@@ -74,7 +77,7 @@ class Introduce(NamedTuple):
 
 
 class Members(NamedTuple):
-    """The ring holds these members (hashed names) alive, or no longer; `left`: since they said goodbye."""
+    """Mark these members (hashed names) as alive or gone in the ring. `left`: they left gracefully."""
 
     epoch: int
     at: float
@@ -84,7 +87,10 @@ class Members(NamedTuple):
 
 
 class Able(NamedTuple):
-    """These members (hashed names) say in the ring that they may own addresses, or that they may not: those in `prefixes`, () for all."""
+    """Mark these members (hashed names) as eligible to own addresses, or as ineligible.
+
+    Ineligibility applies to the addresses in `prefixes`, or to all if that is empty.
+    """
 
     epoch: int
     at: float
@@ -94,7 +100,7 @@ class Able(NamedTuple):
 
 
 class Locate(NamedTuple):
-    """The addresses that members (by name) have in the ring, packed; `plain`: their speakers are not ours, and sign nothing."""
+    """Set the members' packed ring addresses, by name. `plain`: they are not vipring speakers, and sign nothing."""
 
     epoch: int
     at: float
@@ -103,7 +109,7 @@ class Locate(NamedTuple):
 
 
 class Lose(NamedTuple):
-    """These members (hashed names) are in the ring no more: their addresses may be anybody's."""
+    """Forget the ring addresses of these departed members (hashed names), because other hosts may reuse them."""
 
     epoch: int
     at: float
@@ -111,7 +117,7 @@ class Lose(NamedTuple):
 
 
 class Repeat(NamedTuple):
-    """Say once more where these addresses are, as far as they are answered for here. The rate is limited."""
+    """Announce these addresses again, if this node owns them. The rate is limited."""
 
     epoch: int
     at: float
@@ -119,7 +125,7 @@ class Repeat(NamedTuple):
 
 
 class Ask(NamedTuple):
-    """Ask a member (hashed name) on the wire whether it lives, where it has this address if it has it anywhere."""
+    """Probe a member (hashed name) by ARP or NDP for liveness, preferably on the interface where it has `address`."""
 
     epoch: int
     at: float
@@ -128,7 +134,7 @@ class Ask(NamedTuple):
 
 
 class Pace(NamedTuple):
-    """Send this many gratuitous frames a second at most."""
+    """Set the rate limit for gratuitous frames."""
 
     epoch: int
     at: float
@@ -144,7 +150,7 @@ class RepeatEvery(NamedTuple):
 
 
 class Ping(NamedTuple):
-    """Answer echo requests to the addresses of these networks that are announced; `more`: also to those of the networks before."""
+    """Answer ICMP echo requests to announced addresses in these networks. `more`: keep the earlier networks too."""
 
     epoch: int
     at: float
@@ -153,7 +159,7 @@ class Ping(NamedTuple):
 
 
 class Confine(NamedTuple):
-    """Speak for these addresses on the interfaces of these names alone; without a name, on all again."""
+    """Restrict these addresses to the named interfaces. An empty set removes the restriction."""
 
     epoch: int
     at: float
@@ -207,13 +213,16 @@ class Announced(NamedTuple):
 
 
 class Withdrawn(NamedTuple):
-    """The address is no longer answered for: the speaker took it out of the table."""
+    """The responder has stopped answering for the address."""
 
     address: Address
 
 
 class LeaseExpired(NamedTuple):
-    """No renewal came in time: every address was withdrawn at `at`; only what is wanted anew fills the table of `epoch`."""
+    """The speaker did not renew the lease in time, so the responder withdrew every address at `at`.
+
+    The speaker must add the addresses again, with the new `epoch`.
+    """
 
     at: float
     epoch: int
@@ -227,13 +236,13 @@ class Stalled(NamedTuple):
 
 
 class InterfacesChanged(NamedTuple):
-    """All interfaces that addresses are announced on from now on."""
+    """The interfaces on which addresses are announced have changed. The event lists all of them."""
 
     interfaces: tuple[InterfaceView, ...]
 
 
 class PortsChanged(NamedTuple):
-    """All interfaces with their states, or none while all are up."""
+    """The state of an interface has changed. The event lists all interfaces, or is empty if all are up."""
 
     ports: tuple[Port, ...]
 
@@ -254,15 +263,18 @@ class AddressCounters(NamedTuple):
 
 
 class Counters(NamedTuple):
-    """Totals since the start: every drop reason, and the addresses whose counters moved since the last such event."""
+    """Frame totals since the start, for every drop reason and for the addresses that changed since the last event."""
 
     addresses: Mapping[Address, AddressCounters]
     drops: Mapping[DropReason, Count]
 
 
 class ClaimChanged(NamedTuple):
-    """The claim for an address is in another state. `holder` is a hashed name, empty where no member holds it. With
-    TOLD_TO it is the member that let go. `mac` is that of the stranger that answered, where the state is CONFLICTED."""
+    """The claim for an address has changed its state.
+
+    `holder` is the hashed name of the current owner, or empty. With the reason TOLD_TO it is the previous owner, and
+    in state HANDING_OVER the successor. In state CONFLICTED, `mac` is that of the foreign host.
+    """
 
     address: Address
     state: State
@@ -272,8 +284,11 @@ class ClaimChanged(NamedTuple):
 
 
 class ForeignAnswer(NamedTuple):
-    """Something that is no responder of our ring answers for an address of ours or announces it; `who`, as far as it can be told.
-    `member` (hashed name) is set where the MAC is, or was, a member's. `contest`: what follows for an address that is announced."""
+    """An address conflict: a host other than this ring's responders answers for a claimed address, or announces it.
+
+    `who` is the probable kind of host. `member` (hashed name) is set if the MAC is or was a member's. `contest` is
+    this node's response, if it announces the address.
+    """
 
     address: Address
     mac: Mac
@@ -283,8 +298,10 @@ class ForeignAnswer(NamedTuple):
 
 
 class LinkProven(NamedTuple):
-    """Nobody is heard on the interface any more although several must be there, or it is down (`proven` False), or somebody
-    is again. `prefixes`: only addresses in these miss it; () for all."""
+    """An interface's link works again (`proven`), or is lost: it is down, or its expected neighbours do not reply.
+
+    A loss affects the addresses in `prefixes`, or all if that is empty.
+    """
 
     interface: InterfaceName
     proven: bool
@@ -292,7 +309,7 @@ class LinkProven(NamedTuple):
 
 
 class MemberEvidence(NamedTuple):
-    """What the wire said of a member (hashed name); `proven`: somebody else was heard meanwhile."""
+    """The result of probing a member (hashed name) by ARP or NDP. `proven`: a neighbour was heard, so the link works."""
 
     name: NameHash
     answer: Answer

@@ -6,7 +6,7 @@ from typing import Final
 from announcer.layer2.gratuitous import Due, GratuitousSchedule
 
 INTERVAL_S_ALLOWED: Final = 0, 2**31 - 1
-"""MetalLB's bounds. 0 turns the repeats off."""
+"""The lowest and highest --gratuitous-arp-interval, as in MetalLB. 0 turns the repeats off."""
 
 
 class PeriodicAnnouncements:

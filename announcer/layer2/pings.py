@@ -1,8 +1,8 @@
-"""Which echo requests are answered: those to addresses of chosen networks, while they are announced here. Sans-IO.
+"""Answers ICMP echo requests to the announced addresses in configured networks. Sans-IO.
 
-The address is on no interface of this node, so the kernel forwards the request as well. Where a router sends it back, it comes here once
-more for every two routers that it may pass: it is answered once. Where the kernel has the address itself, as with IPVS, the answer is the
-kernel's.
+The address is on no interface of this node, so the kernel also forwards the request. A router may send it back again
+and again until its TTL expires, but it is answered only once. If the kernel has the address itself, as with IPVS, the
+reply is left to the kernel.
 """
 
 from collections.abc import Callable, Iterable
@@ -12,7 +12,7 @@ from announcer.layer2.wire import icmp
 from announcer.layer2.wire.frame import Network
 
 PINGS_PER_S: Final = 1_000
-"""Requests looked at in a second, so that a flood of them leaves time for everything else."""
+"""The most echo requests that are read per second, so that a flood leaves time for ARP and NDP."""
 PINGS_AT_ONCE: Final = 50
 _PAUSE_S: Final = 0.02
 _REMEMBERED: Final = 1_000
@@ -23,9 +23,9 @@ class Pings:
 
     def __init__(self, *, now: float) -> None:
         self.networks: tuple[Network, ...] = ()
-        """The networks whose addresses answer."""
+        """The networks whose addresses answer pings."""
         self._by_length: dict[tuple[int, int], set[int]] = {}
-        """The networks by their bits: those of an address, and those of them that the network leaves free."""
+        """An index of `networks`: (address bits, host bits) -> the network addresses without their host bits."""
         self._answering: set[bytes] = set()
         self._seen: dict[bytes, int] = {}
         self._left = float(PINGS_AT_ONCE)
@@ -33,12 +33,14 @@ class Pings:
 
     @property
     def wanted(self) -> bool:
-        """Whether there is an address here that answers."""
+        """Whether any announced address answers pings, so that the ping sockets are needed."""
         return bool(self._answering)
 
     def choose(self, networks: Iterable[Network], announced: Iterable[bytes], *, more: bool = False) -> None:
-        """Answer for the addresses of these networks from now on; `announced` are all that are announced here. `more`: for those of
-        the former networks as well."""
+        """Set the networks whose addresses answer pings. With `more`, add them to the earlier ones.
+
+        `announced` lists all addresses that this node announces.
+        """
         self.networks = (*self.networks, *networks) if more else tuple(networks)
         self._by_length = {}
         for network in self.networks:
@@ -48,24 +50,24 @@ class Pings:
         self._answering = set(filter(self._chosen, announced))
 
     def announced(self, address: bytes) -> None:
-        """An address is announced here."""
+        """Start answering pings to a newly announced address, if it is in one of the networks."""
         if self._chosen(address):
             self._answering.add(address)
 
     def silenced(self, *addresses: bytes) -> None:
-        """Addresses are announced here no more."""
+        """Stop answering pings to addresses that are no longer announced."""
         self._answering.difference_update(addresses)
 
     def paused_until(self, now: float) -> float | None:
-        """When the next request may be read, None for at once. Those that come before may get lost."""
+        """When the rate limit allows reading the next request, or None for now. Until then, requests may be lost."""
         self._left = min(PINGS_AT_ONCE, self._left + (now - self._counted) * PINGS_PER_S)
         self._counted = now
         return None if self._left >= 1 else now + _PAUSE_S
 
     def answer(self, frame: bytes, mac: bytes, kernel_has: Callable[[bytes], bool]) -> bytes | None:
-        """The reply to a frame that came to the interface with this MAC, to send there; None for no reply.
+        """Return the echo reply to a frame received on the interface with this MAC, or None to send nothing.
 
-        `kernel_has` tells whether the kernel takes an address for its own.
+        `kernel_has` returns whether an address is local to the kernel, which then replies itself.
         """
         self._left -= 1
         echo = icmp.read(frame, mac)
@@ -74,7 +76,7 @@ class Pings:
         return None if kernel_has(echo.asked) else echo.reply
 
     def _came_back(self, echo: icmp.Echo) -> bool:
-        """Whether the request was here before, and has passed routers since."""
+        """Record the request, and return whether it is a looped copy: one that was seen before with a higher TTL."""
         hops = self._seen.pop(echo.origin, 0)
         self._seen[echo.origin] = max(hops, echo.hops)
         if len(self._seen) > _REMEMBERED:

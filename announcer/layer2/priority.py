@@ -4,20 +4,22 @@ from collections.abc import Iterable
 from typing import Final
 
 LAST_TURN: Final = 2**31 - 1
-"""The turn of an address that goes before no other."""
+"""The lowest priority of an address, and the default. Lower numbers go first."""
 ELSEWHERE: Final = LAST_TURN + 1
-"""What is announced on an interface where no host is expected to ask goes after all that has a turn."""
+"""The priority of announcements on interfaces outside the address's segment. They go after all others."""
 
 
 class Priorities:
-    """The turn of each address: a number, lower goes first. Whoever waits at a pace looks it up when the waiting begins, so
-    another turn by itself has nothing done, or done again."""
+    """The priority of each address: a number, of which the lowest goes first.
+
+    A queue reads the priority when the address enters it, so a change neither reorders nor repeats anything.
+    """
 
     def __init__(self) -> None:
         self._priorities: dict[bytes, int] = {}
 
     def give(self, addresses: Iterable[bytes], priority: int) -> None:
-        """These addresses have this turn from now on."""
+        """Set the priority of these addresses."""
         for address in addresses:
             if priority == LAST_TURN:
                 self._priorities.pop(address, None)
@@ -25,11 +27,11 @@ class Priorities:
                 self._priorities[address] = priority
 
     def of(self, address: bytes) -> int:
-        """The turn of an address; LAST_TURN where none was given."""
+        """The address's priority, or the lowest one (LAST_TURN) if none was set."""
         return self._priorities.get(address, LAST_TURN)
 
     def forget(self, address: bytes) -> None:
-        """Nobody here has to do with the address any more."""
+        """Delete the priority of an address that this node no longer claims."""
         self._priorities.pop(address, None)
 
     def clear(self) -> None:

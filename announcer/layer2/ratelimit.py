@@ -8,7 +8,7 @@ K = TypeVar("K", bound=Hashable)
 
 
 class _Last:
-    """When it was told last, and how often it was left out since."""
+    """When a key was last reported, and how many occurrences were suppressed since."""
 
     __slots__ = ("at", "left_out")
 
@@ -18,8 +18,10 @@ class _Last:
 
 
 class RateLimiter(Generic[K]):
-    """Remembers what was told of within the last `again_s` seconds, and at most so many of it: where anybody can make up more,
-    further ones are not told of. Times are monotonic seconds."""
+    """Allows one report per key within `again_s` seconds. Times are monotonic seconds.
+
+    At most `most` keys are tracked. Further keys are suppressed, because other hosts may be able to forge any number.
+    """
 
     def __init__(self, *, again_s: float, most: int) -> None:
         self._again_s = again_s
@@ -27,9 +29,9 @@ class RateLimiter(Generic[K]):
         self._reported: OrderedDict[K, _Last] = OrderedDict()
 
     def tell(self, what: K, now: float, *, times: int = 1) -> int | None:
-        """How often it was left out since it was told last, if it is to be told now, and then counts as told; else None.
+        """Record `times` occurrences of the key `what`, and return None if they must not be reported now.
 
-        `times`: how often it happened.
+        Otherwise return how many were suppressed since the last report. The key then counts as reported.
         """
         last = self._reported.get(what)
         if last is not None and now - last.at < self._again_s:
@@ -42,11 +44,11 @@ class RateLimiter(Generic[K]):
         return last.left_out if last is not None else 0
 
     def forget(self, what: K) -> None:
-        """It was not told after all."""
+        """Forget the key, so that its next occurrence is reported at once."""
         self._reported.pop(what, None)
 
     def _has_room(self, now: float) -> bool:
-        """Whether another is remembered. The order is that of time: what was told first is forgotten first."""
+        """Whether another key can be tracked. A full table first evicts its oldest key, if that has expired."""
         if (
             len(self._reported) >= self._most
             and now - next(iter(self._reported.values())).at >= self._again_s

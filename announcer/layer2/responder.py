@@ -1,6 +1,6 @@
 """The core of the responder process: which requests it answers, and when it must be silent. Sans-IO.
 
-Three fences keep it from answering for an address that another node may own by now:
+Three safeguards keep it from answering for an address that another node may own by now:
 
 * The lease. The speaker renews it. After LEASE_S without a renewal, judged by when the renewals were sent, the
   table is emptied. An expired lease is never renewed, and later commands for that table are ignored. Only a
@@ -83,11 +83,14 @@ GAP_S = 0.25
 With a lower value, ordinary scheduling delays interrupt the answers. With a higher one, the responder may
 answer for an address that another node has taken over meanwhile."""
 FRAMES_AT_ONCE = 64
-"""Gratuitous frames that are sent before pending requests are read again.
-With a higher value, requests wait longer during a takeover."""
+"""The most gratuitous frames that are sent before pending requests are read again.
+With a higher value, requests wait longer during a takeover.
+"""
 QUIET_S = 1.1
-"""For this long after `handle_timer`, a renewal needs no further call of it. It is just over the interval of an owner's timers.
-A lower value costs CPU time at rest. A higher one makes the counters of dropped frames lag."""
+"""For this long after `handle_timer`, a lease renewal alone does not make the loop call `handle_timer` again.
+The value is just over the interval of an owner's timers. A lower one costs CPU time when idle. A higher one makes the
+counters of dropped frames lag.
+"""
 _SENDER_IP = 28
 """The offset of the sender's address in an ARP request."""
 
@@ -113,16 +116,17 @@ class ResponderCore:
         self.stalled = False
         """Received frames are dropped until `resume`, because they queued up while this process did not run."""
         self.busy = False
-        """`handle_timer` and the calls after it must run before the deadline.
-        A frame needed more than a reply, or many requests wait to be counted."""
+        """Whether the caller must run `handle_timer` and collect frames and events now, before the next deadline.
+        It is set when a frame needed more than a reply, or when many requests wait to be counted.
+        """
         self._wire = wire
         self._entropy = entropy
         self._mark, self._marked = wire.mark, wire.marked
         self._has_echoes = wire.version == 4
         self.pings = Pings(now=now)
-        """Which echo requests are answered."""
+        """Decides which ICMP echo requests are answered."""
         self._link_probe = b""
-        """A member's latest probe for this node's own address, which has no counter."""
+        """The latest probe that a member sent for this node's own address. The reply to it is not counted."""
         self._quiet_until = -inf
         self._lease = Lease(lease_s)
         self._gap_s = gap_s
@@ -275,9 +279,9 @@ class ResponderCore:
         self._drain_outputs(now)
 
     def renew_quietly(self, command: Command, now: float) -> bool:
-        """The short way for a command that only renews the lease (decision 095).
+        """Handle a command that only renews the lease, as a fast path (decision 095).
 
-        True if nothing is left to do, and the last deadline still holds. Otherwise pass the command to
+        Return True if nothing is left to do, and the last deadline still holds. Otherwise pass the command to
         `receive_command`: applying a renewal twice does no harm.
         """
         if type(command) is not Renew or command.epoch != self._lease.epoch or now >= self._quiet_until:
@@ -396,9 +400,9 @@ class ResponderCore:
         return None
 
     def _hear_query(self, interface: int, frame: bytes, now: float) -> bool:
-        """Handle the frame if it is an MLD query.
+        """Handle the frame and return True if it is an MLD query.
 
-        That includes one from a stall, because the switch still waits for the reply.
+        A query that queued up during a stall is handled too, because the switch still waits for the reply.
         """
         if self._groups is None or (query := self._parse_query(frame)) is None:
             return False
@@ -502,7 +506,7 @@ class ResponderCore:
         self._expire_if_due(now)
         self._answered.count(now)
         if not self.stalled:
-            # Silence during a stall is no evidence, even if the stall was only just detected.
+            # Probes must not time out during a stall, because their replies may be waiting unread.
             self._claims.handle_timer(now)
             self._member_probes.handle_timer(now)
             self._conflicts.handle_timer(self._table, now)
@@ -554,7 +558,7 @@ class ResponderCore:
         trailer = self._members.trailer(frame)
         if trailer is not None:
             if trailer.kind is Kind.QUESTION:
-                # Members probe for their own addresses all the time, and that changes nothing here.
+                # Members constantly probe for the addresses that they own. That needs work only if this node claims one too.
                 self.busy |= heard.target_ip in self._claims
                 if self._counts.of(heard.target_ip) is None:
                     self._link_probe = frame

@@ -1,8 +1,9 @@
-"""What frames say that no key of ours covers: other hosts, speakers of another kind, members whose signatures get lost. Sans-IO.
+"""Handles frames without a valid signature: from hosts, other speakers, or members on some networks. Sans-IO.
 
-Where a network strips or clears the padding of ARP frames a member is recognised by its MAC: the ring knows its address, and
-its requests (hellos are some) where that is. What it asks and announces counts as if it were signed. An answer counts where it
-repeats the nonce of a question that only a responder answers (announcer/layer2/wire/echo.py).
+If a network strips or clears the padding of ARP frames, a member is recognised by its MAC. The ring supplies its
+address, and its requests, including hellos, show the MAC for that address. Its probes and announcements then count as
+signed. Its reply counts if it echoes the nonce of a probe that only a responder answers
+(announcer/layer2/wire/echo.py).
 """
 
 from announcer.layer2.claims.book import ClaimBook
@@ -17,7 +18,7 @@ from announcer.layer2.wire.signed import Kind
 
 
 class UnsignedFrames:
-    """Finds out who speaks, and passes on what that means. Times are monotonic seconds."""
+    """Identifies the senders of unsigned frames, and passes the frames to the claims. Times are monotonic seconds."""
 
     def __init__(
         self, *, neighbours: Neighbours, places: Places, claims: ClaimBook, conflicts: ConflictDetector
@@ -29,7 +30,10 @@ class UnsignedFrames:
         self._hellos = StrippedHellos()
 
     def hear(self, interface: int, heard: Said, now: float, *, marked: bool = False) -> bool:
-        """Take in what a frame says of its sender; `marked`: it is signed with none of our keys. Tells whether it was of interest."""
+        """Handle an unsigned frame, and return whether it may have changed a claim or a timer.
+
+        `marked`: the frame has a signature, but none of this ring's keys verifies it.
+        """
         if not marked:
             member = self._places.hear(heard)
             if member is not None and not self._neighbours.selection.is_mine(heard.sender_mac):
@@ -59,7 +63,7 @@ class UnsignedFrames:
         return True
 
     def answer(self, interface: int, probe: Said, reply: bytes, now: float) -> bytes:
-        """The answer to a question that only responders answer: whether the asker may have the address."""
+        """Return the reply to a member's unsigned unicast probe, with the release bit set if the member may take over."""
         if probe.destination == BROADCAST or not self._neighbours.selection.is_home(
             interface, probe.target_ip
         ):
@@ -83,7 +87,7 @@ class UnsignedFrames:
         )
 
     def _hear_probe(self, interface: int, heard: Said, now: float) -> bool:
-        """A member asks for an address that this node asks for as well, perhaps."""
+        """Handle a member's unsigned probe for an address that this node claims. Return False for any other frame."""
         if heard.target_ip not in self._claims or heard.operation != REQUEST:
             return False
         member = self._neighbours.members.unsigned_at(interface, heard.sender_mac)
@@ -93,7 +97,10 @@ class UnsignedFrames:
         return trailer is not None
 
     def _hear_member(self, member: bytes, heard: Said, now: float) -> None:
-        """A member says that it has an address: by an announcement, an answer that covers a question, or any other one."""
+        """Handle a member's unsigned announcement or reply for an address that this node claims.
+
+        A reply without a nonce may come from an ARP cache, so it is checked by a unicast probe.
+        """
         address, audit = heard.sender_ip, self._conflicts.nonce(heard.sender_ip)
         echoes = heard.operation == REPLY and echo.is_echo(heard.target_ip)
         if echoes and any(echo.covers(heard, nonce) for nonce in self._claims.nonces(address, member)):
@@ -108,8 +115,11 @@ class UnsignedFrames:
             self._claims.probe_at(address, heard.sender_mac, audit)
 
     def _is_kernel(self, heard: Said, now: float) -> bool:
-        """Whether it is only the kernel of a member's node that has the address on `lo`: it answers an owner's question, or asks for
-        something else from there. There may be as many as nodes, and each would be told of again and again."""
+        """Whether the frame comes from the kernel of a member's node that has the address on `lo`.
+
+        Such a kernel answers the owner's probes, and uses the address as the sender of its own requests. Every node
+        may do that, so reporting these frames as conflicts would never end.
+        """
         address = heard.sender_ip
         if heard.operation == REPLY:
             passing = heard.destination != BROADCAST and self._claims.announces(address)

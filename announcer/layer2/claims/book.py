@@ -48,8 +48,10 @@ MARKED_BACK_OFF_S: Final = 2.0
 """The longest back-off if the conflicting host is a speaker with another secret, or may be an unknown member.
 A higher value leaves the address unanswered for longer once that speaker is gone. A lower one costs broadcasts."""
 EXCHANGED_S: Final = 3_600.0
-"""How long MARKED_BACK_OFF_S applies. Later, the speaker may belong to another cluster.
-With a lower value, a slow rotation of the secret ends in back-offs of up to a minute."""
+"""For how long after the start of a conflict the back-off is capped at MARKED_BACK_OFF_S.
+A speaker that still has another secret by then may belong to another cluster. With a lower value, a slow rotation of
+the secret ends in back-offs of up to a minute.
+"""
 UNKNOWN_S: Final = 1.0
 """How long to keep probing while an unsigned reply may come from a member that was not heard yet.
 A lower value takes such a member for a conflicting host. A higher one reports a real conflict later."""
@@ -75,12 +77,12 @@ class ClaimBook:
     # Commands
 
     def want(self, address: bytes, now: float, *, known: bool) -> None:
-        """This node should own the address.
+        """Start claiming an address for which this node was elected, or cancel its handover.
 
         `known`: another member owned it before, so a conflicting host's reply does not block the claim.
 
-        Only a speaker that was already running knows of an earlier owner, and only while a Service uses the
-        address. So a conflict blocks a speaker that has just started, but not the next one if that node dies.
+        Only a speaker that was already running knows of an earlier owner, and only while a Service uses the address.
+        So a conflict blocks a speaker that has just started, but not the next one if that node dies.
         """
         claim = self._claims.get(address)
         if claim is None:
@@ -94,10 +96,10 @@ class ClaimBook:
             self._machine.outputs.append(TellMembers(address))
 
     def hand_over(self, address: bytes, to: bytes, now: float, *, waited_s: float = 0.0) -> None:
-        """Another member, or ANYONE, should own the address. This node answers until that member takes over.
+        """Start handing the address over to the member `to`, or to ANYONE. This node answers until the takeover.
 
-        It stops sooner if that member is not heard on the address's segment. That includes a member whose link is
-        dead, and which cannot detect that. `waited_s` have passed already, if an expired lease interrupted the handover.
+        The handover ends sooner if the successor is not heard on the address's segment, for example because its link
+        has failed unnoticed. `waited_s` is the time already spent, if an expired lease interrupted the handover.
         """
         claim = self._claims.get(address)
         if claim is None:
@@ -118,11 +120,11 @@ class ClaimBook:
             self._machine.end(address, claim, Reason.NOT_OURS)
 
     def repeat(self, addresses: Iterable[bytes], now: float) -> None:
-        """Re-announce those of the addresses that this node owns, REANNOUNCE_S after the last time at the earliest."""
+        """Re-announce the given addresses that this node owns, at most once in REANNOUNCE_S."""
         self._reannouncements.repeat(filter(self.announces, addresses), now)
 
     def fence(self, now: float) -> None:
-        """The claims may be outdated. Probe for every address before answering for it again."""
+        """Stop answering and probe for every address again, because the claims may be outdated after a stall."""
         for address, claim in list(self._claims.items()):
             self._machine.start_fresh(address, claim, now, Reason.FENCED)
 
@@ -156,8 +158,8 @@ class ClaimBook:
                 self._machine.start_fresh(address, claim, now, Reason.LINK_NOT_PROVEN)
 
     def sole_homes(self) -> set[int]:
-        """The interfaces that are the only interface of some address."""
-        # The responder asks every second, so an idle one must not look at every address.
+        """Return each interface on which some claimed address depends, because it has no other on its segment."""
+        # This is called every second, so the result is cached to keep an idle responder from scanning all addresses.
         if self._sole_homes_of != self._revisions():
             self._sole_homes_of = self._revisions()
             homes = {self._neighbours.selection.home(address) for address in self._claims}
@@ -175,7 +177,7 @@ class ClaimBook:
     # Received frames
 
     def asked(self, address: bytes, trailer: Trailer, now: float) -> bool:
-        """Handle a member's probe. True if the member may take the address over, which the reply must then say."""
+        """Handle a member's probe. Return True if the reply must allow that member to take the address over."""
         claim = self._claims.get(address)
         if claim is None:
             return False
@@ -238,14 +240,11 @@ class ClaimBook:
         if claim.state is State.ASKING:
             self._machine.hold(address, claim, name, Reason.HOLDER_ANSWERS, now)
             if not self._neighbours.ring.is_alive(name):
-                # The segment shows a healed partition before the ring does, and the ring may never show it.
+                # A member that is dead in the ring has replied, so a partition has healed. The ring may never notice.
                 self.partition_healed(now)
 
     def partition_healed(self, now: float) -> None:
-        """A partition may have healed.
-
-        Schedule a re-announcement, so that two owners of an address notice each other.
-        """
+        """Re-announce all addresses after a partition may have healed, so that duplicate owners notice each other."""
         self._reannouncements.repeat_all(now)
 
     def gateway_back(self, interface: int, now: float) -> None:
@@ -293,10 +292,9 @@ class ClaimBook:
             self._neighbours.sender.announce_to(interface, address, name)
 
     def found(self, address: bytes, trailer: Trailer, now: float) -> None:
-        """Another member answers, with a valid signature, for an address that this node announces.
+        """Handle another member's signed reply to a conflict probe for an address that this node announces.
 
-        A handover continues until the successor announces the address, because hosts may not know the successor
-        yet.
+        A handover continues until the successor announces the address, because hosts may not know the successor yet.
         """
         claim = self._claims.get(address)
         if claim is not None and claim.state is not State.HANDING_OVER:
@@ -314,7 +312,8 @@ class ClaimBook:
             claim.state is State.HANDING_OVER and claim.due == claim.since and claim.release_at is None
         )
         if unoffered and not outranked and claim.successor == trailer.name:
-            # The successor may have yielded to this node since it announced. The offer that is due settles that.
+            # Keep answering: the successor may have yielded to this node since it sent this announcement.
+            # The offer that is about to be sent decides who owns the address.
             return
         if claim.state is State.HANDING_OVER and (outranked or claim.successor in (trailer.name, ANYONE)):
             self._machine.end(address, claim, Reason.TAKEN_OVER)
@@ -325,7 +324,7 @@ class ClaimBook:
         elif now - claim.contested >= REANNOUNCE_S:
             self._machine.defend(address, claim, now)
         elif claim.state is State.ANNOUNCING and claim.due is None:
-            # This frame may have crossed the last re-announcement, and hosts keep the one that came last.
+            # Announce again later: hosts may have received the rival's frame after ours, and they keep the last MAC.
             self._machine.steps.schedule(address, claim, claim.contested + REANNOUNCE_S)
 
     def answered_unsigned(self, frame: Said, now: float, *, marked: bool = False) -> None:
@@ -408,10 +407,7 @@ class ClaimBook:
                 self._neighbours.sender.probe(index, address, nonce, to=mac, anonymous=True)
 
     def retry_conflicted(self, now: float) -> None:
-        """A member's MAC has become known.
-
-        Probe again for conflicted addresses, since the conflicting host may be that member.
-        """
+        """Probe again for all conflicted addresses, because the conflicting host may be a newly identified member."""
         for address, claim in list(self._claims.items()):
             if claim.state is State.CONFLICTED:
                 self._machine.start_probing(address, claim, now, Reason.WANTED)

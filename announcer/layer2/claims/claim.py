@@ -9,8 +9,9 @@ BACK_OFF_S: Final = (1.0, 60.0)
 """The first and the longest back-off while a conflicting host answers for an address.
 Lower values cost broadcasts. Higher ones leave the address unanswered for longer after that host is gone."""
 LATE_WINDOWS: Final = 5
-"""For how many earlier probe windows a reply is still recognised as a member's, although it decides nothing.
-Derived: a responder may reply 250 ms late without having stalled, and a window takes 60 ms."""
+"""For how many earlier probe windows a member's late reply is recognised, so that it is not taken for a conflict.
+Derived: a responder may reply 250 ms late without having stalled, and a window takes 60 ms.
+"""
 _NEVER: Final = float("-inf")
 
 
@@ -57,7 +58,7 @@ class Claim:
         self.holder = b""
         self.successor = b""
         self.give_up_at = 0.0
-        """When the claim ends unless its successor is heard before. Probing again does not postpone it."""
+        """When the handover times out, unless a hello of the successor extends it. Probing again does not."""
         self.release_at: float | None = None
         """When to stop answering. It is set once the successor was told to take over."""
         self.back_off = BACK_OFF_S[0]

@@ -26,7 +26,7 @@ MEMBERS_PER_ROUND: Final = 4
 """The most members that one round probes, in rotation.
 A lower value notices a healed partition later when many members are dead. A higher one floods more frames."""
 SILENT: Final = 2
-"""Consecutive unanswered probes that count as silence. A single one may be a lost frame."""
+"""A member counts as unreachable after this many consecutive unanswered probes. One may be a lost frame."""
 RESTARTED_S: Final = 15.0
 """A member that left gracefully and replies again within this time was restarted, not partitioned.
 With a lower value, a rolling update re-announces all addresses. A higher one notices a healed partition later."""
@@ -34,8 +34,9 @@ REBOOTED_S: Final = 300.0
 """A member that left gracefully and rejoins the ring within this time was not partitioned.
 With a lower value, a node's reboot makes the others re-announce all their addresses."""
 MAX_LEFT: Final = 4_096
-"""The most graceful leaves that are remembered within REBOOTED_S, and the most starts.
-Any further member causes a re-announcement when it rejoins."""
+"""The most graceful leaves, and the most speaker starts, that are remembered.
+A member beyond this limit causes a re-announcement when it joins the ring.
+"""
 JOINS_WITHIN_S: Final = 10.0
 """A new member that joins the ring within this time after its start was heard was not partitioned.
 With a lower value, a slow join re-announces all addresses. With a higher one, a partition is more likely to fit in between."""
@@ -75,17 +76,17 @@ class HealProbes:
         self._entropy = entropy
         self._lost: dict[bytes, _Lost] = {}
         self._left: OrderedDict[bytes, float] = OrderedDict()
-        """When each member left gracefully, until it rejoins or that is longer ago than REBOOTED_S."""
+        """When each member left gracefully. An entry is kept until the member rejoins, or for REBOOTED_S."""
         self._started: OrderedDict[bytes, float] = OrderedDict()
-        """When the start of each new member was heard, oldest first."""
+        """When each new member's first hello with FLAG_STARTING arrived, oldest first."""
         self._rotation: deque[bytes] = deque()
         self._due = 0.0
 
     def gone(self, names: Iterable[bytes], now: float, *, left: bool = False) -> None:
-        """These members are no longer alive in the ring.
+        """Start probing members that are no longer alive in the ring.
 
-        They count as silent at once, unless they `left`. A leaving member keeps replying until it has handed
-        over all addresses.
+        They count as unreachable at once, unless they `left` gracefully. A leaving member keeps replying until it has
+        handed over all addresses.
         """
         probing = bool(self._rotation)
         _expire(self._left, now - REBOOTED_S)
@@ -103,21 +104,23 @@ class HealProbes:
             self._due = min(self._due, first) if probing else first
 
     def started(self, name: bytes, now: float) -> None:
-        """A member's verified hello says that it is starting. So it has not started inside a partition.
+        """Record a hello with FLAG_STARTING, so that the member's join is not taken for a healed partition.
 
-        That does not count for a dead member, whose previous speaker may have announced addresses inside one.
+        The flag of a dead member is ignored, because its previous speaker may have announced addresses inside a
+        partition.
         """
         _expire(self._started, now - JOINS_WITHIN_S)
         if name not in self._lost and len(self._started) < MAX_LEFT:
             self._started.setdefault(name, now)
 
     def back(self, names: Collection[bytes], now: float) -> bool:
-        """These members are alive in the ring, which has recorded that already.
+        """Stop probing members that have joined the ring, and return whether a partition may have healed.
 
-        True if a partition may have healed: one of them had neither just left gracefully nor just started.
+        That is assumed if one of them had neither just left gracefully nor just started. The caller must have marked
+        them as alive in `RingMembers`.
 
-        In a large ring, a member that was never heard does not count, because it is usually on another segment.
-        If it is on this one, its first hello shows the healed partition.
+        In a large ring, a member that was never heard does not count, because it is usually on another segment. If it
+        is on this one, its first hello shows the healed partition.
         """
         healed = False
         large = self._ring.living - len(names) >= MANY
@@ -142,15 +145,15 @@ class HealProbes:
             return False
         lost.nonce, lost.greeted = b"", False
         if lost.misses >= SILENT and now - self._left.get(name, float("-inf")) < RESTARTED_S:
-            # If the member did restart behind a partition, a later reply shows that.
+            # Assume an ordinary restart. If the member was partitioned too, a reply after RESTARTED_S reports that.
             return False
         misses, lost.misses = lost.misses, 0
         return misses >= SILENT
 
     def greeted(self, name: bytes, now: float) -> bool:
-        """Handle a member's verified hello.
+        """Handle a dead member's verified hello. Return True if it shows that a partition has healed.
 
-        It counts as a reply only once, because this node's frames may still not arrive.
+        Only the first hello counts as a reply, because this node's frames may still not reach the member.
         """
         lost = self._lost.get(name)
         if lost is None or lost.greeted:
@@ -164,7 +167,7 @@ class HealProbes:
         return self._due if self._rotation else None
 
     def _interval_s(self) -> float:
-        """The interval between this node's rounds."""
+        """The interval between this node's probe rounds. It grows with the live members that share the work."""
         return PROBE_S * max(1.0, (self._ring.living + 1) / len(self._rotation))
 
     def handle_timer(self, now: float) -> None:

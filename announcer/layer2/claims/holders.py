@@ -13,14 +13,15 @@ from announcer.layer2.segment.sender import Sender
 from announcer.layer2.wire.signed import NONCE_BYTES
 
 POLL_S: Final = 0.25
-"""The interval between polls of one holder. A margin."""
+"""The interval between polls of a member that still owns addresses for which this node is elected."""
 POLL_ADDRESSES: Final = 16
 """The most addresses that one poll probes for."""
 POLLED_AT_ONCE: Final = 8
-"""The most polls that start within POLL_S. A margin.
-A node that is partitioned from a large ring wants the addresses of all other members."""
+"""The most polls that start within POLL_S.
+Without a limit, a node that is partitioned from a large ring would poll all other members at once.
+"""
 EMPTY_POLLS: Final = 3
-"""After this many polls without any reply, the claims for the holder's addresses start probing again."""
+"""After this many unanswered polls of a current owner, the claims for its addresses start probing again."""
 
 
 class _Holder:
@@ -39,7 +40,10 @@ class _Holder:
 
 
 class Holders:
-    """The holders and their addresses. Times are monotonic seconds, addresses are packed, and names are hashed."""
+    """Polls the current owners of addresses for which this node is elected.
+
+    Times are monotonic seconds, addresses are packed, and names are hashed.
+    """
 
     def __init__(
         self,
@@ -53,14 +57,14 @@ class Holders:
         self._sender = sender
         self._entropy = entropy
         self._holders: dict[bytes, _Holder] = {}
-        """Ordered by the last poll, oldest first."""
+        """The polled members by name, least recently polled first."""
         self._period_polls = 0
         """How many polls have started in the current period of POLL_S."""
         self._period_start = float("-inf")
-        """When that period started."""
+        """When the current rate limit period of POLL_S started."""
 
     def hold(self, name: bytes, address: bytes, now: float) -> None:
-        """The member holds the address."""
+        """Start polling the member that currently owns the address."""
         self._holders.setdefault(name, _Holder(now + POLL_S)).addresses[address] = None
 
     def release(self, name: bytes, address: bytes) -> None:
@@ -97,7 +101,7 @@ class Holders:
         return min((holder.due for holder in self._holders.values()), default=None)
 
     def handle_timer(self, now: float) -> list[bytes]:
-        """Start and end the polls that are due. Return the addresses that seem to have no holder any more."""
+        """Start and end the polls that are due. Return the addresses that seem to have no owner any more."""
         missing: list[bytes] = []
         waiting: list[bytes] = []
         for name, holder in self._holders.items():
@@ -109,7 +113,7 @@ class Holders:
                 waiting.append(name)
         if now >= self._period_start + POLL_S:
             self._period_start, self._period_polls = now, 0
-        # A holder that missed its last poll goes first. It may be dead, and then its addresses have no owner.
+        # An owner that missed its last poll goes first. It may be dead, and then nobody answers for its addresses.
         waiting.sort(key=lambda name: not self._holders[name].empty)
         for name in waiting:
             if self._period_polls >= POLLED_AT_ONCE:
@@ -142,7 +146,6 @@ class Holders:
             return list(holder.addresses)
         if not holder.answered:
             return []
-        # The holder replied for other addresses.
-        # It has dropped these silently, or a frame was lost.
-        # Probing shows which.
+        # The owner replied for only some addresses. It has dropped the others, or frames were lost.
+        # A new probe window shows which.
         return [a for a in holder.probed if a in holder.addresses and a not in holder.answered]

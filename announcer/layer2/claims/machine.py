@@ -43,7 +43,7 @@ class ClaimMachine:
     ) -> None:
         self.claims: dict[bytes, Claim] = {}
         self.revision = 0
-        """It grows whenever an address enters or leaves `claims`."""
+        """A counter for cache invalidation, incremented whenever an address enters or leaves `claims`."""
         self.holders = Holders(neighbours.selection, neighbours.members, neighbours.sender, entropy)
         self.steps = StepQueue(self.claims, priorities, now=now)
         self.outputs: list[ClaimOutput] = []
@@ -192,9 +192,9 @@ class ClaimMachine:
                 pass
 
     def _successor_is_unheard(self, address: bytes, claim: Claim, now: float) -> bool:
-        """Whether the handover's time is up. Each hello of the successor on the address's segment extends it.
+        """Whether the handover has timed out. Each hello of the successor on the address's segment extends it.
 
-        Such a successor is only behind with its election, and nobody else would answer for the address.
+        A successor that sends hellos is only late with its election, and no other node would answer for the address.
         """
         hellos = [(index, member.heard) for index, member in self._neighbours.members.find(claim.successor)]
         # An unidentified speaker may be the successor.
@@ -217,7 +217,7 @@ class ClaimMachine:
         """Announce the address again, against a lower-ranked member that announces it too."""
         claim.contested = now
         if claim.state is State.ANNOUNCING:
-            # This replaces a scheduled defence. In a handover, the timer belongs to the next offer.
+            # Cancel any scheduled re-announcement. During a handover the timer stays, because it sends the next offer.
             claim.due = None
         self.outputs.append(Reannounce(address))
 
@@ -239,7 +239,7 @@ class ClaimMachine:
         self.steps.schedule(address, claim, now + APART_S)
 
     def _close_window(self, address: bytes, claim: Claim, now: float) -> None:
-        """The window has ended without a reply. Announce if the silence is evidence, and otherwise probe again."""
+        """End a probe window that got no reply: announce if the address is evidently free, or else probe again."""
         claim.fresh = False
         home = self._neighbours.selection.home(address)
         reason = reason_to_announce(self._neighbours.members, self._neighbours.link_probes, home, claim, now)
@@ -257,7 +257,7 @@ class ClaimMachine:
             self._retry_unanswered(home, now)
 
     def _retry_unanswered(self, home: tuple[int, ...], now: float) -> None:
-        """End the back-off of unanswered probes on these interfaces. A neighbour was heard there, or none is needed."""
+        """End the back-off of unanswered probes on the interfaces `home`, because their link may work again."""
         for address in self._unanswered.take(home):
             claim = self.claims[address]
             if claim.probes == 0:

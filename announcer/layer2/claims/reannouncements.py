@@ -24,15 +24,18 @@ GATEWAY_BACK_S: Final = 600.0
 With a lower value, a flapping gateway causes more broadcasts. With a higher one, hosts wait longer for the
 owner once the burst is used up."""
 GATEWAY_BACK_AT_ONCE: Final = 6
-"""The burst size of that rate limit. After so many flaps, hosts may learn the owner only GATEWAY_BACK_S later."""
+"""The burst size of the rate limit GATEWAY_BACK_S.
+After this many flaps of the gateway, hosts may learn the owner only GATEWAY_BACK_S later.
+"""
 GATEWAY_BACK_ALONE_S: Final = 0.5
-"""How long that re-announcement is delayed if no member is alive.
-If this node was partitioned from the members, their first reply triggers it sooner. With a lower value, it may
-attract traffic while the kernel lacks the MACs of the nodes that it forwards to."""
+"""The delay between a gateway's return and the re-announcement, if no member on the segment is alive.
+If this node was partitioned from the members, their first reply triggers it sooner. With a lower value, it may attract
+traffic while the kernel lacks the MACs of the nodes that it forwards to.
+"""
 
 
 class Reannouncements:
-    """The re-announcements that wait. Times are monotonic seconds, and addresses are packed."""
+    """The queue of addresses to announce again. Times are monotonic seconds, and addresses are packed."""
 
     def __init__(
         self, claims: Mapping[bytes, Claim], selection: InterfaceSelection, members: MemberTable
@@ -56,7 +59,7 @@ class Reannouncements:
         self._all_due = due if self._all_due is None else min(self._all_due, due)
 
     def repeat(self, addresses: Iterable[bytes], now: float) -> None:
-        """Schedule these addresses, under the same limit."""
+        """Schedule these addresses for now, or REANNOUNCE_S after the last re-announcement if that is later."""
         self._repeats.update(dict.fromkeys(addresses))
         if self._repeats and self._repeat_due is None:
             self._repeat_due = max(now, self._last + REANNOUNCE_S)

@@ -1,15 +1,18 @@
-"""Picks the first of the frames with which another member announces an address, for the speaker's journal. Sans-IO."""
+"""Reports when another member begins to announce an address, for the speaker's journal. Sans-IO."""
 
 from typing import Final
 
 WINDOW_S: Final = 6.0
-"""After this time, the same announcement is reported again. A margin over the 4.4 s that its frames take."""
+"""For how long repeats of a reported announcement are suppressed. A burst of gratuitous frames takes 4.4 s."""
 MAX_REPORTS: Final = 5_000
 """The most reports in one window, because a host on the segment can replay frames."""
 
 
 class Sightings:
-    """Times are monotonic seconds, addresses packed, names hashed."""
+    """Reduces each burst of another member's gratuitous frames to one report.
+
+    Times are monotonic seconds, addresses are packed, and names are hashed.
+    """
 
     def __init__(self) -> None:
         self._last: dict[bytes, bytes] = {}
@@ -19,7 +22,7 @@ class Sightings:
         self._new: list[tuple[bytes, bytes, float]] = []
 
     def announced(self, address: bytes, name: bytes, now: float) -> None:
-        """Another member, verified, has announced an address."""
+        """Record another member's verified announcement, unless it was already reported in this window."""
         self.expire(now)
         if self._last.get(address) == name or self._reports == MAX_REPORTS:
             return
@@ -30,11 +33,11 @@ class Sightings:
         self._new.append((address, name, now))
 
     def forget(self, address: bytes) -> None:
-        """This node announces the address, so any other member's next announcement is news."""
+        """Forget who last announced the address, so that any member's next announcement is reported."""
         self._last.pop(address, None)
 
     def expire(self, now: float) -> None:
-        """Free the memory of a window that has ended."""
+        """Forget the reported announcements once WINDOW_S has passed, to free their memory."""
         if self._reports and now >= self._ends:
             self._last, self._names, self._reports = {}, {}, 0
 

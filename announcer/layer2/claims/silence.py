@@ -22,7 +22,7 @@ the link works, so a lower value may miss it on a quiet segment. A higher one de
 def reason_to_announce(
     members: MemberTable, link_probes: LinkProbes, home: Collection[int], claim: Claim, now: float
 ) -> Reason | None:
-    """Why the claim may announce after a window without a reply on its interfaces `home`. None if it may not."""
+    """Return the reason to announce an address whose probes on the interfaces `home` got no reply, or None to wait."""
     proven = {index for index in home if link_probes.proved_since(index, claim.started)}
     expected = {index for index in home if link_probes.expects_reply(index)}
     waited = now - claim.since >= ALONE_S
@@ -41,9 +41,10 @@ def reason_to_announce(
 def _hears_only_hosts(
     members: MemberTable, link_probes: LinkProbes, silent: Collection[int], now: float
 ) -> bool:
-    """Whether the `silent` interfaces hear no member, so that at most a gateway is missing, but do receive frames.
+    """Whether the `silent` interfaces receive frames from hosts, but no member's hellos.
 
-    A node that receives nothing may have a dead link, and the addresses may have other owners.
+    In that case the link works, and at most the gateway has failed. A node that receives nothing may have a dead link,
+    and the addresses may have other owners.
     """
     return not any(members.hears_members(index, now) for index in silent) and any(
         link_probes.noticed_since(index, now - LONELY_S) for index in silent

@@ -41,7 +41,7 @@ class Reason(IntEnum):
     ALONE = 2
     """Nobody replied, and there is no neighbour that could prove the link."""
     TOLD_TO = 3
-    """The holder released the address."""
+    """The previous owner released the address to this node."""
     HOLDER_ANSWERS = 4
     OTHER_ASKS = 5
     """A higher-ranked member probes for the address too."""

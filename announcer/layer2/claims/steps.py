@@ -11,11 +11,11 @@ STEPS_PER_S: Final = 10_000.0
 """The rate limit for timer steps of all claims. A claim takes three steps until it announces.
 A lower value slows the takeover of many addresses. A higher one sends denser bursts of broadcasts."""
 STEPS_AT_ONCE: Final = 64
-"""The burst size of that rate limit. With a higher value, requests wait longer behind a burst."""
+"""The burst size of the rate limit STEPS_PER_S. With a higher value, requests wait longer behind a burst."""
 
 
 class StepQueue:
-    """Decides whose step runs next. Times are monotonic seconds, and addresses are packed.
+    """A rate-limited timer queue for all claims. Times are monotonic seconds, and addresses are packed.
 
     A claim has one timer, `Claim.due`. Clearing that field, or deleting the claim, cancels it.
     """
@@ -25,9 +25,10 @@ class StepQueue:
         self._priorities = priorities
         self._timers: list[tuple[float, bytes]] = []
         self._ready: list[tuple[int, float, bytes]] = []
-        """Due steps that wait for the rate limit.
-        First windows are ordered by priority, and all other steps by time.
-        First windows soon end, whereas a preferred claim that keeps probing would starve the others."""
+        """A heap of the steps that are due and wait for the rate limit.
+        Priority applies only in a claim's first probe window, and other steps are ordered by time. Otherwise a
+        high-priority claim that keeps probing would starve the others.
+        """
         self._allowed_at = now
 
     def schedule(self, address: bytes, claim: Claim, due: float) -> None:
@@ -72,7 +73,7 @@ class StepQueue:
         return None
 
     def _priority(self, address: bytes) -> int:
-        """The priority of the claim's next step. Only the first window has one."""
+        """The priority of the claim's next step: the address's own in the first probe window, and then the lowest."""
         return self._priorities.of(address) if self._claims[address].fresh else LAST_TURN
 
     def _is_current(self, due: float, address: bytes) -> bool:

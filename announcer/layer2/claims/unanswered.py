@@ -3,17 +3,17 @@
 from typing import Final
 
 RETRY_S: Final = 0.2
-"""The minimum interval between two probe windows for one address. A margin."""
+"""The minimum interval between two probe windows for one address, on a link where no neighbour replies."""
 AT_ONCE: Final = 16
-"""The most addresses that are probed for within RETRY_S on the same interfaces. A margin.
-With more addresses, each waits longer.
-Otherwise a node that receives nothing would flood the segment with probes."""
+"""The most addresses that are probed for within RETRY_S on the same interfaces. With more, each waits longer.
+Without this limit, a node that receives nothing would flood the segment with probes.
+"""
 
 
 class Unanswered:
-    """Groups the waiting addresses by their interfaces.
+    """The addresses that back off because no neighbour replies, grouped by their interfaces.
 
-    Once a neighbour is heard there, the whole group stops waiting.
+    Once a neighbour is heard on those interfaces, the whole group is probed for again.
     """
 
     def __init__(self) -> None:

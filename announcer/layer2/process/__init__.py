@@ -1,1 +1,1 @@
-"""The responder as a process: its loop and sockets, and the socket by which the speaker talks to it (`handle`)."""
+"""The responder process: its event loop and sockets, and the speaker's connection to it (`handle`)."""

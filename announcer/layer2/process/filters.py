@@ -7,8 +7,9 @@ from typing import Final
 
 PACKET_TYPE: Final = 0xFFFFF004
 INTERFACE: Final = 0xFFFFF008
-"""Where a filter finds the packet type of packet(7), and the interface that a frame belongs to (SKF_AD_OFF with SKF_AD_PKTTYPE
-and SKF_AD_IFINDEX)."""
+"""The offset from which a BPF filter loads a frame's interface index (SKF_AD_OFF + SKF_AD_IFINDEX).
+PACKET_TYPE is the offset of the packet type of packet(7) (SKF_AD_OFF + SKF_AD_PKTTYPE).
+"""
 _SO_ATTACH_FILTER: Final = 26
 
 

@@ -76,7 +76,7 @@ class Responder:
 
     pid: int
     version: int
-    """The IP version of its addresses: 4 for ARP, 6 for NDP."""
+    """The IP version of the responder's addresses: 4 for ARP, 6 for NDP."""
 
     def __init__(self, *, link: socket.socket, pid: int, version: int = 4) -> None:
         self.pid = pid
@@ -85,7 +85,7 @@ class Responder:
         self._epoch = 0
         self._intents: dict[bytes, _Intent] = {}
         self._dirty: dict[bytes, None] = {}
-        """Addresses whose intent is not sent yet. They are not queued, so only the latest intent is sent."""
+        """The addresses whose desired state (`_intents`) is not sent yet. Only the latest state of each is sent."""
         self._names: dict[bytes, str] = {b"": ""}
         self._pinged: list[Network] = []
 
@@ -122,7 +122,7 @@ class Responder:
     def hand_over(self, addresses: Collection[Address], to: str | None, *, waited_s: float = 0.0) -> None:
         """Keep answering for these addresses until the member `to` (None: any member) has taken over.
 
-        Before `introduce`, they are dropped at once. `waited_s`: an interrupted handover began so long ago.
+        Before `introduce`, they are dropped at once. `waited_s` is the time already spent in an interrupted handover.
         """
         successor = name_hash(to) if to is not None else ANYONE
         self._intend(self._packed(addresses), _Intent(_Action.HAND_OVER, to=successor, waited_s=waited_s))
@@ -173,7 +173,7 @@ class Responder:
         self._send(Able(*self._stamp(), able, tuple(map(name_hash, names)), tuple(lost)))
 
     def locate(self, places: Mapping[str, Address], *, plain: bool) -> None:
-        """Set the members' ring addresses, by which ordinary ARP identifies them. `plain`: they sign nothing."""
+        """Set the members' ring addresses, which identify their unsigned frames. `plain`: they do not run vipring."""
         self._names.update((name_hash(name), name) for name in places)
         packed = tuple((name, address.packed) for name, address in places.items())
         self._send(Locate(*self._stamp(), plain, packed))
@@ -194,12 +194,12 @@ class Responder:
         self._send(ForgetAddresses(*self._stamp(), tuple(sorted(self._packed(addresses)))))
 
     def repeat(self, addresses: Collection[Address]) -> None:
-        """Repeat the gratuitous announcement of those of these addresses that are announced."""
+        """Repeat the gratuitous announcement of each given address that this node owns."""
         self._send(Repeat(*self._stamp(), tuple(sorted(self._packed(addresses)))))
 
     def ask(self, name: str, address: Address) -> None:
-        """Probe a member on the wire at its ring address. A MemberEvidence follows."""
-        # If the socket is full the responder is stalled, and the ring decides without it.
+        """Probe a member by ARP or NDP at its ring address. The result arrives as a MemberEvidence event."""
+        # If the socket is full, the responder is stalled. The failure detector then decides without this probe.
         self._child.try_send(Ask(*self._stamp(), name_hash(name), address.packed))
 
     def name_of(self, hashed: bytes) -> str:
@@ -209,7 +209,7 @@ class Responder:
     def renew(self) -> None:
         """Renew the lease of the address table. The decision loop calls this every 0.3 s."""
         self._push()
-        # If the socket is full, the lease expires and an event says so.
+        # If the socket stays full, the lease expires, and the responder reports LeaseExpired.
         self._child.try_send(Renew(*self._stamp()))
 
     def events(self) -> list[ResponderEvent]:
@@ -246,17 +246,17 @@ class Responder:
         return {address.packed for address in addresses}
 
     def _stamp(self) -> tuple[int, float]:
-        """The first two fields of every command."""
+        """The epoch and the current time, which are the first two fields of every command."""
         return self._epoch, time.monotonic()
 
     def _send(self, command: Command) -> None:
-        """Send or queue a command. It goes ahead of all unsent intents."""
+        """Send or queue a command, ahead of all unsent changes of addresses."""
         for part in split(command):
             self._child.send(part)
         self._push()
 
     def _released(self, address: bytes) -> None:
-        """Forget a finished handover, unless there is a newer intent for the address."""
+        """Forget a finished handover, unless the caller has since requested something else for the address."""
         intent = self._intents.get(address)
         if intent is not None and intent.action is _Action.HAND_OVER and address not in self._dirty:
             del self._intents[address]
@@ -268,7 +268,7 @@ class Responder:
                 self._dirty[address] = None
 
     def _push(self) -> None:
-        """Send queued commands, then unsent intents. What the socket does not take waits for the next call."""
+        """Send queued commands, then changes of addresses. If the socket is full, the rest waits for the next call."""
         if not self._child.flush() or not self._dirty:
             return
         by_intent: dict[_Intent, list[bytes]] = {}
@@ -322,7 +322,7 @@ class DeferredNdpResponder(Responder):
 
 
 def describe_exit(status: int | None) -> str:
-    """The end of a sentence about a process with this exit status."""
+    """Describe an exit status as the end of a sentence, such as "was killed by signal 9"."""
     if status is None:
         return "is gone"
     return f"was killed by signal {-status}" if status < 0 else f"ended with status {status}"

@@ -18,7 +18,7 @@ ROUTE: Final = struct.Struct("=BB5xBI")
 
 
 class KernelRoutes:
-    """Raises OSError where there is no netlink socket."""
+    """Looks up single routes in the kernel. The constructor raises OSError if it cannot open a netlink socket."""
 
     def __init__(self) -> None:
         self._socket = socket.socket(
@@ -30,7 +30,7 @@ class KernelRoutes:
         self._socket.close()
 
     def has(self, address: bytes) -> bool:
-        """Whether an address, packed, is one of this node: on an interface, or by a route of type local."""
+        """Whether a packed address is local to this node: on an interface, or by a route of type local."""
         route = self._route(address)
         return route is not None and ROUTE.unpack_from(route)[2] == _RTN_LOCAL
 
@@ -45,9 +45,9 @@ class KernelRoutes:
         body = ROUTE.pack(_FAMILIES[len(address)], len(address) * 8, 0, 0)
         try:
             self._socket.send(message(RTM_GETROUTE, body + attribute(RTA_DST, address)))
-            # The kernel has answered when `send` returns.
+            # The kernel queues its reply before `send` returns, so a non-blocking read finds it.
             kind, _, _, route = next(messages(self._socket.recv(_ANSWER_BYTES)))
         except (OSError, ValueError):
             return None
-        # Any other kind means that there is no route at all.
+        # A reply other than RTM_NEWROUTE means that there is no route.
         return route if kind == RTM_NEWROUTE else None

@@ -63,8 +63,8 @@ def require_raw_sockets() -> None:
 
 
 def main(parent: int, exclude: Sequence[str] | None, version: int, link: socket.socket) -> int:
-    """A responder's process, forked or spawned. Returns its exit status."""
-    # hashlib then computes SHA-256 itself: OpenSSL would be 4 MB more, a third of the process.
+    """Run the responder in a forked or spawned child process, and return its exit status."""
+    # Make hashlib use its built-in SHA-256. Loading OpenSSL would add 4 MB, a third of this process's memory.
     sys.modules.setdefault("_hashlib", None)  # type: ignore[arg-type]  # None forbids the import
     from announcer.child import privileges
     from announcer.child.setup import setup

@@ -29,18 +29,22 @@ from announcer.layer2.wire import arp
 from announcer.layer2.wire.frame import Wire
 
 _MAX_SLEEP_S = 0.11
-"""The longest sleep: well below the gap that the core counts as a stall, and over a third of the time between renewals."""
+"""The longest poll timeout. It is well below the stall threshold, and over a third of the lease renewal interval."""
 _RETRY_S = 1.0
 """The pause after a socket or the list of interfaces has failed. A higher value leaves an interface unused for
 longer."""
 _ROUTES_S = 5.0
 """The interval between two readings of the routes, where an interface depends on them. A lower value costs CPU time."""
 _COMMANDS_A_PASS = 4
-"""With a higher value, requests wait longer behind the speaker's commands."""
+"""The most reads of the speaker's commands per loop iteration. With a higher value, requests wait longer."""
 _FRAMES_A_PASS = 32
-"""For each interface. With a higher value, a flood delays the timers and the lease's renewals more."""
+"""The most frames that are read from one interface per loop iteration.
+With a higher value, a flood delays the timers and the lease's renewals more.
+"""
 _FRAMES_A_DRAIN = 4_096
-"""Frames that are discarded after a stall. With fewer than a socket holds, stale requests would be answered."""
+"""The most frames that are discarded per socket after a stall.
+If a socket held more, stale requests would be answered.
+"""
 _NOTHING: frozenset[int] = frozenset()
 
 
@@ -61,7 +65,7 @@ def run(link: socket.socket, *, exclude: Sequence[str] | None, version: int) -> 
 
 
 class _Loop:
-    """The sockets of the process and the core they feed."""
+    """The responder's event loop, which connects the sockets to the sans-IO core."""
 
     def __init__(self, link: socket.socket, exclude: re.Pattern[str] | None, version: int = 4) -> None:
         self._channel = Channel(link, EVENTS, COMMANDS)
@@ -80,7 +84,7 @@ class _Loop:
         self._had_bursts = False
         self._heap = Heap()
         self._wake_at = monotonic()
-        """The latest time for the next turn. A longer gap means that this process stalled."""
+        """The latest time for the next loop iteration, so that the core does not take idle time for a stall."""
         self._due_at = self._wake_at
         """When the next timer is due."""
         self._route_cache = RouteCache()
@@ -117,7 +121,7 @@ class _Loop:
         return {descriptor for descriptor, _ in ready}
 
     def _iterate(self, ready: AbstractSet[int]) -> bool:
-        """Do everything that is to be done. False once the speaker has closed its end."""
+        """Run one loop iteration: read input, run timers, send output. Return False once the speaker has disconnected."""
         now = monotonic()
         self._core.observe(now)
         idle = now < self._due_at and not self._core.waits
@@ -156,11 +160,11 @@ class _Loop:
         return True
 
     def _read_renewal(self, now: float) -> bool:
-        """Run the commands of one frame. True if it only renewed the lease, and left nothing to do."""
+        """Run the commands of one message from the speaker. Return True if it was only a renewal that needs no more work."""
         try:
             commands = self._channel.read()
         except EOFError:
-            return False  # `_read_commands` finds the end too.
+            return False  # `_read_commands` will get the EOF again, and end the loop.
         if len(commands) == 1 and self._core.renew_quietly(commands[0], now):
             return True
         for command in commands:
@@ -231,7 +235,8 @@ class _Loop:
         found = read_assessment(table, self._version, self._route_cache)
         if found.by_routes and self._retry_at is None:
             self._retry_at = now + _ROUTES_S
-        # On a node with IPv6 alone, rp_filter drops IPv4 everywhere. Without any interface, it would be ineligible.
+        # If no interface is usable, fall back to those that rp_filter blocks. On an IPv6-only node it blocks IPv4 on
+        # all of them, and a node without any interface would be ineligible.
         views = found.usable or [
             one for one in table.views() if found.unusable[one.name] is PortState.FILTERED
         ]
@@ -255,7 +260,7 @@ class _Loop:
         try:
             opened = open_socket(view, self._version)
         except OSError as error:
-            # The notice of a deletion may still be unread.
+            # A deleted interface is no failure. Its netlink notification may still be unread.
             if not is_deleted(view.index):
                 self._report_failure(view.name, f"no packet socket: {error}")
             return False
@@ -320,7 +325,7 @@ class _Loop:
 
 
 def _wire(version: int) -> Wire:
-    """The ARP responder does not load the code for IPv6."""
+    """Return the module for ARP or NDP. NDP is imported lazily, to keep the ARP responder small."""
     if version == 4:
         return arp
     from announcer.layer2.wire import ndp

@@ -1,8 +1,8 @@
-"""Links and addresses from the kernel by route netlink: linux/rtnetlink.h, if_link.h, if_addr.h; rtnetlink(7).
+"""Reads links and addresses by route netlink: linux/rtnetlink.h, if_link.h, if_addr.h; rtnetlink(7).
 
-`parse` is pure and takes any bytes; `RouteSocket` is the shell around it. Fields are in host byte order, as netlink
-has them. Of routes only the notice that a default one changed is let through, and says nothing but that
-(announcer/layer2/segment/gateways.py reads the table).
+`parse` is pure and accepts any bytes, and `RouteSocket` does the I/O. Fields are in host byte order. Route
+notifications pass the socket filter only for default routes. They just wake the process, and
+announcer/layer2/segment/gateways.py then reads the table.
 """
 
 import _socket as socket
@@ -39,7 +39,7 @@ _KERNEL = 0
 _LINK = struct.Struct("=BxHiII")
 _ADDRESS = struct.Struct("=BBBBI")
 _NO_OTHER_ROUTES: Final = assembled(
-    (0x28, 0, 0, 4),  # load nlmsg_type; a load takes it for network order
+    (0x28, 0, 0, 4),  # load nlmsg_type; BPF loads in network byte order, hence htons below
     (0x15, 1, 0, socket.htons(netlink.RTM_NEWROUTE)),
     (0x15, 0, 2, socket.htons(_RTM_DELROUTE)),
     (0x30, 0, 0, 17),  # load rtm_dst_len
@@ -47,15 +47,15 @@ _NO_OTHER_ROUTES: Final = assembled(
     (0x06, 0, 0, 0xFFFFFFFF),  # accept
     (0x06, 0, 0, 0),  # refuse
 )
-"""Classic BPF: the table of a router that changes all the time must not wake this process."""
+"""A BPF filter that drops notifications of non-default routes, so that route churn does not wake this process."""
 _RECEIVE_BYTES = 65_536
 _READS_A_CALL = 64
 _BYTES_A_CALL = 131_072
-"""Notices, and how much of a dump of thousands of addresses, are taken in before all else that waits has its turn."""
+"""The most bytes that one `read` call processes, so that a dump of thousands of addresses delays no other work."""
 
 
 class LinkSet(NamedTuple):
-    """The link exists and looks like this."""
+    """A link was added or changed, and now has this state."""
 
     link: Link
 
@@ -67,7 +67,7 @@ class LinkGone(NamedTuple):
 
 
 class AddressSet(NamedTuple):
-    """The interface has the address."""
+    """An address was added to the interface, or listed in a dump."""
 
     interface: int
     address: Address
@@ -81,19 +81,20 @@ class AddressGone(NamedTuple):
 
 
 class DumpDone(NamedTuple):
-    """The dump with this sequence number is complete; `error` is an errno, 0 where all went well."""
+    """The dump with this sequence number has ended. `error` is an errno, or 0 on success."""
 
     sequence: int
     error: int
 
 
 class Inconsistent(NamedTuple):
-    """What the kernel sent has a gap: only another dump tells the state."""
+    """Netlink messages were lost or unreadable, or a dump was interrupted. A new dump is needed."""
 
 
 _MAX_INTERRUPTED_DUMPS: Final = 2
-"""Interrupted dumps in a row before one is used: where addresses never rest (IPVS), no dump is ever whole, and the notices
-that came meanwhile are true."""
+"""After this many interrupted dumps in a row, the next one is used even if it is interrupted too.
+If addresses change constantly (IPVS), every dump is interrupted, and the notifications supply those changes.
+"""
 
 Notice: TypeAlias = LinkSet | LinkGone | AddressSet | AddressGone | DumpDone | Inconsistent
 
@@ -105,9 +106,9 @@ def dump_request(kind: Literal["links", "addresses"], *, sequence: int) -> bytes
 
 
 def parse(data: bytes) -> Iterator[Notice]:
-    """Read the messages of one netlink datagram. Takes any bytes: what cannot be read yields Inconsistent, at most once.
+    """Parse the messages of one netlink datagram, skipping irrelevant ones.
 
-    Messages of no interest are passed over.
+    Malformed input never raises. It yields Inconsistent, and ends the parsing.
     """
     interrupted = False
     try:
@@ -116,7 +117,7 @@ def parse(data: bytes) -> Iterator[Notice]:
                 yield Inconsistent()
                 return
             if flags & netlink.NLM_F_DUMP_INTR and not interrupted:
-                # What follows is true all the same, and the end of the dump must not be missed.
+                # Keep parsing: an interrupted dump's messages are still valid, and its end must not be missed.
                 interrupted = True
                 yield Inconsistent()
             if (notice := _notice(kind, sequence, body)) is not None:
@@ -138,14 +139,14 @@ def _notice(kind: int, sequence: int, body: bytes) -> Notice | None:
 def _link_notice(body: bytes, *, deleted: bool) -> Notice | None:
     family, _type, index, flags, _change = _LINK.unpack_from(body)
     if family != socket.AF_UNSPEC:
-        # A bridge speaks of its ports with AF_BRIDGE: a port that leaves is no link that goes.
+        # Ignore AF_BRIDGE messages: their RTM_DELLINK means that a port left its bridge, not that it was deleted.
         return None
     if deleted:
         return LinkGone(index)
     fields = netlink.attributes(body[_LINK.size :])
     name = fields.get(_IFLA_IFNAME)
     if name is None or _IFLA_WIRELESS in fields:
-        # Events of wireless drivers carry a few attributes only and tell no state.
+        # Events of wireless drivers have only a few attributes, and do not describe the link's state.
         return None
     text = name.rstrip(b"\0").decode(errors="backslashreplace")
     mac = fields.get(_IFLA_ADDRESS, b"")
@@ -167,24 +168,24 @@ def _address_notice(body: bytes, *, deleted: bool) -> Notice | None:
 
 
 class LinkMonitor:
-    """Keeps a LinkTable true: dumps links, then addresses, follows the notices, dumps again after a gap.
+    """Keeps a LinkTable current: dumps links and addresses, applies notifications, and dumps again after a loss.
 
-    Sans-IO. The kernel runs one dump a socket, so what asks for another while one runs waits for its end.
+    Sans-IO. The kernel runs one dump per socket at a time, so a new dump waits for the running one to end.
     """
 
     def __init__(self, table: LinkTable) -> None:
         self.table = table
         self.settled = False
-        """A whole dump has been taken in."""
+        """Whether the first dump of links and addresses has been applied to the table."""
         self.error: str | None = None
-        """The kernel refused the dump; only another socket helps."""
+        """The error text if the kernel refused a dump. The caller must then open a new socket."""
         self._sequence = 0
         self._dumping: Literal["links", "addresses"] | None = None
         self._again = False
         self._interrupted = 0
 
     def restart(self) -> bytes | None:
-        """Ask for a dump: after start, or when notices were lost. Returns what to send now, if anything."""
+        """Begin a new dump, and return its request. While a dump runs, defer the new one and return None."""
         if self._dumping is not None:
             self._again = True
             return None
@@ -192,7 +193,7 @@ class LinkMonitor:
         return self._request("links")
 
     def receive(self, data: bytes) -> bytes | None:
-        """Take in one datagram of the kernel; returns what to send, if anything. Never raises."""
+        """Apply one netlink datagram to the table. Return the next request to send, if any. Never raises."""
         request = None
         for notice in parse(data):
             match notice:
@@ -240,8 +241,10 @@ class LinkMonitor:
 
 
 class RouteSocket:
-    """A subscription to the links, addresses and default routes of this network namespace. Raises OSError where it cannot be
-    opened."""
+    """A netlink subscription to the links, addresses and default routes of this network namespace.
+
+    The constructor raises OSError if the socket cannot be opened.
+    """
 
     def __init__(self, exclude: re.Pattern[str] | None) -> None:
         self.monitor = LinkMonitor(LinkTable(exclude))
@@ -257,12 +260,14 @@ class RouteSocket:
             raise
 
     def fileno(self) -> int:
-        """Descriptor that is readable while notices wait."""
+        """The descriptor that is readable while notifications are pending."""
         return self._socket.fileno()
 
     def read(self) -> None:
-        """Take in what waits, but not too much at once. Raises OSError where the socket is of no more use: with ENOBUFS where notices
-        were lost."""
+        """Process a bounded number of pending netlink messages.
+
+        Raises OSError if the socket must be replaced, with ENOBUFS if notifications were lost.
+        """
         taken = 0
         for _ in range(_READS_A_CALL):
             try:

@@ -1,4 +1,4 @@
-"""The sockets by which echo requests come and replies go. They are open only while an address answers."""
+"""The packet sockets for ICMP echo. They are open only while an announced address answers pings."""
 
 import _socket as socket
 import select
@@ -16,10 +16,10 @@ from announcer.layer2.wire.frame import Network
 _FRAME_BYTES: Final = 9_234
 """The longest frame of networks with jumbo frames."""
 _BUFFER_BYTES: Final = 32_768
-"""What does not fit is lost. So in a flood nothing waits for long."""
+"""The size of the receive buffer. It is small, so that a flood of pings is dropped instead of queued."""
 _FRAMES_A_PASS: Final = 8
 _MAX_NETWORKS: Final = 16
-"""Where there are more, the kernel lets requests to any address through."""
+"""The most networks that the socket filter matches. With more, it accepts echo requests to any address."""
 
 _LOAD_WORD, _LOAD_HALF, _LOAD_BYTE, _AND, _EQUALS, _ANY_BIT, _RETURN = (
     0x20,
@@ -34,15 +34,18 @@ _REQUESTS: Final = {
     4: (0x0800, 30, ((14, 0x45), (23, 1), (34, 8)), ((20, 0x3FFF),)),
     6: (0x86DD, 38, ((20, 58), (54, 128)), ()),
 }
-"""For each version of IP: the EtherType; where a frame has its destination; what its bytes must be; which bits of its halves must be 0."""
+"""How the socket filter recognises an echo request, by IP version.
+The fields are the EtherType, the offset of the destination address, (offset, value) of each required byte, and
+(offset, mask) of each 16-bit word whose masked bits must be zero.
+"""
 
 
 class PingSockets:
-    """One socket for each interface."""
+    """Receives and answers ICMP echo requests, with one packet socket for each interface."""
 
     def __init__(self, poll: select.poll, core: ResponderCore, version: int) -> None:
         self.pause_ends: float | None = None
-        """Until when nothing is read, None where it is."""
+        """Until when the rate limit pauses reading, or None if reading is not paused."""
         self._poll = poll
         self._core = core
         self._version = version
@@ -51,8 +54,11 @@ class PingSockets:
         self._followed: object = {}, ()
 
     def follow(self, interfaces: Mapping[int, socket.socket], now: float) -> None:
-        """Be open on these interfaces while an address answers. Each comes with its other socket: where that is a new one, the
-        interface is another one too."""
+        """Keep a ping socket open on each interface while any address answers pings, and end an expired pause.
+
+        `interfaces` maps each index to its ARP or NDP socket. A new socket there shows that the interface was
+        replaced.
+        """
         if self.pause_ends is not None and now >= self.pause_ends:
             self.pause_ends = None
             for descriptor in self._sockets:
@@ -67,11 +73,11 @@ class PingSockets:
             for index, other in wanted[0].items():
                 self._open(index, other.getsockname()[0])
         except OSError:
-            # Mostly since an interface has gone, and its notice waits. In any case the next turn tries again.
+            # Usually an interface was deleted, and its notification is still unread. The next loop iteration retries.
             self.drop()
 
     def read(self, ready: AbstractSet[int]) -> bool:
-        """Answer some of what waits at those of these descriptors that are of here. False where there is none, or a rest begins."""
+        """Answer a batch of requests on each ready ping socket. Return False if none is ready, or the rate limit is hit."""
         ours = ready & self._sockets.keys() if self.pause_ends is None else ()
         for descriptor in ours:
             self._answer(*self._sockets[descriptor])
@@ -83,7 +89,7 @@ class PingSockets:
         return bool(ours)
 
     def drop(self) -> None:
-        """Forget what waits: `follow` opens other sockets."""
+        """Close all ping sockets, which discards their queued requests. `follow` opens new ones."""
         for descriptor, (_, closed) in self._sockets.items():
             if self.pause_ends is None:
                 self._poll.unregister(descriptor)
@@ -100,7 +106,7 @@ class PingSockets:
                 if reply is not None:
                     opened.send(reply)
             except OSError:
-                # Nothing waits, or the link is down.
+                # No request is queued, or the link is down.
                 return
 
     def _open(self, index: int, name: str) -> None:
@@ -148,7 +154,7 @@ def _requests_to(index: int, version: int, networks: Iterable[Network]) -> bytes
         words = zip(_words(network.network_address.packed), _words(network.netmask.packed), strict=True)
         checks = [(place, *pair) for place, pair in enumerate(words) if pair[1]]
         for left, (place, value, mask) in zip(range(len(checks), 0, -1), checks, strict=True):
-            # Past the other checks, three instructions each, and `accept`.
+            # On a mismatch, jump over this network's remaining checks (three instructions each) and its `accept`.
             program += [
                 (_LOAD_WORD, 0, 0, destination + 4 * place),
                 (_AND, 0, 0, mask),

@@ -27,10 +27,12 @@ from announcer.layer2.segment.interfaces import InterfaceView
 from announcer.layer2.wire.frame import Address, Network, unpacked
 
 MAX_ADDRESSES: Final = 8
-"""Addresses of one interface that an event carries."""
+"""The most IP addresses of one interface that an event lists."""
 
 _LISTS: Final = {"addresses": 256, "names": 256, "networks": 256, "places": 200}
-"""The lists that commands are split at, and the items in each part. A part is too short to delay a reply."""
+"""The list fields at which long commands are split, and the most items in one part.
+Each part is small enough that processing it does not delay an ARP reply.
+"""
 _MAX_COUNTERS: Final = 1_000
 _MAX_EVENT_PREFIXES: Final = 1_000
 _MAX_COMMAND_PREFIXES: Final = 255
@@ -68,7 +70,7 @@ def split(command: _Command) -> list[_Command]:
     """Split a command with a long list into several. One with an empty list has no effect, and is left out."""
     whole: Any = command
     if isinstance(command, Able) and len(command.prefixes) > _MAX_COMMAND_PREFIXES:
-        whole = command._replace(prefixes=())  # which means all addresses
+        whole = command._replace(prefixes=())  # no prefixes means all addresses
     elif isinstance(command, Confine):
         names = sorted(command.interfaces)[:_MAX_INTERFACE_NAMES]
         whole = command._replace(interfaces=frozenset(name[:_TOO_LONG_A_NAME] for name in names))
@@ -92,11 +94,11 @@ def fit(events: Iterable[ResponderEvent]) -> Iterator[ResponderEvent]:
         if type(event) is ClaimChanged and event.holder == ANYONE:
             yield event._replace(holder=b"")
         elif type(event) is LinkProven and len(event.prefixes) > _MAX_EVENT_PREFIXES:
-            yield event._replace(prefixes=())  # which means all addresses
+            yield event._replace(prefixes=())  # no prefixes means all addresses
         elif (
             type(event) is PortsChanged and sum(1 + len(p.subnets) for p in event.ports) > _MAX_EVENT_PREFIXES
         ):
-            yield PortsChanged(())  # a part of them could block the wrong addresses
+            yield PortsChanged(())  # a truncated list of interfaces could block the wrong addresses
         elif type(event) is Exited or type(event) is InterfaceFailed:
             yield event._replace(detail=event.detail[:_MAX_DETAIL])
         elif type(event) is Counters and len(event.addresses) > _MAX_COUNTERS:

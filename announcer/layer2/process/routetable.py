@@ -13,10 +13,12 @@ from announcer.layer2.segment.interfaces import LinkTable
 from announcer.layer2.segment.routing import Assessment, Route, assess
 
 MAX_ROUTES: Final = 4_096
-"""A larger table counts as unknown. With a higher value, requests wait longer while the responder reads it."""
+"""The most routes that are read. A larger routing table is treated as unreadable.
+With a higher value, requests wait longer while the responder reads the table.
+"""
 
 _EBPF_LINKS: Final = frozenset({CILIUM, CALICO_EBPF})
-"""The marks of proxies that may take a packet before `rp_filter` sees it."""
+"""Interface names that reveal an eBPF service proxy, which may take a packet before `rp_filter` sees it."""
 _RTN_UNICAST: Final = 1
 _NETLINK_GET_STRICT_CHK: Final = 12
 _RTA_OIF, _RTA_GATEWAY, _RTA_PRIORITY = 4, 5, 6
@@ -29,25 +31,28 @@ _RECEIVE_BYTES: Final = 65_536
 
 
 class RouteCache:
-    """Keeps the routes while the interfaces stay the same. Every Pod causes notices, and requests wait during a dump."""
+    """Caches the routes while the interfaces stay the same.
+
+    Every Pod's start causes netlink notifications, and ARP requests would wait during each new dump.
+    """
 
     def __init__(self) -> None:
         self._interfaces: object = None
         self._routes: list[Route] | None = None
 
     def clear(self) -> None:
-        """Have the next `read` ask the kernel."""
+        """Invalidate the cache, so that the next `read` dumps the kernel's routes."""
         self._interfaces = None
 
     def read(self, table: LinkTable, version: int) -> list[Route] | None:
-        """As `read_routes`."""
+        """Return the kernel's unicast routes, from the cache unless the interfaces have changed."""
         if (interfaces := (table.views(), table.down_views())) != self._interfaces:
             self._interfaces, self._routes = interfaces, read_routes(version)
         return self._routes
 
 
 def read_assessment(table: LinkTable, version: int, cache: RouteCache | None = None) -> Assessment:
-    """Assess the table's interfaces by the kernel's present settings. Never raises."""
+    """Find which interfaces can serve clients, given the kernel's routes and `rp_filter`. Never raises."""
     up = table.views()
     filtering = version == 4 and _EBPF_LINKS.isdisjoint(table.names())
     filters = reverse_path_filters(view.name for view in up) if filtering else {}

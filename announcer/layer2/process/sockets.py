@@ -10,7 +10,7 @@ from announcer.layer2.segment.interfaces import InterfaceView
 from announcer.layer2.wire.arp import FOREIGN_BYTES
 
 FRAME_BYTES: Final = 256
-"""What is read of a frame: more than any that is answered."""
+"""How many bytes of each frame are read. Every request that gets a reply is shorter."""
 _ETHERTYPE_ARP: Final = 0x0806
 _ETHERTYPE_IPV6: Final = 0x86DD
 _HOP_BY_HOP: Final = 0
@@ -24,10 +24,10 @@ _MEMBERSHIP: Final = struct.Struct("=iHH8s")
 
 
 def _arp_of(interface: int) -> bytes:
-    """Classic BPF: ARP of this interface only, and what is somebody else's cut short.
+    """Return a BPF filter that accepts only this interface's ARP frames, and truncates those for other hosts.
 
-    Else `recvfrom` would have to tell, and look up the name of the interface for each frame: the socket of an interface also
-    receives what Linux takes for a VLAN on top of it, without the tag. A frame too short for a load is refused.
+    A packet socket also receives the untagged frames of VLANs on top of its interface. Telling them apart with
+    `recvfrom` would cost a lookup of the interface's name for each frame. A frame too short for a BPF load is dropped.
     """
     return assembled(
         (0x20, 0, 0, INTERFACE),
@@ -47,7 +47,7 @@ def _ndp_of(interface: int) -> bytes:
     from announcer.layer2.wire.mld import QUERY
 
     return assembled(
-        (0x28, 0, 0, 20),  # load next header and hop limit: with a lower one kernels passed it on
+        (0x28, 0, 0, 20),  # load next header and hop limit; NDP below 255 was forwarded by a router
         (0x15, 3, 0, _ICMPV6 << 8 | 255),
         (0x15, 0, 10, _HOP_BY_HOP << 8 | 1),
         (0x30, 0, 0, 62),  # load the type behind the router alert
@@ -65,9 +65,9 @@ def _ndp_of(interface: int) -> bytes:
 
 
 def open_socket(view: InterfaceView, version: int) -> socket.socket:
-    """Open a packet socket that has received nothing but ARP (`version` 4) or NDP and MLD queries (6) of this interface from its first frame on.
+    """Open a packet socket for the interface's ARP frames (`version` 4), or its NDP messages and MLD queries (6).
 
-    Raises OSError.
+    The filter is attached before binding, so no other frame is ever queued. Raises OSError.
     """
     opened = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0)
     try:
@@ -75,7 +75,7 @@ def open_socket(view: InterfaceView, version: int) -> socket.socket:
         opened.bind((view.name, _ETHERTYPE_ARP if version == 4 else _ETHERTYPE_IPV6))
         _require_index(view)
         if version == 6:
-            # Questions for an address go to a group that the kernel has not joined.
+            # Receive all multicast, because the kernel has not joined the announced addresses' solicited-node groups.
             opened.setsockopt(
                 _SOL_PACKET, _ADD_MEMBERSHIP, _MEMBERSHIP.pack(view.index, _ALL_MULTICAST, 0, b"")
             )
@@ -86,7 +86,7 @@ def open_socket(view: InterfaceView, version: int) -> socket.socket:
 
 
 def _require_index(view: InterfaceView) -> None:
-    """Sockets are bound by name: make sure that the name was still that of the interface meant. Raises OSError."""
+    """Raise OSError if the interface's name, by which sockets are bound, now belongs to another interface."""
     if socket.if_nametoindex(view.name) != view.index:
         raise OSError(errno.ENODEV, f"{view.name} is another interface by now")
 

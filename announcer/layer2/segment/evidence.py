@@ -11,9 +11,9 @@ from announcer.layer2.wire.signed import NONCE_BYTES
 
 PROBES_PER_WINDOW: Final = 2
 APART_S: Final = 0.03
-"""A margin, in seconds: between the probes of a window, and from the last one to its end."""
+"""The seconds between the probes of a probe window, and from the last probe to the window's end."""
 MAX_OPEN: Final = 256
-"""The most members that are probed at once. Further ones get NO_WIRE, which only delays a verdict."""
+"""The most members that are probed at once. Further ones get NO_WIRE, which only delays a failure declaration."""
 
 
 class Answer(IntEnum):
@@ -26,7 +26,7 @@ class Answer(IntEnum):
 
 
 class Evidence(NamedTuple):
-    """The result of a window. `proven`: someone else answered in it, so this node's link works."""
+    """The result of probing one member. `proven`: some neighbour was heard meanwhile, so this node's link works."""
 
     name: bytes
     answer: Answer
@@ -78,7 +78,7 @@ class MemberProbes:
             self._results.append(Evidence(name, Answer.ANSWERED, proven=True))
 
     def restart(self, now: float) -> None:
-        """This process has stalled and may have missed replies, so all windows begin again."""
+        """Restart all open probe windows, because this process has stalled and may have missed replies."""
         for window in self._open.values():
             window.started = window.due = now
             window.asked = 0
@@ -106,6 +106,6 @@ class MemberProbes:
                 self._witnesses.probe_neighbours(index, window.nonce, now, since=window.started, but=name)
 
     def take_results(self) -> list[Evidence]:
-        """Return what was found out since the last call."""
+        """Return the probe results since the last call."""
         results, self._results = self._results, []
         return results

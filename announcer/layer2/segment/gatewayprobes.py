@@ -21,18 +21,20 @@ from announcer.layer2.wire.frame import BROADCAST
 GATEWAY_MISSES: Final = 4
 """After this many unanswered probes, no reply is expected from the gateway until it replies again."""
 GATEWAY_MOVED: Final = 2, 0.3
-"""After this many unanswered probes and seconds, the gateway may have another MAC. Both are margins.
-It is then probed by broadcast, at most once in that many seconds.
-The count alone is not enough, because several probes are sent before a busy router can reply."""
+"""After this many unanswered probes and seconds, the gateway may have another MAC.
+It is then probed by broadcast, at most once in that many seconds. The count alone is not enough, because several
+probes are sent before a busy router can reply.
+"""
 GATEWAY_SILENT: Final = 2, 1.0
-"""After more than this many unanswered probes, and this many seconds, the gateway counts as silent.
-Both are margins. Several probes are sent within tens of milliseconds.
-So only time distinguishes silence from a slow or rate-limited router."""
+"""After more than this many unanswered probes, and this many seconds, the gateway counts as unreachable.
+Several probes are sent within tens of milliseconds, so the count alone would misjudge a slow or rate-limited router.
+"""
 GATEWAY_SOUGHT_S: Final = 600.0
-"""How long a gateway that has stopped replying is probed at every link check, outside the rotation. A margin."""
+"""For how long a gateway that has stopped replying gets an extra probe at every link check."""
 GATEWAY_SELDOM_S: Final = 60.0, 10.0
-"""After a silence of the first duration, those extra probes are the second duration apart. Both are margins.
-Switches have forgotten the gateway's MAC by then, and flood the probes."""
+"""Once the gateway was unreachable for the first duration, its extra probes are the second duration apart.
+Switches have forgotten the gateway's MAC by then, and flood the probes.
+"""
 _GATEWAY_CANDIDATES: Final = 4
 """The most MACs that get a unicast probe after they replied to one broadcast."""
 
@@ -91,10 +93,7 @@ class GatewayProbes:
         return self.probed[0] if self.probed else None
 
     def extra_target(self, now: float) -> bytes | None:
-        """The MAC for an extra probe outside the rotation.
-
-        None unless a reply from that MAC is missing, and not for too long.
-        """
+        """Return the MAC for an extra probe of a gateway that has stopped replying, or None if no such probe is due."""
         long_s, seldom_s = GATEWAY_SELDOM_S
         silence = now - self.silent
         if not self.unanswered or not self.mac or silence > GATEWAY_SOUGHT_S:
@@ -108,10 +107,7 @@ class GatewayProbes:
         return self.mac
 
     def is_silent(self, now: float) -> bool:
-        """Whether a reply that arrives now ends a silence.
-
-        One earlier probe may have been lost by chance, but not several.
-        """
+        """Whether the gateway counts as unreachable: it has missed more probes than packet loss would explain."""
         misses, seconds = GATEWAY_SILENT
         return self.unanswered > misses and now - self.silent >= seconds
 
@@ -124,10 +120,7 @@ class GatewayProbes:
         return True
 
     def answered_broadcast(self, mac: bytes) -> bool:
-        """Handle a reply to the broadcast.
-
-        True if the sender should get a unicast probe, and it then counts as probed.
-        """
+        """Handle a reply to a broadcast probe. Return True if the caller must verify the sender by a unicast probe."""
         if not self.broadcasting or sum(one != self.mac for one in self.probed) >= _GATEWAY_CANDIDATES:
             return False
         self.probed.append(mac)

@@ -18,11 +18,11 @@ from announcer.layer2.wire.ndp import solicited
 AGAIN_S: Final = 1.0
 """A report is repeated after this time, because it may be lost. Derived from RFC 3810 9.11."""
 ALL_S: Final = 60.0
-"""The interval between reports of all groups. A margin: a switch forgets a group after 260 s (RFC 3810 9.4)."""
+"""The interval between reports of all groups. A switch forgets a group after 260 s (RFC 3810 9.4)."""
 V1_AT_ONCE: Final = 64
-"""MLDv1 needs one frame for each group. One batch has this many."""
+"""The most MLDv1 reports in one batch. MLDv1 needs one frame for each group."""
 V1_GAP_S: Final = 0.02
-"""The interval between those batches, in which requests are answered. A margin."""
+"""The pause between batches of MLDv1 reports, which leaves time to answer solicitations."""
 
 
 class Groups:

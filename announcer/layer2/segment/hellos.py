@@ -30,8 +30,10 @@ SEEK_S: Final = 0.3
 Both nodes may have announced the same address while the link between them was dead. With a higher value, both
 keep answering for longer after the link is back."""
 SOUGHT_S: Final = 10.0
-"""How long those extra hellos are sent. A link that returns later is noticed only at one of the usual hellos.
-A higher value costs broadcasts wherever members are on different segments."""
+"""For how long extra hellos are sent every SEEK_S, to find a live member that was never heard.
+A link that returns later is noticed only at a regular hello. A higher value costs broadcasts wherever members are on
+different segments.
+"""
 YOUNG_S: Final = 60.0
 """A speaker searches for unheard members only for this long after it became a member.
 Without this limit, each speaker that starts on another segment would make all speakers on this one search. With
@@ -43,22 +45,29 @@ REUNITED_S: Final = 1.0
 """The minimum interval between hellos for dead members that reply again.
 After a partition there may be many, so a lower value causes a burst of broadcasts."""
 STARTING_S: Final = 1.0
-"""A speaker's hellos say for at most this long that it is starting (decision 101).
-With a lower value, the responder may not know its interfaces in time. With a higher one, a short partition can pass for a start."""
+"""For at most this long after its start, a speaker's hellos have FLAG_STARTING (decision 101).
+With a lower value, the responder may not know its interfaces in time. With a higher one, a short partition can be
+mistaken for a start.
+"""
 GREETING_GAP_S: Final = 0.0004
 """On a large segment, the members spread their greetings so that they arrive this far apart on average.
 A socket holds only a few hundred frames, and an overflow would also drop replies to the receiver's probes."""
 GREETING_DELAY_S: Final = 0.4
-"""The longest delay of a greeting. It must be below MEET_S, or the receiver repeats its request."""
+"""The longest delay of a greeting (a unicast reply to a hello).
+It must be below MEET_S, or the receiver repeats its request.
+"""
 _GREETINGS_AT_ONCE: Final = 32
-"""Delayed greetings that are sent before pending requests are read again."""
+"""The most delayed greetings (unicast replies to hellos) that are sent before pending requests are read again."""
 MEETERS: Final = 8
 """On a large segment, about this many members send early hellos for a member that they have never heard.
 That member may be on another segment. If it is not, its own hellos reach the others."""
 
 
 class Hellos:
-    """Names are hashed (signed.name_hash). Times are monotonic seconds."""
+    """Sends and receives hellos: gratuitous frames for a node's own address, from which members learn its MAC.
+
+    Names are hashed (signed.name_hash). Times are monotonic seconds.
+    """
 
     def __init__(
         self,
@@ -99,7 +108,7 @@ class Hellos:
         return self._starting and now - self._introduced < STARTING_S
 
     def answering(self) -> None:
-        """This speaker has begun to answer for an address."""
+        """Record that this speaker answers for an address, so that its hellos no longer have FLAG_STARTING."""
         self._starting = False
 
     def start(self, now: float) -> None:
@@ -108,7 +117,7 @@ class Hellos:
             self._hello_at = now + HELLO_S
 
     def request_greetings(self, interface: int, now: float) -> None:
-        """Broadcast a hello that requests greetings. Members may have arrived while the link was silent."""
+        """Broadcast a hello that every member must reply to. Members may have joined while the link was down."""
         self._sender.hello(interface, None, welcome=True, starting=self.is_starting(now))
 
     def reunited(self, interface: int, now: float) -> None:
@@ -139,7 +148,7 @@ class Hellos:
         return fewest < MANY or now - self._introduced < YOUNG_S or self._position(name) * fewest < MEETERS
 
     def _position(self, name: bytes) -> float:
-        """This node's position from 0 to 1 among all that react to a member. It differs from member to member."""
+        """A pseudo-random number from 0 to 1 for this node and a member, which staggers the nodes' reactions to it."""
         own = self._sender.signer.hash if self._sender.signer is not None else b""
         return (int.from_bytes(own) ^ int.from_bytes(name)) / 2**32
 
@@ -180,7 +189,7 @@ class Hellos:
             self._witnesses.heard_hello(interface, now)
         # A node that was away may have a new speaker, which has never heard this one.
         away = self._ring.take_rejoined(name) or recorded.silence_s > YOUNG_S
-        # The same hello arrives once for each key.
+        # A hello arrives once for each signing key, so copies within ONE_HELLO_S get no further reply.
         if (welcome and recorded.silence_s > ONE_HELLO_S) or recorded.first or away:
             self._greet(interface, name, frame.sender_mac, now)
         return recorded.first and self._ring.is_alive(name)
@@ -222,7 +231,8 @@ class Hellos:
                 self._send_hello(index, welcome=False, seeks=True)
         if self._hello_at is not None and now >= self._hello_at:
             unheard = self._meet_s < HELLO_S and self._members.misses_members()
-            # If older members requested greetings too, all would greet all whenever a speaker starts on another segment.
+            # Only a recently started speaker requests replies. Otherwise every member would reply to every other
+            # whenever a speaker starts on another segment.
             welcome = unheard and now - self._introduced < YOUNG_S
             self._meet_s = min(self._meet_s * 2, HELLO_S) if unheard else HELLO_S
             self._hello_at = now + self._meet_s

@@ -61,24 +61,24 @@ Address: TypeAlias = IPv4Interface | IPv6Interface
 class InterfaceView(NamedTuple):
     """An interface on which addresses are announced."""
 
-    index: int  # type: ignore[assignment]  # tuple.index is of no use to anybody here
+    index: int  # type: ignore[assignment]  # shadows tuple.index, which is not used
     name: str
     mac: bytes
     addresses: tuple[Address, ...] = ()
-    """The node's own addresses on it, with their prefix lengths, in numeric order, IPv4 first."""
+    """The node's own addresses on the interface, with their prefix lengths, in numeric order, IPv4 first."""
 
 
 class Link(NamedTuple):
     """The kernel's state of one link."""
 
-    index: int  # type: ignore[assignment]  # as above
+    index: int  # type: ignore[assignment]  # shadows tuple.index, which is not used
     name: str
     flags: int
     mac: bytes
     enslaved: bool
     """The link is a port of a bridge, bond or VRF, so its master answers for it."""
     master: int = 0
-    """The master's index."""
+    """The interface index of the bridge, bond or VRF that the link belongs to, or 0."""
 
 
 def compile_exclude(patterns: Sequence[str]) -> re.Pattern[str] | None:
@@ -136,12 +136,12 @@ class LinkTable:
         self._seen_addresses: dict[int, set[Address]] | None = None
 
     def begin_dump(self) -> None:
-        """Mark everything as not mentioned yet."""
+        """Start recording which links and addresses the kernel reports, so that `end_dump` can remove the others."""
         self._seen_links = set()
         self._seen_addresses = {}
 
     def end_dump(self) -> None:
-        """Forget what was not mentioned since `begin_dump`."""
+        """Remove the links and addresses that the kernel has not reported since `begin_dump`."""
         if self._seen_links is None or self._seen_addresses is None:
             return
         for index in self._links.keys() - self._seen_links:

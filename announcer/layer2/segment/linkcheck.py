@@ -22,9 +22,9 @@ from announcer.layer2.segment.selection import InterfaceSelection
 from announcer.layer2.wire.signed import NONCE_BYTES
 
 CHECK_S: Final = 1.0
-"""The interval between probes while they are answered. A margin."""
+"""The interval between link check probes while they are answered."""
 AGAIN_S: Final = 0.2
-"""The interval between probes after a miss. Several neighbours are then probed at a time. A margin."""
+"""The interval between link check probes after an unanswered one. Several neighbours are then probed at a time."""
 MISSES: Final = 5
 """After this many unanswered probes, the link is lost.
 With AGAIN_S that is 1 s of silence, a margin for a brief outage of a switch."""
@@ -38,9 +38,9 @@ class LinkChanged(NamedTuple):
 
 
 class _Check:
-    """The check of one interface.
+    """The state of one interface's link check.
 
-    `enough`: so many neighbours were expected at the last probe that silence is a miss.
+    `enough`: at the last probe, enough neighbours were known that a missing reply counts against this node's link.
     """
 
     __slots__ = ("due", "enough", "lost", "misses", "probed_at")
@@ -72,8 +72,9 @@ class LinkCheck:
         self._entropy = entropy
         self._checks: dict[int, _Check] = {}
         self._gateways: set[int] = set()
-        """The interfaces whose gateway was replying when a neighbour last replied there.
-        That gateway stays expected until another neighbour replies."""
+        """The interfaces whose gateway was reachable at the last successful link check.
+        During an outage, that gateway still counts as a neighbour that should reply.
+        """
         self._changes: list[LinkChanged] = []
 
     def watch(self, interfaces: Iterable[int], now: float) -> None:

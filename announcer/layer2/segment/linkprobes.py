@@ -1,7 +1,4 @@
-"""Probes gateways and members, and records when their replies have proven a link. Sans-IO.
-
-A *witness* is a neighbour whose reply proves the link.
-"""
+"""Probes gateways and members, and records when their replies last showed that a link works. Sans-IO."""
 
 from bisect import bisect_right
 from collections import Counter, deque
@@ -21,22 +18,25 @@ from announcer.layer2.wire.frame import (
 )
 
 PROBED_MEMBERS: Final = 2
-"""How many members are probed, beside each probe, to prove the link. The gateway is probed too.
-It replaces one of these members if it replied the last time."""
+"""How many members one round of link probes goes to, in addition to the gateway.
+If the gateway answered its last probe, it replaces one of these members.
+"""
 ROUTINE_TARGETS: Final = 4
 """On a large segment, the routine probes go to only this many members: those whose names follow this node's.
 Each probe leaves a neighbour entry in the member's kernel. After a miss, any member may be probed."""
 _ROUND_GAP_S: Final = 0.02
-"""The minimum interval between rounds of witness probes on one interface.
-With a lower value, a takeover of many addresses sends more probes. With a higher one, claims wait longer for
-the proof of their link."""
+"""The minimum interval between rounds of link probes on one interface.
+With a lower value, a takeover of many addresses sends more probes. With a higher one, claims wait longer to learn that
+their link works.
+"""
 _RECENT_TARGETS: Final = 64
-"""A reply proves the link if it comes from one of this many last probed members.
-That covers more than half a second."""
+"""A reply shows that the link works only if its sender got one of this many latest probes.
+That many probes take more than half a second.
+"""
 
 
 class LinkProbes:
-    """The gateway of each interface, and the proof that its link works. Times are monotonic seconds."""
+    """Probes each interface's gateway and members, and records when they were heard. Times are monotonic seconds."""
 
     def __init__(
         self, selection: InterfaceSelection, ring: RingMembers, members: MemberTable, sender: Sender
@@ -72,7 +72,7 @@ class LinkProbes:
                     self.probe_gateway(index, now)
 
     def interface_gone(self, interface: int) -> None:
-        """An interface is no longer in use. Forget its proofs."""
+        """Forget the probe results of an interface that is no longer in use."""
         for known in (
             self._proved,
             self._answered,
@@ -122,10 +122,10 @@ class LinkProbes:
         self._proved[interface] = now
 
     def heard_repeated_hello(self, interface: int, now: float) -> None:
-        """As `notice` and `heard_hello` together, for a frame that was not parsed."""
+        """Record a signed hello that was recognised without parsing. It shows that the link receives."""
         self._noticed[interface] = self._proved[interface] = now
 
-    # What is known of a link
+    # Queries about a link
 
     @property
     def proven(self) -> Container[int]:
@@ -185,10 +185,9 @@ class LinkProbes:
         since: float = float("inf"),
         but: bytes | None = None,
     ) -> None:
-        """Probe the gateway and some members, whose replies prove the link.
+        """Probe the gateway and some members other than `but`, to check that the link works.
 
-        Nothing is sent if the link was proven after `since`, the time of the first probe, or if witnesses were
-        just probed.
+        Nothing is sent if a neighbour was heard after `since`, or if the previous round was within _ROUND_GAP_S.
         """
         if (
             self.proved_since(interface, since)
@@ -214,9 +213,8 @@ class LinkProbes:
     def probe_one(self, interface: int, nonce: bytes, now: float) -> None:
         """Probe one neighbour, rotating through the members and the gateway.
 
-        A gateway that missed its last probe is probed too, so that its return is noticed.
-
-        With many members, the gateway's turn comes rarely, so a short partition from it can go unnoticed.
+        A gateway that missed its last probe is probed too, so that its return is noticed. With many members, the
+        rotation rarely reaches the gateway, so a short partition from it can go unnoticed.
         """
         names = self._members.index(interface).alive
         gateway = self._gateways.get(interface)

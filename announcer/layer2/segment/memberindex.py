@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 
 class Entry(NamedTuple):
-    """What is indexed of a member. A periodic hello changes none of it."""
+    """The indexed fields of a member. A periodic hello changes none of them."""
 
     mac: bytes
     address: bytes
@@ -15,7 +15,7 @@ class Entry(NamedTuple):
 
 
 class MemberIndex:
-    """Names are hashed (signed.name_hash). Only `put` may change the attributes."""
+    """Indexes one interface's members by hashed name, address and MAC. Only `put` may change the attributes."""
 
     def __init__(self) -> None:
         self.alive: Final[list[bytes]] = []
@@ -25,7 +25,7 @@ class MemberIndex:
         self.by_mac: Final[dict[bytes, list[bytes]]] = {}
         """The names of the members with each MAC, alive or dead."""
         self.signing = 0
-        """The number of live members whose signatures arrive."""
+        """The number of live members whose signatures the network does not strip."""
         self._entries: dict[bytes, Entry] = {}
 
     def put(self, name: bytes, entry: Entry | None) -> None:

@@ -46,11 +46,11 @@ class SegmentMember(NamedTuple):
 
 
 class Recorded(NamedTuple):
-    """What a hello has shown. `first`: the member is new on the interface, or was expected back there."""
+    """The result of recording a hello. `first`: it is the member's first since the interface came into use."""
 
     first: bool
     silence_s: float
-    """The time since its previous hello, or 0 without one."""
+    """The time since the member's previous hello, or 0 without one."""
 
 
 class MemberTable:
@@ -60,12 +60,13 @@ class MemberTable:
         self._ring = ring
         self._heard: dict[int, dict[bytes, SegmentMember]] = {}
         self._second_ports: dict[int, dict[bytes, SegmentMember]] = {}
-        """For a member with two ports on a segment, the one whose hello was not the last."""
+        """For each member with two interfaces on a segment, the record of the one that did not send the latest hello."""
         self._unsigned: dict[tuple[int, bytes], bytes] = {}
-        """By interface and MAC, the members whose signatures do not arrive, or once did not."""
+        """The members whose signatures are or were stripped by the network, by interface and MAC."""
         self._heard_before: dict[str, dict[bytes, SegmentMember]] = {}
-        """By name, the neighbours of interfaces that are not in use.
-        They are expected when the interface comes back."""
+        """The members that were heard on interfaces no longer in use, by interface name.
+        They are expected to reply when the interface comes back.
+        """
         self._successors: Mapping[str, str] = {}
         self._expected: dict[int, tuple[float, set[bytes]]] = {}
         """For an interface that came back: the deadline for its earlier neighbours, and those not heard yet."""
@@ -74,7 +75,7 @@ class MemberTable:
         """The live members that were heard on no interface in use."""
         ring.on_change = self._reindex
 
-    # Changes
+    # Updates of the table
 
     def _reindex(self, *names: bytes) -> None:
         """Update the indexes after these members have changed in the ring or in `_heard`."""
@@ -126,7 +127,7 @@ class MemberTable:
         return Recorded(first, 0.0 if known is None else now - known.heard)
 
     def refresh(self, interface: int, name: bytes, now: float) -> SegmentMember:
-        """A known member has repeated its hello. Return its new record."""
+        """Update the time of a known member's last hello, and return its new record."""
         members = self._heard[interface]
         mac, address, _, signs = members[name]
         members[name] = member = SegmentMember(mac, address, now, signs)
@@ -149,10 +150,7 @@ class MemberTable:
             self._reindex(*self._heard[index])
 
     def succeed(self, successors: Mapping[str, str]) -> bool:
-        """Expect the neighbours of replaced interfaces on their `successors`, by name.
-
-        True if anything was known of them.
-        """
+        """Move the remembered members of replaced interfaces to their `successors`. Return True if there were any."""
         self._successors = successors
         moved = [name for name in successors if name in self._heard_before]
         for name in moved:
@@ -188,7 +186,7 @@ class MemberTable:
                 members.pop(name, None)
         self._reindex(*names)
 
-    # One member
+    # Queries about one member
 
     def was_heard(self, name: bytes) -> bool:
         """Whether a member was heard on an interface in use."""
@@ -235,7 +233,7 @@ class MemberTable:
         known = self._heard.get(interface, {}).get(name) if name is not None else None
         return name if known is not None and known.mac == mac and not known.signs else None
 
-    # The members of an interface
+    # Queries about the members of an interface
 
     def on(self, interface: int) -> Mapping[bytes, SegmentMember]:
         """All members that were heard on the interface, alive or dead."""
@@ -264,7 +262,10 @@ class MemberTable:
         return any(self._eligible_on(interface))
 
     def hears_members(self, interface: int, now: float) -> bool:
-        """Whether such a member sent a hello there recently, or may not have had time since the interface came back."""
+        """Whether a live, eligible member sent a hello on the interface within UNHEARD_S.
+
+        For EXPECTED_S after the interface came back, an older hello counts too.
+        """
         until, _ = self._expected.get(interface, (now, set()))
         members = self.on(interface)
         return any(

@@ -1,4 +1,4 @@
-"""Builds the parts that know this node's neighbours, and tells them all of a change of interfaces. Sans-IO."""
+"""Builds the objects that track this node's neighbours, and passes changes of interfaces to them. Sans-IO."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -16,7 +16,10 @@ from announcer.layer2.wire.frame import Wire
 
 
 class Neighbours:
-    """Each part uses only those before it. A caller that needs up to three parts takes just those."""
+    """Bundles the objects that track this node's interfaces, the members on them, and their links.
+
+    Each attribute depends only on earlier ones. A class that needs at most three takes those instead of the bundle.
+    """
 
     def __init__(self, wire: Wire = arp) -> None:
         self.selection: Final = InterfaceSelection(wire.version)

@@ -12,17 +12,18 @@ from announcer.layer2.wire.signed import Kind, Trailer, name_hash, rank
 
 
 class Places:
-    """The members' packed ring addresses, and the MACs of plain members. Names are hashed, except in `locate`."""
+    """The members' packed ring addresses, and the MACs of non-vipring members. Names are hashed, except in `locate`."""
 
     def __init__(self) -> None:
         self._names: dict[bytes, str] = {}
         self._at: dict[bytes, bytes] = {}
         self._addresses: dict[bytes, bytes] = {}
         self._plain: dict[bytes, bytes] = {}
-        """The MAC of each plain member, or empty if it is unknown."""
+        """The MAC of each non-vipring member, such as a MetalLB speaker, or empty if it is unknown."""
 
     def locate(self, places: Iterable[tuple[str, bytes]], *, plain: bool) -> None:
-        """Record the members' ring addresses. Zeros mean an address that this protocol does not show.
+        """Record the members' ring addresses. An all-zero address stands for one that this responder cannot see in
+        frames.
 
         `plain`: these members are not vipring speakers.
         """
@@ -39,7 +40,7 @@ class Places:
                 self._plain.pop(member, None)
 
     def lose(self, members: Iterable[bytes]) -> None:
-        """These plain members have left the ring. Known MACs are kept, because their frames may still be in flight."""
+        """Forget departed non-vipring members. Those with a known MAC are kept, because frames may still be in flight."""
         self.forget({member for member in members if self._plain.get(member) == b""})
 
     def forget(self, members: AbstractSet[bytes]) -> None:
@@ -56,7 +57,7 @@ class Places:
             del self._at[address]
 
     def hear(self, frame: Said) -> bytes | None:
-        """Return the vipring speaker that sent a request. For a plain member, record the MAC and return None."""
+        """Return the vipring speaker that sent a request. For a non-vipring member, record its MAC and return None."""
         member = self._at.get(frame.sender_ip) if frame.operation == REQUEST else None
         if member in self._plain:
             self._plain[member] = frame.sender_mac
@@ -64,7 +65,7 @@ class Places:
         return member
 
     def plain_with(self, mac: bytes) -> bytes | None:
-        """The plain member that has this MAC. Empty if it may belong to a plain member whose MAC is unknown."""
+        """The non-vipring member with this MAC. Otherwise empty if such a member's MAC is still unknown, or else None."""
         found = None
         for member, known in self._plain.items():
             if known == mac:

@@ -1,4 +1,4 @@
-"""Which interfaces carry an address. The responders, the relay, eligibility and /status all ask `interface_roles`. Pure."""
+"""Decides which interfaces serve an address, for the responders, the relay, eligibility and /status. Pure."""
 
 from collections.abc import Collection, Iterable
 from enum import Enum
@@ -12,13 +12,13 @@ class PortState(Enum):
 
     UP = "up"
     DOWN = "down"
-    """It has no carrier, and no speaker was heard there. It may be a port that was never plugged in."""
+    """The interface has no carrier, and no speaker was heard on it. It may never have been plugged in."""
     LOST = "lost"
-    """Other speakers were heard there, and now it is down, deleted or silent."""
+    """Other speakers were heard on the interface, but now it is down, is deleted or fails its link check."""
     FILTERED = "rpFilter"
-    """Its reverse path filter drops the packets of every client."""
+    """The interface's reverse path filter drops the packets of every client."""
     NO_RETURN = "noReturnPath"
-    """Replies to its clients are routed to another interface, which has no carrier."""
+    """Replies to the interface's clients are routed to another interface, which has no carrier."""
 
 
 class Port(NamedTuple):
@@ -30,30 +30,35 @@ class Port(NamedTuple):
 
 
 class InterfaceRoles(NamedTuple):
-    """What a node's interfaces mean for one address. The owner answers on all that are up and allowed."""
+    """A node's interfaces, grouped by their role for one address. The owner answers on all that are up and allowed."""
 
     home: list[str]
-    """Where the address is claimed. Empty if its segment is down on this node."""
+    """The interfaces on which the address is probed for and claimed. Empty if its segment is down on this node."""
     clients: list[str]
-    """Where clients are expected. Another subnet may be a bridge of containers, so it counts only if it is named."""
+    """The interfaces on which clients are expected.
+    One in another subnet may be a container bridge, so it counts only if an L2Advertisement names it.
+    """
     spare: list[str]
-    """Further interfaces without a subnet. They may be on the clients' segment too, and then attract some."""
+    """Other interfaces that have no subnet. If they are on the clients' segment too, some clients will use them."""
     blocked_by: list[Port]
-    """The interfaces whose state cuts off the clients that are expected there."""
+    """The interfaces on which clients are expected, but which cannot serve them."""
 
     @property
     def should_move(self) -> bool:
-        """Whether another node should announce. A port that has never worked may be unrelated, while another has the clients."""
+        """Whether another node should announce the address, because an interface for its clients has failed.
+
+        An interface that has never worked may be unrelated, so it counts only if `home` is empty.
+        """
         return any(not self.home or port.state is PortState.LOST for port in self.blocked_by)
 
 
 def interface_roles(address: Address, ports: Iterable[Port], named: Collection[str] = ()) -> InterfaceRoles:
-    """`named` are the `interfaces` of the address's L2Advertisements, and none means all."""
+    """Group the interfaces by their role for the address. `named` are those of its L2Advertisements, or empty for all."""
     allowed = [port for port in ports if not named or port.name in named]
     inside = [port for port in allowed if any(address in subnet for subnet in port.subnets)]
     bare = [port for port in allowed if not port.subnets and port.state is not PortState.DOWN]
     expected = inside or (allowed if named else bare)
-    # Interfaces in the address's subnet replace each other. Any other may be the only one with clients.
+    # Interfaces in the address's subnet are redundant. Without one, any lost interface may be the one with clients.
     lost = [] if inside else [port for port in expected if port.state is PortState.LOST]
     return InterfaceRoles(
         home=_up(inside or allowed),

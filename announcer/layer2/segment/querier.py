@@ -8,9 +8,9 @@ from announcer.layer2.wire.mld import Query
 from announcer.layer2.wire.ndp import solicited
 
 GENERAL_GAP_S: Final = 1.0
-"""The minimum interval between replies for all groups, however many queries arrive. A margin."""
+"""The minimum interval between replies to general MLD queries, however many arrive."""
 SPECIFIC_GAP_S: Final = 0.1
-"""The minimum interval between replies for single groups. A margin."""
+"""The minimum interval between replies to group-specific MLD queries."""
 MAX_ASKED: Final = 256
 """The most group-specific queries that wait for a reply. One more counts as a general query."""
 V1_S: Final = 260.0

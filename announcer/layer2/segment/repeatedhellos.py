@@ -17,12 +17,12 @@ class RepeatedHellos:
         self._members = members
         self._witnesses = link_probes
         self._frames: dict[int, dict[bytes, bytes]] = {}
-        """By interface and name."""
+        """The bytes of each member's last verified hello, by interface and member name."""
         self._senders: dict[tuple[int, bytes], tuple[bytes, SegmentMember]] = {}
         """By interface and frame: the member's name, and the record that the frame left in the member table."""
 
     def remember(self, interface: int, name: bytes, frame: bytes) -> None:
-        """This hello was verified and recorded. It has no flag, and needed no reaction."""
+        """Cache a verified hello that had no flags and needed no reaction, so that its repeats skip verification."""
         member = self._members.on(interface).get(name)
         if member is not None and self._ring.is_alive(name):
             frames = self._frames.setdefault(interface, {})
@@ -43,12 +43,12 @@ class RepeatedHellos:
         return True
 
     def forget(self, *names: bytes) -> None:
-        """The next hello of these members needs the full processing."""
+        """Drop the cached hellos of these members, so that their next ones are verified."""
         for interface, frames in self._frames.items():
             for name in names:
                 self._senders.pop((interface, frames.pop(name, b"")), None)
 
     def clear(self) -> None:
-        """The keys or the interfaces have changed."""
+        """Drop all cached hellos. Call it when the keys or the interfaces change."""
         self._frames.clear()
         self._senders.clear()

@@ -15,8 +15,7 @@ KEPT_S: Final = 1_200.0
 """How long a host is remembered. Most hosts repeat their request sooner while they use the address.
 With a lower value, more hosts depend on the broadcast announcements alone after a takeover."""
 MAX_SHARED: Final = 65_536
-"""The most addresses that are known as announced by members. The oldest is evicted.
-Requests for any other address are ignored."""
+"""The most addresses, announced by any member, whose requesters are recorded. The oldest is evicted."""
 
 
 class Requester(NamedTuple):
@@ -36,7 +35,7 @@ class Requesters:
         self._shared: dict[bytes, None] = {}
 
     def share(self, address: bytes) -> None:
-        """This node or another member announces the address, so requests for it are recorded."""
+        """Start recording requests for an address that this node or another member announces."""
         # Moving the address to the end each time would make the dict twice as large.
         if address not in self._shared:
             if len(self._shared) >= MAX_SHARED:
@@ -44,7 +43,7 @@ class Requesters:
             self._shared[address] = None
 
     def unshare(self, address: bytes) -> None:
-        """Nobody announces the address any more."""
+        """Stop recording requests for an address that no member announces any more."""
         self._shared.pop(address, None)
 
     def hear(self, interface: int, frame: Said, now: float) -> None:

@@ -1,4 +1,4 @@
-"""What the ring says of the other members: which are alive, and which are eligible. Sans-IO."""
+"""The responder's copy of the ring's membership: which members are alive, and which are eligible. Sans-IO."""
 
 from collections.abc import Callable, Iterable
 from collections.abc import Set as AbstractSet
@@ -12,7 +12,7 @@ MANY: Final = 32
 
 
 class RingMembers:
-    """Names are hashed (signed.name_hash)."""
+    """Tracks which other members are alive, and eligible to own addresses. Names are hashed (signed.name_hash)."""
 
     def __init__(self, selection: InterfaceSelection) -> None:
         self.on_change: Callable[[bytes], None] = lambda _: None
@@ -41,9 +41,9 @@ class RingMembers:
             self.on_change(name)
 
     def set_able(self, names: Iterable[bytes], *, able: bool, lost: tuple[Network, ...] = ()) -> None:
-        """Record which members advertise in the ring that they are eligible or not.
+        """Record whether these members are eligible to own addresses.
 
-        `lost` has the prefixes, or () for all.
+        Ineligibility applies to the prefixes in `lost`, or to all addresses if that is empty.
         """
         for name in names:
             self._ineligible.pop(name, None)
@@ -52,11 +52,11 @@ class RingMembers:
         self._ineligible_on.clear()
 
     def interfaces_changed(self) -> None:
-        """The interfaces in use or their prefixes have changed."""
+        """Invalidate the cache of ineligible members, because the interfaces or their prefixes have changed."""
         self._ineligible_on.clear()
 
     def take_rejoined(self, name: bytes) -> bool:
-        """A member was heard. True the first time after it has joined or rejoined the ring."""
+        """Record that a member was heard. Return True the first time after it has joined or rejoined the ring."""
         rejoined = name in self._rejoined
         self._rejoined.discard(name)
         return rejoined
@@ -79,7 +79,7 @@ class RingMembers:
         """The members that are ineligible for the addresses of the interface's segment."""
         found = self._ineligible_on.get(interface)
         if found is None:
-            # Most members have lost the same prefixes.
+            # Compute the result by set of prefixes, because most ineligible members have lost the same ones.
             lost = {
                 prefixes: not prefixes or self._selection.is_in(interface, prefixes)
                 for prefixes in self._ineligible.values()

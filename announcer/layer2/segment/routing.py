@@ -28,7 +28,7 @@ class Assessment(NamedTuple):
     usable: tuple[InterfaceView, ...]
     unusable: Mapping[str, PortState]
     by_routes: bool
-    """The result depends on the routes. Nobody follows their changes, so repeat it from time to time."""
+    """Whether the result depends on the routes. Route changes are not watched, so it must be refreshed periodically."""
     down: tuple[InterfaceView, ...] = ()
     """The interfaces without a carrier. Their subnets show which addresses belong on no other interface."""
 

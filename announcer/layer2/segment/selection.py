@@ -19,19 +19,19 @@ class InterfaceSelection:
         self._version = version
         self.interfaces: dict[int, InterfaceView] = {}
         self.confined: Final[dict[bytes, frozenset[str]]] = {}
-        """The addresses that are restricted to certain interfaces, with the names of those."""
+        """The addresses that are restricted to certain interfaces, each with the allowed interface names."""
         self.homes_revision = 0
-        """It grows whenever `home` may give another result for some address."""
+        """A counter for cache invalidation, incremented whenever `home` may give another result for some address."""
         self._prefixes: dict[str, tuple[Network, ...]] = {}
         self._ports: list[Port] = []
         self._homes: dict[bytes, tuple[int, ...]] = {}
         self._same_homes: dict[tuple[int, ...], tuple[int, ...]] = {}
 
     def use(self, interfaces: Mapping[int, InterfaceView]) -> None:
-        """These interfaces are in use from now on."""
+        """Set the interfaces in use, and record their prefixes."""
         before, self.interfaces = self.interfaces, dict(interfaces)
         for index in before.keys() - interfaces.keys():
-            # The longer ago an interface was in use, the sooner its prefixes are forgotten.
+            # Move the entry to the end, so that the prefixes of the longest unused interface are evicted first.
             name = before[index].name
             if name in self._prefixes:
                 self._prefixes[name] = self._prefixes.pop(name)
@@ -102,7 +102,7 @@ class InterfaceSelection:
     def _compute_home(self, address: bytes) -> tuple[int, ...]:
         self._ports = self._ports or self.ports({})
         names = interface_roles(unpacked(address), self._ports, self.confined.get(address, ())).home
-        # Built from a list: each tuple from a generator leaves one of another size behind, thousands of times.
+        # Build from a list. A tuple from a generator is resized, which leaves thousands in CPython's free lists.
         return tuple([i for i, view in self.interfaces.items() if view.name in names])
 
     def ports(self, states: Mapping[str, PortState]) -> list[Port]:

@@ -30,11 +30,11 @@ Outgoing = tuple[int, bytes]
 
 
 class Sender:
-    """The caller drains `frames`, the frames to send. Nothing that needs a signature is sent without a `signer`."""
+    """Builds frames and queues them in `frames`, which the caller drains. Signed frames need `signer` to be set."""
 
     def __init__(self, wire: Wire, selection: InterfaceSelection, members: MemberTable) -> None:
         self.wire = wire
-        """ARP or NDP."""
+        """The codec for this responder's protocol: ARP or NDP."""
         self.unspecified = bytes(ADDRESS_BYTES[wire.version])
         self.signer: Signer | None = None
         self.frames: list[Outgoing] = []
@@ -44,9 +44,9 @@ class Sender:
     def probe(
         self, interface: int, target: bytes, nonce: bytes, *, to: bytes = BROADCAST, anonymous: bool = False
     ) -> None:
-        """Send a request for `target` with a nonce.
+        """Send a request for `target` with a nonce, which a member's reply must sign.
 
-        With `anonymous` (RFC 5227), it has no sender address from which a host could learn a wrong entry.
+        An `anonymous` ARP request (RFC 5227) has no sender address from which a host could learn a wrong entry.
         """
         if self.signer is None:
             return

@@ -1,6 +1,6 @@
-"""Recognises a speaker by the rhythm of its hellos, where neither a signature nor the ring identifies it. Sans-IO.
+"""Recognises a speaker by the interval of its hellos, if neither a signature nor the ring identifies it. Sans-IO.
 
-Without its signature, a hello is an ordinary gratuitous ARP request. Hosts send those too, but hardly every HELLO_S.
+Without its signature, a hello is an ordinary gratuitous ARP request. Hosts send those too, but rarely every HELLO_S.
 """
 
 from collections import OrderedDict
@@ -37,8 +37,8 @@ class StrippedHellos:
         def earlier(hellos: int) -> set[bool | None]:
             return {frames.get((interface, mac, slot - hellos * _INTERVAL + off)) for off in (-1, 0, 1)}
 
-        # A periodic hello requests no greeting, whereas other software often repeats frames with that target MAC.
-        # Once the rhythm is known, two hellos may be lost.
+        # Other software often repeats frames with the target MAC GREET_ME, but a periodic hello never has it.
+        # Once a sender is recognised, up to two of its hellos in a row may be lost.
         is_hello = frame.target_mac != GREET_ME and (earlier(1) != {None} or True in earlier(2) | earlier(3))
         frames[interface, mac, slot] = is_hello or frames.get((interface, mac, slot), False)
         return is_hello

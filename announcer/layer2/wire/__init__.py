@@ -1,1 +1,1 @@
-"""Frames as bytes: ARP, the signatures of members, and questions that need none."""
+"""Encodes and parses frames: ARP, NDP, MLD, ICMP echo, and the members' signatures."""

@@ -33,12 +33,13 @@ MINIMUM_FRAME = 60
 """Bytes of the shortest Ethernet frame without its checksum (IEEE 802.3); shorter ones are padded with zeros."""
 
 FOREIGN_BYTES = 40
-"""To this length, too short for an ARP packet, the responder's sockets cut what the kernel holds for somebody else's: also frames of a
-VLAN that is not configured here, whose tag it has taken off."""
+"""The socket filter marks frames for other hosts by truncating them to this length, which is too short for ARP.
+That includes frames of a VLAN that is not configured on this node, whose tag the kernel has removed.
+"""
 
 _HEADER_BYTES = 14
 _ARP_FOR_IPV4 = struct.pack("!HHHBB", 0x0806, 1, 0x0800, 6, 4)
-"""EtherType, hardware and protocol and the lengths of their addresses: bytes 12 to 20 of every frame of interest."""
+"""Bytes 12 to 20 of every ARP frame for IPv4: EtherType, hardware and protocol type, and both address lengths."""
 _READ = struct.Struct("!6s6s8xH6s4s6s4s")
 _WRITE = struct.Struct(f"!6s6s8sH6s4s6s4s{MINIMUM_FRAME - _READ.size}x")
 _TARGET_IP = slice(38, 42)
@@ -58,7 +59,7 @@ def encode(fields: Said, trailer: bytes = b"") -> bytes:
 
 
 def trailer(frame: bytes) -> bytes:
-    """The padding of a member's frame, empty where it is none."""
+    """Return the signature trailer in the frame's padding, or empty bytes if there is none."""
     return frame[mark.start : MINIMUM_FRAME] if frame[mark] == marked and len(frame) >= MINIMUM_FRAME else b""
 
 
@@ -83,17 +84,17 @@ def _foreign(frame: bytes, mac: bytes) -> DropReason:
 
 
 def target_ip(frame: bytes) -> bytes:
-    """The target address of a frame that was encoded or read without complaint."""
+    """Return the target address of a frame that is known to be valid."""
     return frame[_TARGET_IP]
 
 
 def answer(frame: bytes, mac: bytes, announced: Container[bytes]) -> bytes | DropReason:
-    """Decide on one received frame: the reply to send on the same interface, or why there is none. Never raises.
+    """Return the ARP reply to send on the receiving interface, or the reason to drop the frame. Never raises.
 
-    Answered is a request whose Ethernet destination is broadcast or exactly `mac` and whose target is in `announced`;
-    probes (sender 0.0.0.0, RFC 5227) and gratuitous requests of others are requests like any. The reply goes to the
-    sender MAC of the ARP packet. What was cut to FOREIGN_BYTES is never answered. MetalLB internal/layer2/arp.go; the
-    group-address check is RFC 1812 3.3.2.
+    A request is answered if its Ethernet destination is broadcast or `mac`, and its target is in `announced`. That
+    includes probes (sender 0.0.0.0, RFC 5227) and other hosts' gratuitous requests. The reply goes to the sender MAC
+    of the ARP packet. A frame truncated to FOREIGN_BYTES is never answered. This follows MetalLB's
+    internal/layer2/arp.go, and RFC 1812 3.3.2 for multicast sender MACs.
     """
     # Slices are faster than `struct`, whose code has left the CPU caches between two requests (decision 009).
     if frame[12:20] != _ARP_FOR_IPV4 or len(frame) < _PACKET_END:

@@ -1,7 +1,7 @@
-"""What members and hosts say to each other, whether by ARP or by NDP, and what a wire has to be able to do. Pure.
+"""The common representation of ARP and NDP frames, and the interface of their codecs. Pure.
 
-ARP and NDP ask and answer the same things in other bytes: who has an address, I have it, I am here. So everything above this
-package knows `Said` only, and `announcer/layer2/wire/arp.py` and `ndp.py` read and write it.
+Both protocols have requests, replies and announcements, in different encodings. So code outside this package uses only
+the decoded form, `Said`, which announcer/layer2/wire/arp.py and ndp.py parse and encode.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from typing import NamedTuple, Protocol, TypeAlias
 
 BROADCAST = b"\xff" * 6
-"""To everybody on the segment. By NDP that is a multicast group, which `Said` does not tell apart."""
+"""The broadcast MAC. In a decoded NDP frame, it stands for any multicast destination."""
 REQUEST = 1
 REPLY = 2
 VLAN_TAGS = frozenset({b"\x81\x00", b"\x88\xa8", b"\x91\x00"})
@@ -28,33 +28,33 @@ class DropReason(StrEnum):
     """Why a frame was not answered."""
 
     CLOSED = "closed"
-    """The interface went away between arrival and answer."""
+    """The receiving interface is no longer in use."""
     ERROR = "error"
     """Reading or sending failed."""
     NOT_REQUEST = "notRequest"
     ETHERNET_DESTINATION = "ethernetDestination"
-    """Neither to everybody nor exactly to the MAC of the receiving interface."""
+    """The Ethernet destination is neither broadcast nor the MAC of the receiving interface."""
     NOT_ANNOUNCED = "notAnnounced"
-    """The target is not announced here."""
+    """This node does not announce the target address on the receiving interface."""
     TRUNCATED = "truncated"
-    """Shorter than what it says to be."""
+    """The frame is shorter than its headers require."""
     MALFORMED = "malformed"
-    """Not ARP for IPv4 over Ethernet, nor a valid message of NDP, or a sender MAC that is a group address."""
+    """The frame is neither valid ARP for IPv4 over Ethernet nor valid NDP, or its sender MAC is multicast."""
     VLAN_TAGGED = "vlanTagged"
-    """Belongs to another segment: an answer without the tag would go to the wrong one."""
+    """The frame belongs to a VLAN, so an untagged reply would go to the wrong segment."""
     OWN_FRAME = "ownFrame"
-    """Sent by this interface and reflected back."""
+    """This interface sent the frame, and the network reflected it."""
     STALLED = "stalled"
-    """Waited in the queue while this process did not run; whoever asked has moved on."""
+    """The frame was queued while this process was stalled, so a reply could be outdated."""
     SIGNED = "signed"
-    """Between members: an answer, a hello or an announcement, which is no request."""
+    """The frame is a speaker's signed reply, hello or announcement, which needs no reply."""
 
 
 class Said(NamedTuple):
-    """What a frame says. MAC addresses are 6 bytes, the others 4 or 16 in network order.
+    """The decoded fields of an ARP or NDP frame. MACs have 6 bytes, and IP addresses 4 or 16 in network order.
 
-    In a REQUEST the sender, at `sender_ip`, asks who has `target_ip`. In a REPLY it says that it has `sender_ip`. Where both are the
-    same it makes its address known to everybody.
+    A REQUEST from `sender_ip` asks for the MAC of `target_ip`. A REPLY states that `sender_ip` is at `sender_mac`. If
+    both IP addresses are equal, the frame is a gratuitous announcement.
     """
 
     destination: bytes
@@ -67,60 +67,66 @@ class Said(NamedTuple):
 
 
 class Wire(Protocol):
-    """What the modules `arp` and `ndp` have."""
+    """The codec interface that the modules `arp` and `ndp` implement."""
 
     version: int
-    """Of the addresses: 4 or 6."""
+    """The IP version: 4 for ARP, 6 for NDP."""
     announced_as: tuple[int, ...]
-    """The forms in which an address is made known, the first one first: some hosts learn from one alone."""
+    """The operations (REQUEST, REPLY) of gratuitous frames, in sending order. Some hosts learn from only one."""
     unicast_operation: int
-    """The form that tells a single host. By NDP the answer to a request would go to the address itself, and the kernels of its last two
-    owners would pass that on to each other until its hops are used up."""
+    """The operation (REQUEST or REPLY) that updates a single host's neighbour cache.
+    NDP cannot use a request. The host's reply would go to the announced address, and the kernels of its last two
+    owners would forward that reply to each other until its hop limit expires.
+    """
     probes_from_unspecified: bool
-    """Whether a question that must teach nobody anything comes from no address (RFC 5227); by NDP that would end
-    the other's detection of duplicates."""
+    """Whether probes use the all-zero sender address, from which no host learns an entry (RFC 5227).
+    With NDP, such a probe would make another host's duplicate address detection fail.
+    """
     loses_trailers: bool
-    """Whether there are networks that strip what members add to their frames."""
+    """Whether some networks strip the members' signature trailers from this protocol's frames."""
     mark: slice
-    """Where a frame of a member has `marked`."""
+    """The position in a frame of the magic bytes (`marked`) that begin a signature trailer."""
     marked: bytes
-    """See there."""
+    """The magic bytes that identify a frame with a signature trailer."""
 
     def answer(self, frame: bytes, mac: bytes, announced: Container[bytes]) -> bytes | DropReason:
-        """Decide on one received frame: the reply to send on the same interface, or why there is none. Never raises."""
+        """Return the reply to send on the receiving interface, or the reason to drop the frame. Never raises."""
 
     def parse(self, frame: bytes) -> Said | DropReason:
-        """Read a frame. Never raises."""
+        """Decode a frame, or return why it is invalid. Never raises."""
 
     def target_ip(self, frame: bytes) -> bytes:
-        """The target address of a frame that was written or read without complaint."""
+        """Return the target address of a frame that is known to be valid."""
 
     def encode(self, fields: Said, trailer: bytes = b"") -> bytes:
         """Return the frame as sent, with the trailer of a member (announcer/layer2/wire/signed.py) if there is one."""
 
     def trailer(self, frame: bytes) -> bytes:
-        """The trailer of a frame, empty where there is none."""
+        """Return the frame's signature trailer, or empty bytes if there is none."""
 
 
 def gratuitous(operation: int, *, mac: bytes, address: bytes) -> Said:
-    """Build what makes an address known to everybody: sender and target are the same.
+    """Build a gratuitous broadcast, which has the address as both sender and target.
 
-    The target MAC of all ones is what MetalLB sends; receivers ignore the field in both forms (RFC 5227 section 3).
+    The target MAC is all ones, as in MetalLB. Receivers ignore that field (RFC 5227 section 3).
     """
     return Said(BROADCAST, mac, operation, mac, address, BROADCAST, address)
 
 
 def directed(operation: int, *, mac: bytes, address: bytes, to_mac: bytes, to_address: bytes) -> Said:
-    """Build what tells one host where `address` is: a request for the host's own address (RFC 826), or an announcement to it."""
+    """Build a unicast frame that updates one host's cache entry for `address`.
+
+    It is a request for the host's own address (RFC 826), or an unsolicited reply.
+    """
     target = bytes(MAC_BYTES) if operation == REQUEST else BROADCAST
     return Said(to_mac, mac, operation, mac, address, target, to_address)
 
 
 def is_unspecified(address: bytes) -> bool:
-    """Whether it is the address of who has none: 0.0.0.0 or ::."""
+    """Whether the address is 0.0.0.0 or ::."""
     return not any(address)
 
 
 def unpacked(address: bytes) -> Address:
-    """An address of 4 or 16 bytes as the objects that the speaker uses."""
+    """Convert a packed address of 4 or 16 bytes to an `ipaddress` object."""
     return IPv4Address(address) if len(address) == 4 else IPv6Address(address)

@@ -1,6 +1,7 @@
-"""ICMP echo over Ethernet (RFC 792, RFC 4443): read a request, build the reply. Pure: bytes in, bytes out.
+"""ICMP echo over Ethernet (RFC 792, RFC 4443): parses a request, and builds the reply. Pure.
 
-Answered is what fits in one packet without options or extension headers. The kernel's own answer differs in nothing that `ping` shows.
+Only unfragmented requests without options or extension headers are answered. To `ping`, the reply looks like the
+kernel's.
 """
 
 import struct
@@ -17,10 +18,10 @@ _ECHO_BYTES: Final = 8
 _TEN_WORDS: Final = struct.Struct("!10H")
 IPV4: Final = 0x0800
 IPV6: Final = 0x86DD
-"""The EtherTypes of the frames that `read` reads."""
+"""The EtherType of IPv6."""
 _PLAIN_HEADER: Final = 0x45
 _FRAGMENT: Final = 0x3FFF
-"""More fragments, and the place of this one. "Do not fragment" is left."""
+"""The mask for the "more fragments" flag and the fragment offset. It excludes the "do not fragment" flag."""
 _ICMP: Final = 1
 _ICMPV6: Final = 58
 _REQUEST, _REPLY = 8, 0
@@ -35,9 +36,9 @@ _MULTICAST_V6: Final = 0xFF
 
 
 class Echo(NamedTuple):
-    """A request: the address that it asks, packed, and the frame that answers it.
+    """A parsed echo request, with its packed destination address (`asked`) and the frame to reply with.
 
-    `hops` is how many more routers it may pass. `origin` is the same in all copies of one request, however many routers they passed.
+    `hops` is the remaining TTL. `origin` identifies the request, and does not change when routers forward it.
     """
 
     asked: bytes
@@ -47,7 +48,7 @@ class Echo(NamedTuple):
 
 
 def read(frame: bytes, mac: bytes) -> Echo | None:
-    """Read a frame that came to the interface with this MAC; None where it is no request that can be answered. Never raises."""
+    """Parse a frame received on the interface with this MAC. None unless it is a valid echo request. Never raises."""
     if frame[:6] != mac or frame[6:12] == mac or len(frame) < _HEADER or frame[6] & 1:
         return None
     kind = frame[12] << 8 | frame[13]
@@ -113,8 +114,8 @@ def _read_v6(frame: bytes) -> Echo | None:
 
 
 def _adjusted_checksum(checksum: int, difference: int) -> int:
-    """The checksum of a packet of which one word became smaller by so much (RFC 1624).
+    """Update a checksum incrementally after one 16-bit word has decreased by `difference` (RFC 1624).
 
-    So what was damaged on its way to here is recognised where the reply arrives.
+    A corrupted request thus gets a reply with a wrong checksum, which its receiver detects.
     """
     return (checksum + difference) % _ONES or _ONES

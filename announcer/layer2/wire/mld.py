@@ -1,4 +1,6 @@
-"""MLD for a listener (RFC 3810, RFC 2710): switches forward questions for an address only to who has reported its group. Pure.
+"""Parses MLD queries and builds reports (RFC 3810, RFC 2710). Pure.
+
+A snooping switch forwards solicitations only to hosts that have reported the target's group. A frame's layout is:
 
  0  Ethernet: to, from, 86dd
 14  IPv6: payload length, 0 (hop-by-hop options), hop limit 1, from, to
@@ -19,20 +21,20 @@ _ROUTERS: Final = bytes.fromhex("ff020000000000000000000000000016")
 _IPV6: Final = 0x86DD
 _HEAD: Final = struct.Struct("!6s6sHIHBB16s16s8s")
 _ROUTER_ALERT: Final = bytes.fromhex("3a00050200000100")
-"""The extension header by which switches and routers find these frames."""
+"""The hop-by-hop header with the router alert option, by which switches and routers recognise MLD."""
 _V1: Final = struct.Struct("!BxHHxx16s")
 """A query or report of MLDv1, and the start of a query of MLDv2: type, checksum, longest delay, group."""
 _V2_QUERY_BYTES: Final = 28
 _JOINED: Final = b"\x04\x00\x00\x00"
-"""From now on it listens to all sources (CHANGE_TO_EXCLUDE_MODE, of nobody)."""
+"""The header of a record that joins a group: CHANGE_TO_EXCLUDE_MODE with no excluded source."""
 _LISTENS: Final = b"\x02\x00\x00\x00"
-"""The same as the answer to a query (MODE_IS_EXCLUDE)."""
+"""The header of a record that confirms a membership in reply to a query: MODE_IS_EXCLUDE with no source."""
 GROUPS_A_REPORT: Final = 61
-"""What a packet of 1280 bytes has room for. No link of IPv6 has a smaller MTU (RFC 8200 section 5)."""
+"""The most groups in one report. They fit into 1280 bytes, the minimum MTU of IPv6 (RFC 8200 section 5)."""
 
 
 class Query(NamedTuple):
-    """Which groups have listeners? `group` is None for all of them. The answer is due within `max_delay_s`."""
+    """An MLD query for one `group`, or for all groups if that is None. The reply is due within `max_delay_s`."""
 
     version: int
     group: bytes | None
@@ -63,15 +65,15 @@ def parse_query(frame: bytes) -> Query | None:
     _, _, delay_ms, group = _V1.unpack_from(message)
     version = 1 if length == _V1.size else 2
     if version == 2 and delay_ms >= 0x8000:
-        # A floating-point value (RFC 3810 5.1.3).
+        # MLDv2 encodes long delays as a mantissa and an exponent (RFC 3810 5.1.3).
         delay_ms = (delay_ms & 0xFFF | 0x1000) << ((delay_ms >> 12 & 7) + 3)
     return Query(version, group if any(group) else None, delay_ms / 1000)
 
 
 def reports(addresses: Iterable[bytes], *, mac: bytes, sender: bytes, asked: bool = False) -> Iterator[bytes]:
-    """Tell by MLDv2 that this host listens to questions for these addresses.
+    """Build the MLDv2 reports for the solicited-node multicast groups of these addresses.
 
-    `sender` is its link-local address. `asked`: the reports answer a query.
+    `sender` is this host's link-local address. `asked`: the reports answer a query.
     """
     groups = sorted({solicited(address) for address in addresses})
     record = _LISTENS if asked else _JOINED
@@ -82,7 +84,7 @@ def reports(addresses: Iterable[bytes], *, mac: bytes, sender: bytes, asked: boo
 
 
 def v1_report(group: bytes, *, mac: bytes, sender: bytes) -> bytes:
-    """The same by MLDv1, which has one group in a frame."""
+    """Build an MLDv1 report for one multicast group."""
     return _frame(_V1_REPORT, bytes(4) + group, mac, sender, group)
 
 

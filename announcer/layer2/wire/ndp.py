@@ -1,6 +1,6 @@
-"""NDP over Ethernet (RFC 4861): read a message, build one, decide whether to answer a question. Pure.
+"""NDP over Ethernet (RFC 4861): parses and builds messages, and answers solicitations. Pure.
 
-A neighbour solicitation asks for its target, a neighbour advertisement tells that its target is where it comes from. A member's
+A neighbour solicitation requests the MAC of its target, and a neighbour advertisement supplies it. A member's
 messages have the option 253 (RFC 4727, for experiments) before the MAC, with the 18 bytes that an ARP frame has as padding:
 
      0  Ethernet: to, from, 86dd
@@ -35,7 +35,7 @@ __all__ = [
 
 version = 6
 announced_as: tuple[int, ...] = (REPLY,)
-"""Hosts learn where an address is from advertisements alone."""
+"""NDP announces only by advertisements, because hosts learn a moved address from nothing else."""
 unicast_operation = REPLY
 probes_from_unspecified = False
 loses_trailers = False
@@ -47,7 +47,7 @@ ALL_NODES_MAC = bytes.fromhex("333300000001")
 _SOLICITED = bytes.fromhex("ff0200000000000000000001ff")
 _IPV6 = b"\x86\xdd"
 _ICMP_UNROUTED = b"\x3a\xff"
-"""Next header and hop limit: with any other hop limit a router may have passed it on."""
+"""Next header ICMPv6 and hop limit 255. A packet with a lower hop limit may have crossed a router."""
 _ICMP = 58
 _SOLICITATION = b"\x87\x00"
 _ADVERTISEMENT = b"\x88\x00"
@@ -56,25 +56,25 @@ _SOURCE_MAC = b"\x01\x01"
 _TARGET_MAC = b"\x02\x01"
 _NO_FLAGS = bytes(4)
 _ANSWER = b"\x60\0\0\0"
-"""Solicited, and it overrides what the asker knew."""
+"""The advertisement flags Solicited and Override."""
 _ROUTERS_ANSWER = b"\xe0\0\0\0"
 _NEWS = b"\x20\0\0\0"
 _TARGET = slice(62, 78)
 _OPTIONS = 78
 _OPTION_BYTES = 8
-"""Of an option with a MAC, and the unit in which all tell their length."""
+"""The size of a link-layer address option, and the unit of every option's length field."""
 _HEAD = struct.Struct("!6s6s2sIH2s16s16s2sH")
-"""Up to the checksum."""
+"""The Ethernet, IPv6 and ICMPv6 headers, up to and including the checksum."""
 _NO_CHECKSUM = bytes(2)
 _READ = struct.Struct("!6s6s2s4xH2s16s16s2s6x16s")
-"""Up to the options, without flags and checksum."""
+"""The fields of an NDP frame before its options. Flags and checksum are skipped."""
 _UNSPECIFIED = bytes(16)
 _TRAILER = slice(80, 98)
 _TRAILER_PADDING = bytes(4)
 
 
 def solicited(address: bytes) -> bytes:
-    """The multicast group to which questions for an address go (RFC 4291 2.7.1)."""
+    """Return the address's solicited-node multicast group (RFC 4291 2.7.1)."""
     return _SOLICITED + address[-3:]
 
 
@@ -95,17 +95,18 @@ def _write(
 
 
 def checksum(sender: bytes, to: bytes, message: bytes) -> int:
-    """Of a message of ICMPv6, whose own checksum is 0 (RFC 4443 2.3).
+    """Compute the checksum of an ICMPv6 message whose checksum field is 0 (RFC 4443 2.3).
 
-    The sum of all pairs of bytes, with carries added again, is the whole number modulo 65535.
+    The ones' complement sum of all 16-bit words equals the whole byte string, read as one integer, modulo 65535.
     """
     return 0xFFFF - (int.from_bytes(sender + to + message) + len(message) + _ICMP) % 0xFFFF
 
 
 def _read(frame: bytes) -> tuple[bytes, bytes, bytes, bytes, bytes, bytes, bytes] | DropReason:
-    """Take a message of NDP apart, or say why it is no valid one (RFC 4861 7.1).
+    """Split an NDP frame into its fields, or return why it is invalid (RFC 4861 7.1).
 
-    Returns destination and source of the frame, sender and destination of the packet, type, target and options of the message.
+    The fields are the Ethernet destination and source, the IPv6 source and destination, and the message's type, target
+    and options.
     """
     if len(frame) < _OPTIONS or frame[12:14] != _IPV6:
         if frame[12:14] in VLAN_TAGS:
@@ -126,7 +127,7 @@ def _read(frame: bytes) -> tuple[bytes, bytes, bytes, bytes, bytes, bytes, bytes
 
 
 def _mac_option(options: bytes, kind: bytes) -> bytes:
-    """The MAC that the options name, empty where they name none."""
+    """Return the MAC in the link-layer address option of this kind, or empty bytes if there is none."""
     while len(options) >= _OPTION_BYTES and options[1]:
         if options[:2] == kind:
             return options[2:_OPTION_BYTES]
@@ -135,10 +136,10 @@ def _mac_option(options: bytes, kind: bytes) -> bytes:
 
 
 def answer(frame: bytes, mac: bytes, announced: Container[bytes]) -> bytes | DropReason:
-    """Decide on one received frame: the advertisement to send on the same interface, or why there is none. Never raises.
+    """Return the advertisement to send on the receiving interface, or the reason to drop the frame. Never raises.
 
-    Answered is a solicitation to a group or exactly `mac` whose target is in `announced`. Who asks from :: detects duplicates: it
-    has no address to answer to, so everybody hears that the target is taken (RFC 4861 7.2.4).
+    A solicitation is answered if it goes to a multicast group or to `mac`, and its target is in `announced`. One from
+    :: is duplicate address detection, so its reply goes to all nodes (RFC 4861 7.2.4).
     """
     read = _read(frame)
     if isinstance(read, DropReason):
@@ -163,15 +164,19 @@ def answer(frame: bytes, mac: bytes, announced: Container[bytes]) -> bytes | Dro
 
 
 def _answer_for(target: bytes) -> bytes:
-    """The flags of an answer. A node answers for its own address, always link-local, as a router: without that flag whoever has the node
-    for a default router would give it up (RFC 4861 7.2.5). Where it is no router it does no harm."""
+    """Return the flags of a solicited advertisement for the target.
+
+    A link-local target is the node's own address, and gets the Router flag. Without it, hosts that use the node as
+    their default router would drop that route (RFC 4861 7.2.5). The flag is harmless if the node is no router.
+    """
     return _ROUTERS_ANSWER if target[0] == 0xFE and target[1] & 0xC0 == 0x80 else _ANSWER
 
 
 def parse(frame: bytes) -> Said | DropReason:
-    """Read an Ethernet frame with a solicitation or advertisement. Never raises.
+    """Decode an Ethernet frame with a solicitation or advertisement. Never raises.
 
-    A MAC that the message does not name is the frame's. What goes to a group goes to everybody.
+    Without a link-layer address option, the sender MAC is the Ethernet source. A multicast destination becomes
+    BROADCAST.
     """
     read = _read(frame)
     if isinstance(read, DropReason):
@@ -188,20 +193,20 @@ def parse(frame: bytes) -> Said | DropReason:
 
 
 def target_ip(frame: bytes) -> bytes:
-    """The target address of a frame that was encoded or read without complaint."""
+    """Return the target address of a frame that is known to be valid."""
     return frame[_TARGET]
 
 
 def trailer(frame: bytes) -> bytes:
-    """The trailer of a member's frame, empty where there is none."""
+    """Return the frame's signature trailer, or empty bytes if there is none."""
     return frame[_TRAILER] if frame[mark] == marked else b""
 
 
 def encode(fields: Said, trailer: bytes = b"") -> bytes:
-    """Return the frame as sent.
+    """Encode a solicitation or advertisement, with the signature trailer as an option if there is one.
 
-    A member's question goes to the group of its target also where one member alone is to get it: the kernel of a node would pass
-    on what is addressed to a target that it does not have.
+    A member's probe has the solicited-node group as its IPv6 destination, even if it goes to a single MAC. The
+    receiving kernel would forward a packet that is addressed to a target which it does not have.
     """
     to_mac, mac, operation, own_mac, sender, meant_for, target = fields
     option = marked[:2] + trailer + _TRAILER_PADDING if trailer else b""

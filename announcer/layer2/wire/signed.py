@@ -1,14 +1,14 @@
-"""The trailer by which members tell each other's ARP frames from everybody else's. Pure: bytes in, bytes out.
+"""The signature trailer, which distinguishes the members' ARP and NDP frames from those of other hosts. Pure.
 
-An ARP packet needs 42 of the 60 bytes of the shortest Ethernet frame; the trailer lies in the 18 bytes of padding, which
+An ARP packet needs 42 of the 60 bytes of the shortest Ethernet frame; the trailer fills the 18 bytes of padding, which
 other hosts ignore (RFC 894, IEEE 802.3). In a message of NDP it is an option of its own, which they skip (RFC 4861 section 9).
 docs/internals/claims-wire.md shows both byte by byte.
 
     0   magic "vr"
     2   kind (low four bits) and flags (high four bits)
     3   first four bytes of SHA-256 of the sender's name
-    7   rank of the sender for the address in question: first three bytes of SHA-256 of "name#address"
-    10  question: nonce; everything else: first eight bytes of HMAC-SHA-256, RFC 2104
+    7   rank of the sender for the frame's address: first three bytes of SHA-256 of "name#address"
+    10  probe: nonce; everything else: first eight bytes of HMAC-SHA-256, RFC 2104
 """
 
 import hmac
@@ -25,7 +25,7 @@ from announcer.layer2.wire.frame import BROADCAST, Said, Wire, unpacked
 NONCE_BYTES: Final = 8
 NO_NONCE: Final = bytes(NONCE_BYTES)
 MAX_KEY_PREFERENCES: Final = 4_096
-"""Members whose keys are remembered: who holds a key can make up more."""
+"""The most members whose preferred signing key is remembered. Anyone with a key could forge more names."""
 MAGIC: Final = b"vr"
 _TRAILER: Final = struct.Struct("!2sB4s3s8s")
 _MAC_BYTES: Final = 8
@@ -33,30 +33,30 @@ _PURPOSE: Final = b"vipring claims 1"
 
 
 class Kind(IntEnum):
-    """What a signed frame is."""
+    """The message type in a frame's signature trailer."""
 
     QUESTION = 1
-    """Does a member announce the target address, or live at it? Not signed: the nonce is what the answer must cover."""
+    """A probe for an announced address, or for a member's own. It is unsigned, and has a nonce for the reply to sign."""
     ANSWER = 2
-    """The sender answers for the target address."""
+    """A reply to a probe: the sender answers for the probed address."""
     HELLO = 3
-    """The sender is at this interface and address."""
+    """Neighbour discovery among members: the frame has the sender's own MAC and address."""
     ANNOUNCEMENT = 4
     """A gratuitous frame: the sender answers for the address from now on."""
     OFFER = 5
-    """The sender answers for the address and would rather have the receiver do so."""
+    """The sender owns the address, and asks the receiver to take it over."""
 
 
 FLAG_GO: Final = 1
-"""Answer: the asker may have the address. Hello: the receiver is asked to say hello too."""
+"""In a reply, this flag lets the prober take the address over. In a hello, it requests a hello in return."""
 FLAG_PERIODIC: Final = 2
-"""Announcement: the owner repeats it at its interval, so the address has not moved."""
+"""Marks an announcement as the owner's periodic repeat, which means that the address has not moved."""
 FLAG_STARTING: Final = 4
-"""Hello: the sender has just started, and has not answered for any address yet."""
+"""Marks the hello of a speaker that has just started, and has not answered for any address yet."""
 
 
 class Trailer(NamedTuple):
-    """The trailer of a frame; `proof` is the nonce of a question and the signature of anything else."""
+    """The fields that a member appends to a frame. `proof` is the nonce in a probe, and otherwise the signature."""
 
     kind: Kind
     flags: int
@@ -66,14 +66,14 @@ class Trailer(NamedTuple):
 
 
 def name_hash(name: str) -> bytes:
-    """Return the four bytes by which a member is named on the wire."""
+    """Return the four-byte hash that identifies a member in frames."""
     return sha256(name.encode()).digest()[:4]
 
 
 def rank(name: str, address: bytes) -> bytes:
-    """Return the place of a member in the order of those that want an address; the lowest goes first.
+    """Return the member's rank for an address. Among members that claim the address, the lowest value wins.
 
-    The beginning of the hash that the election sorts by (MetalLB internal/layer2, speaker/layer2_controller.go).
+    It is a prefix of the hash that the election sorts by (MetalLB internal/layer2, speaker/layer2_controller.go).
     """
     return sha256(f"{name}#{unpacked(address)}".encode()).digest()[:3]
 
@@ -84,7 +84,7 @@ def claim_key(ring_key: bytes) -> bytes:
 
 
 def read(trailer: bytes) -> Trailer | None:
-    """Read what a frame has as its trailer, None where it has none. Nothing is verified. Never raises."""
+    """Parse a signature trailer without verifying it. Return None if it is missing or malformed. Never raises."""
     if len(trailer) != _TRAILER.size:
         return None
     _, kind, name, place, proof = _TRAILER.unpack(trailer)
@@ -95,14 +95,14 @@ def read(trailer: bytes) -> Trailer | None:
 
 
 class Signer:
-    """Writes and verifies trailers for one member.
+    """Signs this member's frames, and verifies those of other members.
 
-    `keys` as the ring's keyring: the first one signs, all are accepted. Without keys frames are marked but not protected,
-    as the packets of a ring without a secret.
+    As in the ring's keyring, the first of `keys` is the primary key, which signs, and all are accepted. Without keys,
+    frames are marked but not authenticated, like the packets of a ring without a secret.
 
-    A member may hold only one of them: while the secret changes, one that has just started has the later one alone, and a
-    speaker of another version may know the secret's key in one size only. Who was heard with another key than our first is
-    answered in it, and what goes to everybody is said in every key that a listener was heard with.
+    Another member may have only one of the keys. During a secret rotation, a new speaker has only the new secret, and
+    another version may derive only one key size. So a unicast frame is signed with the key that its receiver uses, and
+    a broadcast is sent once for each key that a receiver uses.
     """
 
     def __init__(self, name: str, keys: Sequence[bytes], wire: Wire = arp) -> None:
@@ -111,12 +111,12 @@ class Signer:
         self.hash = name_hash(name)
         self._keys = tuple(keys) or (b"",)
         self._preferred_keys: dict[bytes, bytes] = {}
-        """Key by member (hashed name), for those that prefer another one than our first."""
+        """The signing key of each member (hashed name) that does not use this node's primary key."""
         self._prefer_primary: set[bytes] = set()
-        """Those that prefer our first."""
+        """The members (hashed names) that sign with this node's primary key."""
 
     def probe(self, frame: Said, nonce: bytes) -> bytes:
-        """Encode a request as a question."""
+        """Encode a request as a probe, with a trailer that has the nonce for the reply to sign."""
         return self._with_trailer(
             frame, Trailer(Kind.QUESTION, 0, self.hash, rank(self.name, frame.target_ip), nonce)
         )
@@ -124,25 +124,27 @@ class Signer:
     def sign(
         self, frame: Said, kind: Kind, *, to: bytes = b"", flags: int = 0, nonce: bytes = NO_NONCE
     ) -> bytes:
-        """Encode a frame with a signature for a member (hashed name); the answer to a question covers its nonce."""
+        """Encode a frame, signed with the key of the member `to` (hashed name). A reply also signs its probe's `nonce`."""
         return self._sign(self._preferred_keys.get(to, self._keys[0]), frame, kind, flags, nonce)
 
     def sign_for_all(
         self, frame: Said, kind: Kind, *, to: AbstractSet[bytes] | None = None, flags: int = 0
     ) -> list[bytes]:
-        """Encode a frame once in each key that one of the members `to` (hashed names) needs; None: whoever is there may hold
-        any one key. Who understands all is to answer in our first, so that comes last."""
+        """Encode one copy of a frame for each key that the members `to` (hashed names) use, or for all keys if None.
+
+        The primary key comes last, because a receiver that has several keys replies with the last one that it saw.
+        """
         return [self._sign(key, frame, kind, flags, NO_NONCE) for key in self._keys_of(to)]
 
     def sign_rotating(
         self, frame: Said, kind: Kind, step: int, *, to: AbstractSet[bytes] | None = None, flags: int = 0
     ) -> bytes:
-        """Encode a frame that is one of several that say the same to all: the keys that `sign_for_all` uses take turns."""
+        """Encode one frame of a repeated broadcast. `step` rotates through the keys that the members `to` use."""
         keys = self._keys_of(to)
         return self._sign(keys[step % len(keys)], frame, kind, flags, NO_NONCE)
 
     def _keys_of(self, to: AbstractSet[bytes] | None) -> Sequence[bytes]:
-        """The keys in which every member of `to` understands one frame, our first as the last."""
+        """The keys needed so that every member of `to` can verify one copy of a frame. The primary key is last."""
         if to is None or len(self._keys) == 1:
             return self._keys[::-1]
         preferred = {key for name, key in self._preferred_keys.items() if name in to}
@@ -152,11 +154,11 @@ class Signer:
         place = rank(self.name, frame.sender_ip)
         unsigned = Trailer(kind, flags, self.hash, place, b"")
         proof = _signature(key, frame, unsigned, nonce)
-        # Not by _replace: what that leaves to the interpreter, thousands of times, is not given back.
+        # Avoid `_replace`: thousands of calls leave memory in the interpreter that is never released.
         return self._with_trailer(frame, Trailer(kind, flags, self.hash, place, proof))
 
     def verifies(self, frame: Said, trailer: Trailer, nonce: bytes = NO_NONCE) -> bool:
-        """Tell whether a member signed the frame, for this nonce. Our own frames, reflected, do not count."""
+        """Whether another member signed the frame with this nonce. This node's own reflected frames do not count."""
         if trailer.name == self.hash:
             return False
         for key in self._keys:
@@ -170,8 +172,10 @@ class Signer:
         return self._wire.encode(frame, _TRAILER.pack(MAGIC, kind | flags << 4, *rest))
 
     def _remember(self, frame: Said, name: bytes, key: bytes) -> None:
-        """Speak to a member in the key that it prefers: the last one of those in which it speaks to everybody. What it says to us alone
-        is in the key that it heard from us, and tells no more than that it holds it."""
+        """Record which key to use for a member: the one that signed its latest broadcast.
+
+        A unicast frame uses the key that the member saw from this node, so it shows only that the member has that key.
+        """
         if key == self._keys[0]:
             self._preferred_keys.pop(name, None)
             if len(self._prefer_primary) < MAX_KEY_PREFERENCES:
@@ -185,7 +189,10 @@ class Signer:
 
 
 def _signature(key: bytes, frame: Said, trailer: Trailer, nonce: bytes) -> bytes:
-    """Sign what the frame says, by whom, from which MAC; the receiver is free, since offers may go to several."""
+    """Compute the truncated HMAC of the frame's type, sender and nonce.
+
+    The receiver is not covered, because an offer may go to several.
+    """
     message = bytes((trailer.kind, trailer.flags, frame.operation)) + b"".join(
         (trailer.name, trailer.rank, nonce, frame.source, frame.sender_mac, frame.sender_ip)
     )
