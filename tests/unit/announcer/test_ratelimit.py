@@ -38,4 +38,4 @@ def test_made_up_macs_cost_bounded_memory_and_no_repetition() -> None:
     assert events.tell(ONE, 1.0 + AGAIN_S) == 0
     later = sum(events.tell(mac, 1.0 + AGAIN_S) is not None for mac in reversed(macs))
     assert later == MAX_TOLD - 1, "as many again, and no more"
-    assert len(events._told) == MAX_TOLD
+    assert len(events._reported) == MAX_TOLD
