@@ -71,7 +71,7 @@ class AddressTable:
 
     def owns_on(self, address: bytes, interface: int) -> bool:
         """Whether this node answers for the address on the interface, and is not handing it over."""
-        # Without a ring there are no claims.
+        # A responder that is not in a ring has no claims, so the table alone decides.
         owned = self._claims.announces(address) if address in self._claims else address in self._table
         return owned and self._neighbours.selection.allows(interface, address)
 
