@@ -456,7 +456,8 @@ class Claims:
             should_log = event.state in (State.HELD, State.HANDING_OVER)
             if should_log or event.state in (State.ANNOUNCING, State.IDLE):
                 self._conflicts.pop(event.address, None)
-        if event.state is not State.ANNOUNCING:
+        # The responder reports a conflict's end only if it began while this node answered for the address.
+        if event.state is not State.ANNOUNCING or before is None or not before.answering:
             self._contested.pop(event.address, None)
         if not should_log and event.reason not in _WARNED:
             return None

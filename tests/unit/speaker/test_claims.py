@@ -277,6 +277,16 @@ def test_who_else_uses_an_announced_address_is_shown_until_that_is_over() -> Non
     assert mac() == ""
 
 
+def test_a_conflict_that_is_reported_during_the_last_probes_ends_with_them() -> None:
+    claims, _ = made()
+    owner_is(claims, "n1", None)
+    claims.changed(ClaimChanged(VIP, State.ASKING, Reason.WANTED, b""), 5.0)
+    claims.foreign(STRANGER._replace(who=Who.OTHER_RING))
+    assert claims.in_conflict() == [VIP]
+    claims.changed(ClaimChanged(VIP, State.ANNOUNCING, Reason.SILENCE, b""), 5.1)
+    assert not claims.in_conflict()
+
+
 def test_an_address_that_stays_conflicted_is_told_of_once() -> None:
     claims, _ = made()
     mac = STRANGER.mac
