@@ -8,7 +8,7 @@ import asyncio
 import socket
 from collections.abc import Callable
 
-Turn = Callable[[], float | None]
+Iteration = Callable[[], float | None]
 """Does some of what there is to do and returns the deadline of the next turn (monotonic seconds), None where there is none."""
 
 
@@ -21,9 +21,9 @@ class Driver:
         more: further descriptors with the same effect.
     """
 
-    def __init__(self, readable: socket.socket, turn: Turn, *more: int) -> None:
+    def __init__(self, readable: socket.socket, iterate: Iteration, *more: int) -> None:
         self._readable = [readable.fileno(), *more]
-        self._turn = turn
+        self._iterate = iterate
         self._loop: asyncio.AbstractEventLoop | None = None
         self._over: asyncio.Future[None]
         self._alarm: asyncio.TimerHandle | None = None
@@ -57,7 +57,7 @@ class Driver:
             return
         self._asked = False
         try:
-            deadline = self._turn()
+            deadline = self._iterate()
         except Exception as error:  # noqa: BLE001 - the task raises it
             self._over.set_exception(error)
             return

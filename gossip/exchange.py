@@ -37,7 +37,17 @@ class _Stream:
     """
 
     __slots__ = (
-        "answered", "connected", "end", "gone", "message", "others", "peer", "purpose", "reader", "seq", "told_as",
+        "answered",
+        "connected",
+        "end",
+        "gone",
+        "message",
+        "others",
+        "peer",
+        "purpose",
+        "reader",
+        "reported_as",
+        "seq",
     )  # fmt: skip
 
     def __init__(
@@ -45,7 +55,7 @@ class _Stream:
         peer: Endpoint,
         reader: StreamReader,
         purpose: StreamPurpose | None,
-        told_as: int,
+        reported_as: int,
         seq: int = 0,
         message: bytes = b"",
         others: Sequence[bytes] = (),
@@ -54,7 +64,7 @@ class _Stream:
         self.peer = peer
         self.reader = reader
         self.purpose = purpose
-        self.told_as = told_as
+        self.reported_as = reported_as
         self.seq = seq
         self.message = message
         self.others = others
@@ -134,7 +144,7 @@ class Exchanges:
             message = self._table(join=purpose is StreamPurpose.JOIN)
         # A ping by TCP must be answered before its probe ends, however long the dialling takes.
         end = now + timeout_s if purpose is StreamPurpose.PING else None
-        keys = self._peers.in_turn(to) if self._peers is not None else ()
+        keys = self._peers.stream_keys(to) if self._peers is not None else ()
         reader = self._reader(reply=True)
         stream = _Stream(to, reader, purpose, number, ping.seq if ping else 0, message, keys[1:], end)
         self._dial(number, stream, keys[0] if keys else None, now + timeout_s)
@@ -160,7 +170,7 @@ class Exchanges:
             stream.peer,
             self._reader(reply=True),
             stream.purpose,
-            stream.told_as,
+            stream.reported_as,
             stream.seq,
             stream.message,
             others,
@@ -172,7 +182,7 @@ class Exchanges:
 
     def abandon(self, number: int) -> None:
         """The answer is not wanted any more."""
-        current = next((key for key, stream in self._streams.items() if stream.told_as == number), number)
+        current = next((key for key, stream in self._streams.items() if stream.reported_as == number), number)
         if self._forget(current) is not None:
             self._context.emit(CloseStream(current))
 
@@ -380,7 +390,7 @@ class Exchanges:
 
     def _report(self, stream: _Stream, error: str | None, now: float) -> None:
         assert stream.purpose is not None
-        self._context.emit(ExchangeEnded(stream.told_as, stream.peer, stream.purpose, error))
+        self._context.emit(ExchangeEnded(stream.reported_as, stream.peer, stream.purpose, error))
         self._start_joins(now)
 
     def _start_joins(self, now: float) -> None:

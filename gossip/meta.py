@@ -89,7 +89,7 @@ class Meta:
         if self.order:
             fields |= {"o": self.order, "og": self.order_given}
         label = {"x": self.ignores_label, "xa": self.always_ignores_label, "xi": self.label_inherited}
-        fields |= {key: True for key, said in label.items() if said}
+        fields |= {key: True for key, value in label.items() if value}
         if self.heeds_cordon:
             fields["c"] = True
         if self.lost is not None:
@@ -165,15 +165,15 @@ _DECODED: Final = WeakValueDictionary[bytes, Meta]()
 """Many parts of a speaker read the same metadata. An entry lasts only while one of them holds its value."""
 
 
-def _numbers(said: object) -> tuple[int, ...] | None:
-    return tuple(one for one in said if isinstance(one, int)) if isinstance(said, list) else None
+def _numbers(value: object) -> tuple[int, ...] | None:
+    return tuple(one for one in value if isinstance(one, int)) if isinstance(value, list) else None
 
 
-def _prefixes(said: object) -> tuple[Network, ...] | None:
+def _prefixes(value: object) -> tuple[Network, ...] | None:
     """The prefixes in a list. Other entries are skipped, because a later release may add new kinds."""
-    if not isinstance(said, list):
+    if not isinstance(value, list):
         return None
-    return tuple(prefix for one in said if isinstance(one, bytes) for prefix in _prefix(one))
+    return tuple(prefix for one in value if isinstance(one, bytes) for prefix in _prefix(one))
 
 
 def _prefix(data: bytes) -> Iterable[Network]:

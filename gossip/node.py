@@ -15,6 +15,7 @@ from gossip.context import Context
 from gossip.counters import Counters
 from gossip.delegate import Delegate
 from gossip.diagnostics import RingDiagnostics
+from gossip.dissemination import Dissemination, push_pull_scale
 from gossip.errors import RejectReason, UsageError
 from gossip.exchange import Exchanges
 from gossip.fastlane.lane import FastLane
@@ -26,7 +27,6 @@ from gossip.probe import Prober
 from gossip.queue import BroadcastQueue
 from gossip.relay import Relay, reply_endpoint
 from gossip.returning import Returning
-from gossip.spreading import Spreading, push_pull_scale
 from gossip.state import Membership, checked_meta
 from gossip.timers import TimerKind
 from gossip.transmit import Transmitter
@@ -50,7 +50,7 @@ from gossip.wire.sealing import overhead
 
 __all__ = ["MemberState", "MemberView", "SwimNode", "push_pull_scale"]
 
-_CURIOSITY: Final = 5
+_UNKNOWN_SYNC_INTERVALS: Final = 5
 """Least gossip intervals between two exchanges of state that pings of strangers bring about."""
 
 
@@ -136,17 +136,17 @@ class SwimNode:
         self._delegate = Delegate(
             context, self._codec, self._queue, self._transmitter, self._membership, self._exchanges
         )
-        self._spreading = Spreading(
+        self._dissemination = Dissemination(
             context, self._queue, self._transmitter, self._membership, self._exchanges, now
         )
         if self._lane is not None:
-            self._membership.on_refuted = self._spreading.refuted
-        self._curious_at = now
-        self._told = self._membership.me.incarnation
+            self._membership.on_refuted = self._dissemination.refuted
+        self._unknown_sync_at = now
+        self._sent_incarnation = self._membership.me.incarnation
         self._introduced = False
         self._pings: deque[int] = deque(maxlen=_PINGS)
         self._prober.start(now)
-        self._spreading.start(now)
+        self._dissemination.start(now)
         self._settle(now)
 
     @property
@@ -182,7 +182,7 @@ class SwimNode:
 
     def doubts(self) -> dict[str, float]:
         """The members that miss this node's heartbeats now, and since when."""
-        return self._lane.monitor.doubts() if self._lane is not None else {}
+        return self._lane.monitor.silent_since() if self._lane is not None else {}
 
     def without_echoes(self) -> list[str]:
         """The watched members that get only signed heartbeats, because echoes are lost or cannot be sent."""
@@ -242,8 +242,8 @@ class SwimNode:
         """What two rings know of each other spreads from more than one place. The first time all hear from this node itself: while
         the keys change they learn by that which one it has. Not each time: when all start together they would be many to tell many."""
         if not self._introduced:
-            self._introduced, self._told = True, 0
-        self._spreading.joined(now)
+            self._introduced, self._sent_incarnation = True, 0
+        self._dissemination.joined(now)
 
     def _met(self, member: Member) -> None:
         if self._codec.peers is not None:
@@ -253,7 +253,7 @@ class SwimNode:
         """Take members for living without telling anyone: how a simulation begins with a whole ring. Call it before
         any other input; this node itself may be among them."""
         self._membership.assume(states, now)
-        self._told = self._membership.me.incarnation
+        self._sent_incarnation = self._membership.me.incarnation
 
     def leave(self, *, now: float) -> None:
         """Say goodbye; `LeaveDone` follows when it was spread, unless the node comes back before. The node goes on
@@ -478,7 +478,7 @@ class SwimNode:
         answer = self._delegate.answer(ping)
         if self._lane is not None and self._lane.watched_by(ping.source_node):
             self._transmitter.send_alone(to, answer)
-            self._lane.monitor.asked(ping.source_node, now)
+            self._lane.monitor.pinged(ping.source_node, now)
         else:
             self._transmitter.send(to, answer)
         if ping.source_node and to.host == source.host:
@@ -487,10 +487,10 @@ class SwimNode:
     def _notice(self, name: str, at: Endpoint, now: float) -> None:
         """Who pings us without being known, or held for dead, knows us: exchange state, and so heal the difference."""
         member = self._membership.members.get(name)
-        if (member is not None and member.state is not MemberState.DEAD) or now < self._curious_at:
+        if (member is not None and member.state is not MemberState.DEAD) or now < self._unknown_sync_at:
             return
         config = self._context.config
-        self._curious_at = now + _CURIOSITY * config.gossip_interval_s
+        self._unknown_sync_at = now + _UNKNOWN_SYNC_INTERVALS * config.gossip_interval_s
         self._exchanges.open(StreamPurpose.SYNC, at, now, timeout_s=config.tcp_timeout_s)
 
     def _fire(self, kind: TimerKind, which: str | int, at: float, now: float) -> None:
@@ -508,9 +508,9 @@ class SwimNode:
                 assert isinstance(which, str)
                 self._membership.suspicion_expired(which, now)
             case TimerKind.GOSSIP:
-                self._spreading.gossip(now)
+                self._dissemination.gossip(now)
             case TimerKind.PUSH_PULL:
-                self._spreading.push_pull(now)
+                self._dissemination.push_pull(now)
             case TimerKind.STREAM:
                 assert isinstance(which, int)
                 self._exchanges.expired(which, now)
@@ -523,7 +523,7 @@ class SwimNode:
                 self._membership.meta_due(now)
             case (
                 TimerKind.FAST_TICK
-                | TimerKind.MISSED_TURN
+                | TimerKind.MISSED_SLOT
                 | TimerKind.QUICK_RETRY
                 | TimerKind.DIRECT
                 | TimerKind.HEAL
@@ -534,9 +534,9 @@ class SwimNode:
     def _settle(self, now: float) -> None:
         """What every input ends with: all hear of it if this node says something else of itself, and gossip goes on."""
         incarnation = self._membership.me.incarnation
-        if self._lane is not None and incarnation != self._told and self._lane.renewed(now):
-            self._told = incarnation
-        self._spreading.arm(now)
+        if self._lane is not None and incarnation != self._sent_incarnation and self._lane.renewed(now):
+            self._sent_incarnation = incarnation
+        self._dissemination.arm(now)
 
 
 def _looks_encrypted(data: bytes) -> bool:

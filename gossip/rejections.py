@@ -27,12 +27,12 @@ class Rejections:
     def __init__(self, counters: Counters, outputs: list[Output]) -> None:
         self._counters = counters
         self._outputs = outputs
-        self._told: OrderedDict[tuple[str, RejectReason], tuple[float, int]] = OrderedDict()
+        self._reported: OrderedDict[tuple[str, RejectReason], tuple[float, int]] = OrderedDict()
         self._period_end = 0.0
         self._burst = 0
 
     def __len__(self) -> int:
-        return len(self._told)
+        return len(self._reported)
 
     def reject(self, source: Endpoint, reason: RejectReason, detail: str, now: float) -> None:
         """Count a refusal, and tell of it unless that source and reason were told of within the last second."""
@@ -41,14 +41,14 @@ class Rejections:
             self._period_end = now + _PERIOD_S
             self._burst = 0
         key = (source.host, reason)
-        last, suppressed = self._told.get(key, (None, 0))
+        last, suppressed = self._reported.get(key, (None, 0))
         if (last is not None and now - last < _PERIOD_S) or self._burst >= _MAX_BURST:
             if last is not None:
-                self._told[key] = (last, suppressed + 1)
+                self._reported[key] = (last, suppressed + 1)
             return
         self._burst += 1
-        self._told[key] = (now, 0)
-        self._told.move_to_end(key)
-        if len(self._told) > _MAX_SOURCES:
-            self._told.popitem(last=False)
+        self._reported[key] = (now, 0)
+        self._reported.move_to_end(key)
+        if len(self._reported) > _MAX_SOURCES:
+            self._reported.popitem(last=False)
         self._outputs.append(PeerRejected(source, reason, detail[:_DETAIL_MAX], suppressed))

@@ -14,11 +14,11 @@ from gossip.transmit import Transmitter
 from gossip.wire.address import Endpoint
 from gossip.wire.messages import Alive, Ping, encode
 
-_QUESTIONS: Final = 3
+_PINGS: Final = 3
 """How often one claim is asked about: what is said is soon said no more, so one lost packet must not decide."""
 
 
-class _Claim(NamedTuple):
+class _Report(NamedTuple):
     sequence: int
     message: Alive
     at: Endpoint
@@ -33,49 +33,51 @@ class Returning:
         self._context = context
         self._transmitter = transmitter
         self._membership = membership
-        self._claims: dict[str, _Claim] = {}
+        self._reports: dict[str, _Report] = {}
         self._names: dict[int, str] = {}
 
     def __len__(self) -> int:
-        return len(self._claims)
+        return len(self._reports)
 
     def ask(self, message: Alive, at: Endpoint, source: Endpoint, now: float) -> None:
         """Ping who is said to live at this address."""
         name = message.node
-        if name in self._claims:
+        if name in self._reports:
             return
         sequence = self._context.next_sequence()
         self._names[sequence] = name
-        self._question(name, _Claim(sequence, message, at, source), now)
+        self._ping(name, _Report(sequence, message, at, source), now)
 
     def acked(self, sequence: int, now: float) -> None:
         """An ack came; if it answers a question of ours, what was said is true."""
         name = self._names.get(sequence)
         if name is None:
             return
-        claim = self._drop(name)
+        report = self._drop(name)
         self._context.timers.cancel((TimerKind.RETURN, name))
-        gone = self._membership.gone(name, claim.message.incarnation)
-        self._membership.alive(claim.message, claim.source, now, proven=True)
+        gone = self._membership.gone(name, report.message.incarnation)
+        self._membership.alive(report.message, report.source, now, proven=True)
         if gone is not None:
             # Others hold it for gone at that number, and may say so to all: once it knows it is above that.
-            self._transmitter.send_alone(claim.at, encode(gone))
+            self._transmitter.send_alone(report.at, encode(gone))
 
     def expired(self, name: str, now: float) -> None:
         """No answer: asked again, and after the last time it may be said anew."""
-        claim = self._claims[name]
-        if claim.asked < _QUESTIONS:
-            self._question(name, claim, now)
+        report = self._reports[name]
+        if report.asked < _PINGS:
+            self._ping(name, report, now)
         else:
             self._drop(name)
 
-    def _question(self, name: str, claim: _Claim, now: float) -> None:
+    def _ping(self, name: str, report: _Report, now: float) -> None:
         me = self._membership.me
-        self._claims[name] = claim._replace(asked=claim.asked + 1)
+        self._reports[name] = report._replace(asked=report.asked + 1)
         self._context.timers.set((TimerKind.RETURN, name), now + self._context.config.probe_timeout_s)
-        self._transmitter.send_alone(claim.at, encode(Ping(claim.sequence, name, me.addr, me.port, me.name)))
+        self._transmitter.send_alone(
+            report.at, encode(Ping(report.sequence, name, me.addr, me.port, me.name))
+        )
 
-    def _drop(self, name: str) -> _Claim:
-        claim = self._claims.pop(name)
-        del self._names[claim.sequence]
-        return claim
+    def _drop(self, name: str) -> _Report:
+        report = self._reports.pop(name)
+        del self._names[report.sequence]
+        return report

@@ -148,7 +148,7 @@ class Ring:
         self._ipv6: bool
         self._tasks: TaskGroup
         self._stack = contextlib.AsyncExitStack()
-        self._turns: Driver
+        self._driver: Driver
         self._batches = 0
         self._connections: Connections
         self._joins: dict[int, Join] = {}
@@ -161,7 +161,7 @@ class Ring:
         self._meta_urgent = False
         self._requests: deque[_Request[object]] = deque()
         events = anyio.create_memory_object_stream[MembershipEvent](_EVENTS)
-        self._tell: MemoryObjectSendStream[MembershipEvent] = events[0]
+        self._event_sender: MemoryObjectSendStream[MembershipEvent] = events[0]
         self.events: MemoryObjectReceiveStream[MembershipEvent] = events[1]
         """What happens to members, for one reader; closed with the ring (EndOfStream or ClosedResourceError)."""
         self._wants_messages = messages > 0
@@ -197,8 +197,8 @@ class Ring:
                 if self._config.fast_lane is not None and self._config.fast_lane.quick:
                     waking.append(self._echoes.fileno())
             self._tasks = await stack.enter_async_context(anyio.create_task_group())
-            self._turns = Driver(self._udp, self._turn, *waking)
-            self._tasks.start_soon(self._turns.run)
+            self._driver = Driver(self._udp, self._iterate, *waking)
+            self._tasks.start_soon(self._driver.run)
             self._connections = Connections(self._tasks, self._ask, self._config.tcp_timeout_s, self._udp)
             for listener in listeners:
                 self._tasks.start_soon(self._connections.serve, listener)
@@ -282,7 +282,7 @@ class Ring:
         self._running().check_meta(meta)
         self._wanted_meta = meta
         self._meta_urgent |= urgent
-        self._turns.ask()
+        self._driver.ask()
 
     async def set_keyring(self, keyring: Keyring) -> None:
         """Use other keys from now on.
@@ -407,11 +407,11 @@ class Ring:
         """Say goodbye; returns when it was spread, when `come_back` calls it off, or when the time is over. The sockets
         stay open until the exit."""
 
-        def goodbye(node: SwimNode, now: float) -> anyio.Event:
+        def start_leave(node: SwimNode, now: float) -> anyio.Event:
             node.leave(now=now)
             return self._left
 
-        left = await self._ask(goodbye)
+        left = await self._ask(start_leave)
         with anyio.move_on_after(timeout_s):
             await left.wait()
 
@@ -450,7 +450,7 @@ class Ring:
             join.failed.update(dict.fromkeys(join.waiting.values(), "the ring was closed"))
             join.done.set()
         self._joins.clear()
-        self._tell.close()
+        self._event_sender.close()
         self.events.close()
         self._hand_over.close()
         self.messages.close()
@@ -464,7 +464,7 @@ class Ring:
         self._running()
         request = _Request(action)
         self._requests.append(request)  # type: ignore[arg-type]  # only the asker reads the result
-        self._turns.ask()
+        self._driver.ask()
         await request.done.wait()
         if request.refusal is not None:
             raise request.refusal
@@ -472,7 +472,7 @@ class Ring:
             raise UsageError("the ring was closed")
         return request.result[0]
 
-    def _turn(self) -> float | None:
+    def _iterate(self) -> float | None:
         """Take what has come, answer, do what is due; the next deadline, which may have come while the socket held more."""
         node = self._running()
         self._perform(node.take_outputs())
@@ -560,9 +560,9 @@ class Ring:
     def _emit(self, event: MembershipEvent) -> None:
         try:
             if self._events_lost:
-                self._tell.send_nowait(EventsLost(self._events_lost))
+                self._event_sender.send_nowait(EventsLost(self._events_lost))
                 self._events_lost = 0
-            self._tell.send_nowait(event)
+            self._event_sender.send_nowait(event)
         except anyio.WouldBlock:
             self._events_lost += 1
             self.counters.events_lost += 1

@@ -67,7 +67,7 @@ class Membership:
         self.last_joined: Member | None = None
         """The member that joined or returned most recently."""
         self.leaving = False
-        self._goodbye_unsaid = False
+        self._leave_pending = False
         self._forgotten: OrderedDict[str, int] = OrderedDict()
         """Last incarnation of members that died or left and were forgotten."""
         self.on_return: Callable[[Alive, Endpoint, Endpoint, float], None] | None = None
@@ -204,7 +204,7 @@ class Membership:
             if not self.leaving:
                 self._refute(message.incarnation, message.accuser, now)
                 return
-            self._queue.put(member.name, encode(message), on_done=self._goodbye_said)
+            self._queue.put(member.name, encode(message), on_done=self._leave_sent)
         elif not fast:
             self._queue.put(member.name, encode(message))
         member.incarnation = message.incarnation
@@ -299,21 +299,21 @@ class Membership:
         """Say goodbye. `LeaveDone` follows at once where nobody else is alive."""
         if self.leaving:
             return
-        self.leaving = self._goodbye_unsaid = True
+        self.leaving = self._leave_pending = True
         self.dead(Dead(self.me.incarnation, self.me.name, self.me.name), now)
         if not any(member.state.present for member in self.order if member is not self.me):
-            self._goodbye_said()
+            self._leave_sent()
 
-    def _goodbye_said(self) -> None:
+    def _leave_sent(self) -> None:
         # Told once: nobody was there to hear it, or it went through the queue, out of which a return of our own pushes it unspread.
-        if self._goodbye_unsaid:
-            self._goodbye_unsaid = False
+        if self._leave_pending:
+            self._leave_pending = False
             self._context.emit(LeaveDone())
 
     def come_back(self, now: float) -> None:
         """Be alive again after a goodbye, above its incarnation and with the meta that was wanted last."""
         me = self.me
-        self.leaving = self._goodbye_unsaid = False
+        self.leaving = self._leave_pending = False
         me.state = MemberState.ALIVE
         me.since = now
         me.incarnation = min(me.incarnation + 1, UINT32_MAX)

@@ -23,7 +23,7 @@ class TimerKind(IntEnum):
     DIRECT = 11
     HEAL = 12
     QUICK_RETRY = 15
-    MISSED_TURN = 16
+    MISSED_SLOT = 16
 
 
 TimerKey: TypeAlias = tuple[TimerKind, str | int]

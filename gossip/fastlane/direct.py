@@ -22,20 +22,20 @@ _AGAIN: Final = (0, 1, 4, 10)
 class Direct:
     """Sends each message at once, and three more times within ten paces of `pace_s` seconds."""
 
-    def __init__(self, context: Context, transmitter: Transmitter, pace_s: float) -> None:
+    def __init__(self, context: Context, transmitter: Transmitter, interval_s: float) -> None:
         self._context = context
         self._transmitter = transmitter
-        self._pace_s = pace_s
+        self._interval_s = interval_s
         self._jobs: list[tuple[float, int, bytes, Sequence[Member]]] = []
         self._number = 0
 
     def __len__(self) -> int:
         return len(self._jobs)
 
-    def tell(self, members: Sequence[Member], message: bytes, now: float) -> None:
+    def send(self, members: Sequence[Member], message: bytes, now: float) -> None:
         """Send an encoded message to these members."""
-        for paces in _AGAIN:
-            self._push(now + paces * self._pace_s, message, members)
+        for intervals in _AGAIN:
+            self._push(now + intervals * self._interval_s, message, members)
         self.due(now)
 
     def due(self, now: float) -> None:

@@ -50,13 +50,13 @@ class Healing:
         transmitter: Transmitter,
         membership: Membership,
         exchanges: Exchanges,
-        questions: PendingProbes,
+        probes: PendingProbes,
     ) -> None:
         self._context = context
         self._transmitter = transmitter
         self._membership = membership
         self._exchanges = exchanges
-        self._probes = questions
+        self._probes = probes
         self._dead: OrderedDict[str, _Dead] = OrderedDict()
 
     def __contains__(self, name: object) -> bool:

@@ -20,8 +20,8 @@ from gossip.fastlane.healing import Healing
 from gossip.fastlane.monitor import Monitor
 from gossip.fastlane.pinger import Pinger
 from gossip.fastlane.probes import PendingProbes, Way
+from gossip.fastlane.quorum import Quorum
 from gossip.fastlane.timeouts import Timeouts
-from gossip.fastlane.verdicts import Verdicts
 from gossip.member import Member, MemberState
 from gossip.meta import Meta, is_ours
 from gossip.state import Membership
@@ -60,7 +60,7 @@ class FastLane:
         self._renewed_at = float("-inf")
         self._direct = Direct(context, transmitter, config.pace_s)
         self._healing = Healing(context, transmitter, membership, exchanges, self._probes)
-        self._verdicts = Verdicts(
+        self._quorum = Quorum(
             config,
             context,
             transmitter,
@@ -77,7 +77,7 @@ class FastLane:
             circle=self._circle,
             pinger=Pinger(transmitter, membership, exchanges, self._probes),
             timeouts=self._timeouts,
-            verdicts=self._verdicts,
+            quorum=self._quorum,
             entropy=entropy,
         )
 
@@ -87,7 +87,7 @@ class FastLane:
             "watches": len(self.monitor),
             "open questions": len(self._probes),
             "silences": len(self._timeouts),
-            "members heard": len(self._verdicts.heard),
+            "members heard": len(self._quorum.heard),
             "members asked after": len(self._healing),
             "direct messages": len(self._direct),
         }
@@ -117,7 +117,7 @@ class FastLane:
         watched = False
         if name in self._circle:
             self._circle.remove(name)
-            self._verdicts.heard.pop(name, None)
+            self._quorum.heard.pop(name, None)
             watched = self.monitor.remove(name)
         if member.state is not MemberState.DEAD:
             self._healing.remove(name)
@@ -194,20 +194,20 @@ class FastLane:
         if outdated and not self._membership.leaving and (accuser := self._sender(message.accuser, source)):
             self._transmitter.send_together(accuser, [self._membership.own_alive()])
 
-    def trusts(self, verdict: Dead, now: float) -> bool:
+    def trusts(self, declaration: Dead, now: float) -> bool:
         """Whether to accept a death, and not take it as a mere suspicion.
 
         A node that was isolated found everyone silent, and still reports that when it is back. So a fast verdict counts only
         from a live member. memberlist's verdict on a vipring member counts only if that is suspected and silent here too.
         """
-        if verdict.node in (self._me.name, verdict.accuser):
+        if declaration.node in (self._me.name, declaration.accuser):
             return True
-        if verdict.fast:
-            return verdict.accuser in self._circle
-        if verdict.node not in self._circle:
+        if declaration.fast:
+            return declaration.accuser in self._circle
+        if declaration.node not in self._circle:
             return True
-        suspected = self._membership.members[verdict.node].suspicion is not None
-        return suspected and not self._verdicts.is_fresh(verdict.node, now)
+        suspected = self._membership.members[declaration.node].suspicion is not None
+        return suspected and not self._quorum.is_fresh(declaration.node, now)
 
     def renewed(self, now: float) -> bool:
         """This node has a higher incarnation: it has joined, refuted an accusation, or changed its meta.
@@ -221,7 +221,7 @@ class FastLane:
         self._renewed_at = now
         members = self._membership.members
         plain = [members[name] for name in self._plain if name != self._me.name]
-        self._direct.tell(self._verdicts.others() + plain, self._membership.own_alive(), now)
+        self._direct.send(self._quorum.others() + plain, self._membership.own_alive(), now)
         return True
 
     def give_up(self, name: str) -> None:

@@ -10,9 +10,9 @@ from gossip.fastconfig import MISSES_MAX, QUICK_RETRY_S, FastLaneConfig
 from gossip.fastlane.circle import WATCHERS, Circle, is_later
 from gossip.fastlane.echoes import NONCE_BYTES
 from gossip.fastlane.pinger import Pinger
+from gossip.fastlane.quorum import Quorum
 from gossip.fastlane.schedule import Schedule
 from gossip.fastlane.timeouts import Timeouts
-from gossip.fastlane.verdicts import Verdicts
 from gossip.fastlane.watch import Watch, WireAnswer
 from gossip.member import Member, MemberState
 from gossip.outputs import MemberDoubtful, SendEcho
@@ -45,7 +45,7 @@ class Monitor:
         circle: Circle,
         pinger: Pinger,
         timeouts: Timeouts,
-        verdicts: Verdicts,
+        quorum: Quorum,
         entropy: Callable[[int], bytes] | None,
     ) -> None:
         self.schedule: Final = Schedule(config, context)
@@ -56,7 +56,7 @@ class Monitor:
         self._circle = circle
         self._pinger = pinger
         self._timeouts = timeouts
-        self._verdicts = verdicts
+        self._quorum = quorum
         self._entropy = entropy
         self._nonce = b""
         self._watches: dict[str, Watch] = {}
@@ -71,23 +71,25 @@ class Monitor:
     def is_idle(self) -> bool:
         """Whether every known member is alive and has several watchers, and none of this node's recent heartbeats was lost."""
         watched = len(self._circle) == len(self._membership.members) and len(self._targets) > 1
-        return watched and all(each.echoes.reliable and not each.doubtful for each in self._watches.values())
+        return watched and all(each.echoes.reliable and not each.silent for each in self._watches.values())
 
     def diagnostics(self, now: float) -> RingDiagnostics:
         """Return a snapshot of the monitored members' heartbeats."""
         watches = self._watches
         regular = (watches[name] for name in sorted(self._targets & watches.keys()))
         return RingDiagnostics(
-            silent_since=self.doubts(),
+            silent_since=self.silent_since(),
             without_echoes=tuple(
                 each.name for each in regular if each.echoes.filtered or self._entropy is None
             ),
             loss_percent={name: lost for name, each in watches.items() if (lost := each.loss.percent(now))},
         )
 
-    def doubts(self) -> dict[str, float]:
+    def silent_since(self) -> dict[str, float]:
         """The watched members that have missed an answer since their last one, and since when."""
-        return {name: each.doubted_at for name, each in self._watches.items() if each.doubted_at is not None}
+        return {
+            name: each.first_miss_at for name, each in self._watches.items() if each.first_miss_at is not None
+        }
 
     # Membership changes
 
@@ -114,7 +116,7 @@ class Monitor:
             until = min((watch.next_miss_at(self._config.pace_s) for watch in awaited), default=now)
             if not self.schedule.postpone(until, now):
                 self._tick(due, now)
-        elif kind is TimerKind.MISSED_TURN:
+        elif kind is TimerKind.MISSED_SLOT:
             self.schedule.rhythm.wake(due - self._config.pace_s / 2)
             self._tick(due, now)
         else:
@@ -124,41 +126,41 @@ class Monitor:
         """A pace is over. Count the misses, and send the next heartbeats."""
         if self._membership.leaving:
             return
-        pace, skipped = self._config.pace_s, self.schedule.rhythm.skipped
+        interval, skipped = self._config.pace_s, self.schedule.rhythm.skipped
         late = self._timeouts.lateness.tick(now - due, skipped)
         self._choose()
         if self._entropy is not None:
             self._nonce = self._entropy(NONCE_BYTES)
         # In a doubt all get signed pings, because only their answers prove this node's link.
-        doubting = any(watch.unanswered or watch.doubtful for watch in self._watches.values())
-        in_turn = self._nearest if self.schedule.begin_tick(now, watchers=len(self._targets)) else ""
+        any_silent = any(watch.unanswered or watch.silent for watch in self._watches.values())
+        signed_target = self._nearest if self.schedule.begin_tick(now, monitors=len(self._targets)) else ""
         members = self._membership.members
         for watch in list(self._watches.values()):
             if skipped:
-                watch.rested(skipped)
-            if now - watch.asked_at < pace / 2:
+                watch.skipped(skipped)
+            if now - watch.sent_at < interval / 2:
                 continue
             if not late:
-                watch.pace_ended(now)
+                watch.interval_ended(now)
                 if watch.unanswered:
                     self._miss(watch, now)
             suspected = members[watch.name].state is not MemberState.ALIVE
-            signed = doubting or suspected or watch.name == in_turn or not watch.echoes.reliable
-            self._ask(watch, now, signed=signed)
+            signed = any_silent or suspected or watch.name == signed_target or not watch.echoes.reliable
+            self._send_heartbeat(watch, now, signed=signed)
             if watch.misses:
-                self._verdicts.judge(watch, now)
+                self._quorum.judge(watch, now)
         if self._config.quick and self._awaits_echo():
             self._context.timers.set((TimerKind.QUICK_RETRY, 0), now + QUICK_RETRY_S)
         # A verdict in this tick may have ended the last watch. The next tick chooses others.
         if self._watches or not self._chosen:
             self.schedule.end_tick(now)
 
-    def _rest(self) -> None:
+    def _skip_if_idle(self) -> None:
         """Wait for the next turn if all is well."""
         if (
             self._chosen
-            and self.schedule.turns.spare_ticks
-            and self._timeouts.lateness.stretch == 1
+            and self.schedule.slots.spare_ticks
+            and self._timeouts.lateness.factor == 1
             and all(watch.is_healthy for watch in self._watches.values())
         ):
             self.schedule.skip_spare_ticks()
@@ -176,22 +178,22 @@ class Monitor:
                     watch.echoed(nonce)
         if self._config.quick and not self._awaits_echo():
             self._context.timers.cancel((TimerKind.QUICK_RETRY, 0))
-        self._rest()
+        self._skip_if_idle()
 
     def alerted(self, name: str, now: float) -> None:
         """Another member asks this node to ping that one. An echo cannot show a hang, so this counts like a missed one."""
         watch = self._watches.get(name)
-        if watch is not None and self.schedule.turns.spare_ticks:
+        if watch is not None and self.schedule.slots.spare_ticks:
             watch.missed_elsewhere(now - self._config.pace_s)
         self.schedule.wake(now)
         if watch is None or not watch.echo_only or self._membership.leaving:
             return
         if not watch.unanswered:
-            watch.missed(now, proven=False, rested=self.schedule.turns.spare_ticks > 0)
-            self._ask(watch, now)
-        elif now - watch.asked_at < self._config.pace_s / 4:
+            watch.missed(now, proven=False, skipped=self.schedule.slots.spare_ticks > 0)
+            self._send_heartbeat(watch, now)
+        elif now - watch.sent_at < self._config.pace_s / 4:
             # Watchers tick together, so the request can overtake the echo's reply. That reply must not hide the hang.
-            self._ask(watch, now)
+            self._send_heartbeat(watch, now)
 
     def acked(self, name: str, sequence: int, now: float, *, direct: bool) -> None:
         """Handle the ack to one of the failure detector's own UDP pings."""
@@ -202,7 +204,7 @@ class Monitor:
     def tcp_answered(self, name: str) -> None:
         """Reset the missed heartbeats of a member that has answered a TCP ping."""
         if (watch := self._watches.get(name)) is not None:
-            self._vouch(watch)
+            self._reached_indirectly(watch)
 
     def probed(self, name: str, now: float, *, direct: bool) -> None:
         """A ping was answered, such as one of memberlist's probes.
@@ -212,11 +214,11 @@ class Monitor:
         if direct:
             self._answered(name, now)
         elif (watch := self._watches.get(name)) is not None:
-            self._vouch(watch)
+            self._reached_indirectly(watch)
 
     def _answered(self, name: str, now: float) -> None:
         """A member has answered this node directly. So it is alive, and this node's link works both ways."""
-        self._verdicts.link.answered(name, now)
+        self._quorum.link.answered(name, now)
         self._heard(name, now)
         watch = self._watches.get(name)
         if watch is None:
@@ -226,9 +228,9 @@ class Monitor:
             self._timeouts.recovered(name, silence, now, stalled=stalled)
         if name not in self._targets:
             del self._watches[name]
-        self._rest()
+        self._skip_if_idle()
 
-    def asked(self, name: str, now: float) -> None:
+    def pinged(self, name: str, now: float) -> None:
         """A watcher of this node has sent a heartbeat."""
         self._heard(name, now)
         # Only later members are followed. Members that followed each other in a circle might never tick together.
@@ -243,26 +245,26 @@ class Monitor:
     def _heard(self, name: str, now: float) -> None:
         """A member has answered or pinged this node."""
         if name in self._circle:
-            self._verdicts.heard.pop(name, None)
-            self._verdicts.heard[name] = now
+            self._quorum.heard.pop(name, None)
+            self._quorum.heard[name] = now
 
     def accused(self, name: str, accuser: str, now: float) -> None:
         """Record another monitor's accusation, and start monitoring the accused member if necessary."""
         self.schedule.wake(now)
         if (watch := self._watch(name, now)) is not None:
-            self._verdicts.agreed(watch, accuser, now)
+            self._quorum.agreed(watch, accuser, now)
 
     def wire_evidence(self, name: str, answer: WireAnswer, *, own_link_proven: bool, now: float) -> None:
         """The application has probed a member by ARP or NDP."""
-        self._verdicts.link.probed(now, proven=own_link_proven)
+        self._quorum.link.probed(now, proven=own_link_proven)
         watch = self._watches.get(name)
-        if watch is None or not watch.doubtful:
+        if watch is None or not watch.silent:
             return
         watch.probed(answer)
         if answer is WireAnswer.ANSWERED:
-            self._vouch(watch)
+            self._reached_indirectly(watch)
         else:
-            self._verdicts.judge(watch, now, by_retries=True)
+            self._quorum.judge(watch, now, by_retries=True)
 
     # Selecting and probing the monitored members
 
@@ -285,10 +287,10 @@ class Monitor:
         watch = self._watches.get(name)
         if watch is None and len(self._watches) < WATCHERS + _EXTRA_MAX:
             watch = self._watches[name] = Watch(name)
-            self._ask(watch, now)
+            self._send_heartbeat(watch, now)
         return watch
 
-    def _ask(self, watch: Watch, now: float, *, signed: bool = True) -> None:
+    def _send_heartbeat(self, watch: Watch, now: float, *, signed: bool = True) -> None:
         member = self._membership.members.get(watch.name)
         if member is None or not member.state.present:
             return
@@ -299,15 +301,15 @@ class Monitor:
             self._pinger.direct(watch, member, now)
 
     def _miss(self, watch: Watch, now: float) -> None:
-        self._context.counters.doubts += watch.doubt(now)
-        watch.missed(now, proven=self._verdicts.proven_since(watch, watch.asked_at))
+        self._context.counters.doubts += watch.begin_silence(now)
+        watch.missed(now, proven=self._quorum.proven_since(watch, watch.sent_at))
         if watch.misses > _PROBED_MISSES:
             return
         member = self._membership.members[watch.name]
         if watch.misses <= 2:
             self._reach_beyond(now)
         self._pinger.through_any(member, self._watches, now)
-        if watch.silent_paces <= 2 and self._entropy is not None:
+        if watch.silent_intervals <= 2 and self._entropy is not None:
             # The other watchers may send it only echoes. A request to ping it alerts them.
             for name in self._circle.watchers(watch.name):
                 if name != self._me.name:
@@ -320,8 +322,8 @@ class Monitor:
         """Have the application probe the member on the wire."""
         # Before a watch begins, a member is heard only now and then. That does not date its silence.
         if (heard_at := watch.heard_at) is not None:
-            heard_at = max(heard_at, self._verdicts.heard.get(watch.name, heard_at))
-        delays = self._verdicts.delays(watch, now)
+            heard_at = max(heard_at, self._quorum.heard.get(watch.name, heard_at))
+        delays = self._quorum.delays(watch, now)
         self._context.emit(MemberDoubtful(member.view(), max(1, watch.misses), heard_at, delays))
 
     def _awaits_echo(self) -> bool:
@@ -332,7 +334,7 @@ class Monitor:
         members = self._membership.members
         for watch in [each for each in self._watches.values() if each.is_worth_a_retry]:
             member = members[watch.name]
-            self._context.counters.doubts += watch.doubt(now)
+            self._context.counters.doubts += watch.begin_silence(now)
             if not watch.quick.begun:
                 self._report(watch, member, now)
                 self._pinger.through_any(member, self._watches, now)
@@ -341,8 +343,8 @@ class Monitor:
                         self._pinger.direct(other, members[other.name], now)
             self._context.emit(SendEcho(member.endpoint.host, watch.echoes.pending))
             self._pinger.direct(watch, member, now)
-            watch.retried(punctual=now - due < QUICK_RETRY_S, proven=self._verdicts.link_proven(watch, now))
-            self._verdicts.judge(watch, now, by_retries=True)
+            watch.retried(punctual=now - due < QUICK_RETRY_S, proven=self._quorum.link_proven(watch, now))
+            self._quorum.judge(watch, now, by_retries=True)
         if self._awaits_echo():
             self._context.timers.set((TimerKind.QUICK_RETRY, 0), now + QUICK_RETRY_S)
 
@@ -355,9 +357,9 @@ class Monitor:
                     return
                 begun += 1
 
-    def _vouch(self, watch: Watch) -> None:
+    def _reached_indirectly(self, watch: Watch) -> None:
         if watch.misses:
             self._context.counters.vetoes += 1
-        watch.vouched()
+        watch.reached_indirectly()
         if watch.name not in self._targets:
             del self._watches[watch.name]

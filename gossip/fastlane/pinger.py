@@ -51,7 +51,7 @@ class Pinger:
                 other.state is MemberState.ALIVE
                 and other is not self._me
                 and other is not member
-                and not (other.name in watches and watches[other.name].doubtful)
+                and not (other.name in watches and watches[other.name].silent)
             ),
         )
         for relay in relays:

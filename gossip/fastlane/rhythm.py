@@ -27,10 +27,10 @@ _MOST_WAIT: Final = 0.6
 class Rhythm:
     """The deadlines of one member's ticks, in monotonic seconds. `rng` gives the first deadline and the jitter."""
 
-    __slots__ = ("_due", "_pace_s", "_rng", "_shift_s", "_ticked_at", "skipped")
+    __slots__ = ("_due", "_interval_s", "_rng", "_shift_s", "_ticked_at", "skipped")
 
-    def __init__(self, pace_s: float, rng: random.Random) -> None:
-        self._pace_s = pace_s
+    def __init__(self, interval_s: float, rng: random.Random) -> None:
+        self._interval_s = interval_s
         self._rng = rng
         self._due = self._ticked_at = float("-inf")
         self._shift_s = 0.0
@@ -39,32 +39,32 @@ class Rhythm:
 
     def begin(self, now: float) -> float:
         """The deadline of the first tick."""
-        self._due, self.skipped = now + self._rng.random() * self._pace_s, 0
+        self._due, self.skipped = now + self._rng.random() * self._interval_s, 0
         return self._due
 
     def rest(self, ticks: int) -> float:
         """Leave out so many ticks after the latest one. Returns the next deadline."""
-        self._due += (ticks - self.skipped) * self._pace_s
+        self._due += (ticks - self.skipped) * self._interval_s
         self.skipped = ticks
         return self._due
 
     def wake(self, now: float) -> float:
         """Undo `rest` for the ticks that are still ahead. Returns the next deadline."""
-        ahead = max(0, int((self._due - now) / self._pace_s))
+        ahead = max(0, int((self._due - now) / self._interval_s))
         return self.rest(max(0, self.skipped - ahead))
 
     def ticked(self, now: float) -> float:
         """A tick is done. Returns the next deadline. A late tick alone does not delay the following ones."""
-        pace, most = self._pace_s, _MOST_SHIFT * self._pace_s
-        shift = self._shift_s + pace * _JITTER * (2 * self._rng.random() - 1)
+        interval, most = self._interval_s, _MOST_SHIFT * self._interval_s
+        shift = self._shift_s + interval * _JITTER * (2 * self._rng.random() - 1)
         self._shift_s, self.skipped = 0.0, 0
         self._ticked_at = now
-        self._due = max(self._due + pace + min(most, max(-most, shift)), now + pace / 2)
+        self._due = max(self._due + interval + min(most, max(-most, shift)), now + interval / 2)
         return self._due
 
     def postpone(self, until: float, now: float) -> bool:
         """Move the tick that is due, and the following ones with it. False if the wait would be negligible or too long."""
-        if not _JITTER < (until - now) / self._pace_s <= _MOST_WAIT:
+        if not _JITTER < (until - now) / self._interval_s <= _MOST_WAIT:
             return False
         self._due = until
         return True
@@ -73,7 +73,7 @@ class Rhythm:
         """The expected tick nearest to `at`, or `at` itself if none is within `within_s`."""
         if math.isinf(self._due):
             return at
-        tick = self._due + round((at - self._due) / self._pace_s) * self._pace_s
+        tick = self._due + round((at - self._due) / self._interval_s) * self._interval_s
         return tick if abs(tick - at) <= within_s else at
 
     def met(self, now: float) -> float | None:
@@ -83,6 +83,6 @@ class Rhythm:
             return None
         distance = since if since < until else -until
         if self.skipped:
-            distance = math.remainder(distance, self._pace_s)
+            distance = math.remainder(distance, self._interval_s)
         self._shift_s += _PULL * distance
-        return self._due if until <= _EARLY * self._pace_s else None
+        return self._due if until <= _EARLY * self._interval_s else None

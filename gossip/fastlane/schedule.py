@@ -5,11 +5,11 @@ from typing import Final
 from gossip.context import Context
 from gossip.fastconfig import FastLaneConfig
 from gossip.fastlane.rhythm import Rhythm
-from gossip.fastlane.turns import Turns
+from gossip.fastlane.slots import HeartbeatSlots
 from gossip.timers import TimerKind
 
 _TICK: Final = (TimerKind.FAST_TICK, 0)
-_MISSED_TURN: Final = (TimerKind.MISSED_TURN, 0)
+_MISSED_SLOT: Final = (TimerKind.MISSED_SLOT, 0)
 
 
 class Schedule:
@@ -17,7 +17,7 @@ class Schedule:
 
     def __init__(self, config: FastLaneConfig, context: Context) -> None:
         self.rhythm: Final = Rhythm(config.pace_s, context.rng)
-        self.turns: Final = Turns(config)
+        self.slots: Final = HeartbeatSlots(config)
         self._timers = context.timers
 
     def start(self, now: float) -> None:
@@ -25,10 +25,10 @@ class Schedule:
         if _TICK not in self._timers:
             self._timers.set(_TICK, self.rhythm.begin(now))
 
-    def begin_tick(self, now: float, *, watchers: int) -> bool:
+    def begin_tick(self, now: float, *, monitors: int) -> bool:
         """Record a tick, and return whether it carries the signed ping. `watchers`: how many monitor each member."""
-        self._timers.cancel(_MISSED_TURN)
-        return self.turns.tick(now, self.rhythm.skipped, watchers=watchers)
+        self._timers.cancel(_MISSED_SLOT)
+        return self.slots.tick(now, self.rhythm.skipped, monitors=monitors)
 
     def end_tick(self, now: float) -> None:
         """Schedule the next tick."""
@@ -42,9 +42,9 @@ class Schedule:
 
     def skip_spare_ticks(self) -> None:
         """Skip the ticks that other monitors cover, but wake up if the nearest monitor's ping is overdue."""
-        self._timers.set(_TICK, self.rhythm.rest(self.turns.spare_ticks))
-        if (missed_at := self.turns.missed_at()) is not None:
-            self._timers.set(_MISSED_TURN, missed_at)
+        self._timers.set(_TICK, self.rhythm.rest(self.slots.spare_ticks))
+        if (missed_at := self.slots.missed_at()) is not None:
+            self._timers.set(_MISSED_SLOT, missed_at)
 
     def wake(self, now: float) -> None:
         """Stop skipping ticks."""
@@ -57,13 +57,13 @@ class Schedule:
         `nearest`: the sender is the nearest monitor. `follow`: this node aligns its ticks with the sender's.
         """
         if nearest:
-            self.turns.pinged(now, follow=follow)
-            if self.turns.missed_at() is None:
-                self._timers.cancel(_MISSED_TURN)
+            self.slots.pinged(now, follow=follow)
+            if self.slots.missed_at() is None:
+                self._timers.cancel(_MISSED_SLOT)
         due = self.rhythm.met(now) if follow else None
         return due if due is not None and _TICK in self._timers else None
 
     def tick_near(self, at: float, within_s: float) -> float:
         """As `SwimNode.tick_near`."""
         tick = self.rhythm.nearest(at, within_s)
-        return at if tick == at else self.turns.awake_at(tick)
+        return at if tick == at else self.slots.awake_at(tick)

@@ -34,12 +34,12 @@ class Silences:
         # Each entry is shorter than the one before it: an older and shorter one can never again be the longest.
         self._ended: deque[tuple[float, int]] = deque()
 
-    def ended(self, paces: int, now: float) -> None:
+    def ended(self, intervals: int, now: float) -> None:
         """A silence of so many paces has ended with a sign of life."""
-        paces = min(paces, _LONGEST)
-        while self._ended and self._ended[-1][1] <= paces:
+        intervals = min(intervals, _LONGEST)
+        while self._ended and self._ended[-1][1] <= intervals:
             self._ended.pop()
-        self._ended.append((now, paces))
+        self._ended.append((now, intervals))
 
     def refuted(self, now: float) -> None:
         """The member was wrongly declared dead. That counts as the longest silence."""
@@ -57,8 +57,8 @@ class Lateness:
 
     __slots__ = ("_limit_s", "_punctual", "_score")
 
-    def __init__(self, pace_s: float) -> None:
-        self._limit_s = pace_s / 3
+    def __init__(self, interval_s: float) -> None:
+        self._limit_s = interval_s / 3
         self._score = 0
         self._punctual = 0
 
@@ -78,7 +78,7 @@ class Lateness:
         return False
 
     @property
-    def stretch(self) -> int:
+    def factor(self) -> int:
         """The factor for the misses that a verdict needs: 1 while ticks are punctual, and up to 4."""
         return 1 + self._score
 

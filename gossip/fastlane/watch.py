@@ -28,19 +28,19 @@ class Watch:
         self.name: Final = name
         self.echoes: Final = Echoes()
         self.loss: Final = PacketLoss()
-        self._asked_at = self._heard_at = self._silent_since = _NEVER
+        self._sent_at = self._heard_at = self._silent_since = _NEVER
         self._echo_only = False
-        self._end_doubt()
+        self._end_silence()
 
-    def _end_rest(self) -> None:
+    def _clear_skipped(self) -> None:
         self._skipped = 0
         self._missed_elsewhere_at: float | None = None
 
-    def _end_doubt(self) -> None:
-        self._end_rest()
-        self._doubted_at: float | None = None
-        self._misses = self._silent_paces = 0
-        self._counted = 0
+    def _end_silence(self) -> None:
+        self._clear_skipped()
+        self._first_miss_at: float | None = None
+        self._misses = self._silent_intervals = 0
+        self._misses_with_link = 0
         self._wire = WireAnswer.NO_WIRE
         self._stalled = self._port_closed = self._accused = self._held_back = False
         self._accusers: dict[str, float] = {}
@@ -51,15 +51,15 @@ class Watch:
 
     def asked(self, now: float, *, signed: bool) -> None:
         """A heartbeat goes out. Unless it is `signed`, it is only an echo."""
-        self._asked_at, self._echo_only = now, not signed
+        self._sent_at, self._echo_only = now, not signed
 
-    def pace_ended(self, now: float) -> None:
+    def interval_ended(self, now: float) -> None:
         """The time for the latest heartbeat's echo is over."""
         self.echoes.count(now, signed_answered=not (self._echo_only or self.unanswered))
 
-    def rested(self, skipped: int) -> None:
+    def skipped(self, heartbeats: int) -> None:
         """This node has left out so many heartbeats."""
-        self._skipped = skipped
+        self._skipped = heartbeats
 
     def missed_elsewhere(self, at: float) -> None:
         """The member was silent at a time at which this node did not ask. If the silence lasts, it counts from then."""
@@ -68,41 +68,41 @@ class Watch:
 
     def answered(self, now: float) -> float | None:
         """The member has answered. Returns the seconds of the silence that this ends, or None."""
-        silence = None if self._doubted_at is None else now - self._silent_since
+        silence = None if self._first_miss_at is None else now - self._silent_since
         self._heard_at = now
-        self._end_doubt()
+        self._end_silence()
         return silence
 
     def echoed(self, nonce: bytes) -> None:
         """The member's kernel has sent an echo reply. That ends no doubt."""
         if self.echoes.receive(nonce):
-            self._end_rest()
+            self._clear_skipped()
             self._quick.reached()
             if self._echo_only:
                 # The shell may read a reply long after its arrival.
-                self._heard_at = self._asked_at
+                self._heard_at = self._sent_at
 
     def refused(self) -> None:
         """The member's kernel has sent "port unreachable". That counts only while a heartbeat has no answer."""
         self._port_closed |= self.unanswered
 
-    def doubt(self, now: float) -> bool:
+    def begin_silence(self, now: float) -> bool:
         """Begin the doubt. False if it has begun already."""
-        if self._doubted_at is not None:
+        if self._first_miss_at is not None:
             return False
-        self._doubted_at, self._silent_since = now, self._missed_elsewhere_at or self._asked_at
+        self._first_miss_at, self._silent_since = now, self._missed_elsewhere_at or self._sent_at
         return True
 
-    def missed(self, now: float, *, proven: bool, rested: bool = False) -> None:
+    def missed(self, now: float, *, proven: bool, skipped: bool = False) -> None:
         """The latest heartbeat got no answer in time. `proven`: someone else answered meanwhile.
 
         `rested`: it was another watcher's, during this node's rest. That uses up no patience for a stall.
         """
-        self.doubt(now)
+        self.begin_silence(now)
         self._stalled = self.echoes.answered
-        self._silent_paces += not rested
+        self._silent_intervals += not skipped
         self._misses += 1
-        self._counted += proven or self._misses == 1
+        self._misses_with_link += proven or self._misses == 1
 
     def retried(self, *, punctual: bool, proven: bool) -> None:
         """A quick retry has gone out, with a signed ping. `proven`: this node's link works."""
@@ -113,10 +113,10 @@ class Watch:
         """An ARP or NDP probe of the member has ended."""
         self._wire = answer
 
-    def vouched(self) -> None:
+    def reached_indirectly(self) -> None:
         """Someone else has reached the member. The count begins again, but the doubt stays."""
-        self._misses = self._counted = 0
-        self._end_rest()
+        self._misses = self._misses_with_link = 0
+        self._clear_skipped()
         self._accused = False
         self._quick.reached()
 
@@ -130,16 +130,16 @@ class Watch:
         first, self._held_back = not self._held_back, True
         return first
 
-    def accused_by(self, watcher: str, now: float) -> None:
+    def accused_by(self, monitor: str, now: float) -> None:
         """Another watcher accuses the member."""
-        self._accusers[watcher] = now
+        self._accusers[monitor] = now
 
     # Heartbeats
 
     @property
-    def asked_at(self) -> float:
+    def sent_at(self) -> float:
         """When the latest heartbeat went out."""
-        return self._asked_at
+        return self._sent_at
 
     @property
     def heard_at(self) -> float | None:
@@ -149,7 +149,7 @@ class Watch:
     @property
     def unanswered(self) -> bool:
         """Whether the latest heartbeat has no answer yet."""
-        return self._heard_at < self._asked_at
+        return self._heard_at < self._sent_at
 
     @property
     def echo_only(self) -> bool:
@@ -159,7 +159,7 @@ class Watch:
     @property
     def is_healthy(self) -> bool:
         """Whether the latest heartbeat was answered in every way, and no recent one was lost."""
-        return self.echoes.answered and self.echoes.reliable and not (self.unanswered or self.doubtful)
+        return self.echoes.answered and self.echoes.reliable and not (self.unanswered or self.silent)
 
     @property
     def is_worth_a_retry(self) -> bool:
@@ -170,28 +170,28 @@ class Watch:
     # The doubt
 
     @property
-    def doubtful(self) -> bool:
+    def silent(self) -> bool:
         """Whether an answer was missed since the last sign of life."""
-        return self._doubted_at is not None
+        return self._first_miss_at is not None
 
     @property
-    def doubted_at(self) -> float | None:
+    def first_miss_at(self) -> float | None:
         """When the first answer since the last sign of life was missed."""
-        return self._doubted_at
+        return self._first_miss_at
 
     @property
     def misses(self) -> int:
         """Consecutive missed answers. The count begins again when someone else has reached the member."""
         return self._misses
 
-    def next_miss_at(self, pace_s: float) -> float:
+    def next_miss_at(self, interval_s: float) -> float:
         """When the next miss should count. If the first heartbeat went out late, the misses still take a pace each.
 
         Infinite for a doubt without misses, such as after a relayed answer, so that it does not hurry another member's count.
         """
-        if self._doubted_at is None:
-            return self._asked_at + pace_s
-        return self._doubted_at + self._misses * pace_s if self._misses else float("inf")
+        if self._first_miss_at is None:
+            return self._sent_at + interval_s
+        return self._first_miss_at + self._misses * interval_s if self._misses else float("inf")
 
     @property
     def unseen_misses(self) -> int:
@@ -202,9 +202,9 @@ class Watch:
         return self._skipped if self._accusers else 0
 
     @property
-    def silent_paces(self) -> int:
+    def silent_intervals(self) -> int:
         """The misses since the doubt began. Unlike `misses`, it goes on when someone else has reached the member."""
-        return self._silent_paces
+        return self._silent_intervals
 
     @property
     def quick(self) -> QuickRetries:
@@ -239,7 +239,7 @@ class Watch:
     @property
     def misses_with_link(self) -> int:
         """The first missed heartbeat, plus each later one during which another host answered this node."""
-        return self._counted
+        return self._misses_with_link
 
     def accusers_since(self, since: float) -> int:
         """How many other watchers have accused the member since then."""

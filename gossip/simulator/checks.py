@@ -87,7 +87,7 @@ class Checks:
         self._faults_end_at = faults_end_at
         self._began_at = simulation.now
         self._incarnations: dict[tuple[str, int, str], tuple[int, float | None]] = {}
-        self._verdicts: set[tuple[str, int, int]] = set()
+        self._declarations: set[tuple[str, int, int]] = set()
         self._wrongly_dead: dict[tuple[str, int, str, int], float] = {}
         self.violations: list[Violation] = []
         self.false_deaths = 0
@@ -182,15 +182,15 @@ class Checks:
     def _dead(self, observer: str, subject: str, incarnation: int) -> None:
         simulation = self._simulation
         host = simulation.host(subject)
-        verdict = (subject, host.life, incarnation)
+        declaration = (subject, host.life, incarnation)
         if not simulation.reach(observer, subject):
-            self._verdicts.add(verdict)
+            self._declarations.add(declaration)
             return
         life = simulation.host(observer).life
         self._wrongly_dead[observer, life, subject, host.life] = simulation.now
-        if verdict in self._verdicts:
+        if declaration in self._declarations:
             return
-        self._verdicts.add(verdict)
+        self._declarations.add(declaration)
         changed_at = max(host.changed_at, simulation.host(observer).changed_at)
         # A suspicion may have begun before the member was started or reconnected.
         if changed_at <= self._began_at or simulation.now - changed_at > self._bounds.suspicion_s:

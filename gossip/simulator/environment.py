@@ -39,5 +39,7 @@ class Environment(Protocol):
     def settle(self, host: Host) -> None:
         """Perform a member's outputs after an input."""
 
-    def tell_wire(self, host: Host, life: int, name: str, answer: WireAnswer, proven: bool) -> None:
+    def deliver_probe_result(
+        self, host: Host, life: int, name: str, answer: WireAnswer, proven: bool
+    ) -> None:
         """Deliver the result of a probe on the segment."""

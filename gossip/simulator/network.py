@@ -64,7 +64,7 @@ class Network(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
 class Link:
     """The network port of one host."""
 
-    __slots__ = ("_bad", "_turns_at", "loss_in", "loss_out", "side")
+    __slots__ = ("_bad", "_switches_at", "loss_in", "loss_out", "side")
 
     def __init__(self) -> None:
         self.side = 0
@@ -73,16 +73,16 @@ class Link:
         """Share of the arriving datagrams that vanish; at 1 no stream works either."""
         self.loss_out = 0.0
         self._bad = False
-        self._turns_at = 0.0
+        self._switches_at = 0.0
 
     def loses(self, bursts: Bursts, rng: random.Random, now: float) -> bool:
         """Whether a datagram passing now falls victim to a bad spell."""
-        while self._turns_at <= now:
-            begun = not self._turns_at
-            start = now if begun else self._turns_at
+        while self._switches_at <= now:
+            begun = not self._switches_at
+            start = now if begun else self._switches_at
             self._bad = not self._bad and not begun
             mean = bursts.last_s if self._bad else bursts.every_s
-            self._turns_at = start + rng.expovariate(1.0 / mean)
+            self._switches_at = start + rng.expovariate(1.0 / mean)
         return self._bad and rng.random() < bursts.loss
 
     def carries_streams_to(self, other: "Link") -> bool:

@@ -280,7 +280,9 @@ class Simulation:
             near.loses(bursts, self._rng, self.now) or far.loses(bursts, self._rng, self.now)
         )
 
-    def tell_wire(self, host: Host, life: int, name: str, answer: WireAnswer, proven: bool) -> None:
+    def deliver_probe_result(
+        self, host: Host, life: int, name: str, answer: WireAnswer, proven: bool
+    ) -> None:
         """The application of a host has asked on the wire."""
 
         def tell() -> None:

@@ -43,7 +43,9 @@ class Wire:
             answer, after_s = WireAnswer.SILENT, QUESTIONS * APART_S
         else:
             answer, after_s = WireAnswer.ANSWERED, answered_s
-        simulation.at(after_s, partial(simulation.tell_wire, host, host.life, target.name, answer, proven))
+        simulation.at(
+            after_s, partial(simulation.deliver_probe_result, host, host.life, target.name, answer, proven)
+        )
 
     def _answered(self, host: Host, target: Host) -> float | None:
         """Seconds until the first answer, None if none comes."""

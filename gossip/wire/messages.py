@@ -263,7 +263,7 @@ _SOURCE: Final = (
     _Field("SourcePort", "source_port", _U16, omit=True),
     _Field("SourceNode", "source_node", _NAME, omit=True),
 )
-_VERDICT: Final = (
+_ACCUSATION: Final = (
     _Field("Incarnation", "incarnation", _U32),
     _Field("Node", "node", _NAME),
     _Field("From", "accuser", _NAME),
@@ -283,7 +283,7 @@ _LAYOUTS: Final[dict[type[Struct], _Layout]] = {
         ),
         _Layout(Ack, _Field("SeqNo", "seq", _U32), _Field("Payload", "payload", _BYTES)),
         _Layout(Nack, _Field("SeqNo", "seq", _U32)),
-        _Layout(Suspect, *_VERDICT, _Field("Fast", "fast", _BOOL, omit=True)),
+        _Layout(Suspect, *_ACCUSATION, _Field("Fast", "fast", _BOOL, omit=True)),
         _Layout(
             Alive,
             _Field("Incarnation", "incarnation", _U32),
@@ -293,7 +293,7 @@ _LAYOUTS: Final[dict[type[Struct], _Layout]] = {
             _Field("Meta", "meta", _META),
             _Field("Vsn", "vsn", _VSN),
         ),
-        _Layout(Dead, *_VERDICT, _Field("Fast", "fast", _BOOL, omit=True)),
+        _Layout(Dead, *_ACCUSATION, _Field("Fast", "fast", _BOOL, omit=True)),
         _Layout(
             PushPullHeader,
             _Field("Nodes", "nodes", _LENGTH),

@@ -106,7 +106,7 @@ class PeerKeys:
         known.unheard += ping
         return known.keys
 
-    def in_turn(self, peer: Endpoint) -> list[bytes]:
+    def stream_keys(self, peer: Endpoint) -> list[bytes]:
         """The keys in which to try a stream to this peer, one after the other; no packet tells of who holds a later one alone."""
         ring, last = self._keyring, self.last(peer)
         keys = dict.fromkeys((*ring.sizes, *(key for key in ring.keys if key in ring.incoming)))

@@ -30,7 +30,7 @@ _SHORTEST: Final = 0.8
 """Paces between two questions, at least: a deadline sways by a tenth, and a tick may come a twentieth before it."""
 _FRESH: Final = 3
 _WORD: Final = 5
-"""Paces for which an answer and an accusation count (gossip/fastlane/verdicts.py)."""
+"""Paces for which an answer and an accusation count (gossip/fastlane/quorum.py)."""
 _WATCHES_MAX: Final = 3 + 32
 _DEAD_MAX: Final = 256
 _QUESTIONS_MAX: Final = 3000
@@ -257,7 +257,7 @@ class FastMember(LivingNode):
         assert set(lane._plain) == plain | {"me"}
         assert lane.monitor._watches.keys() <= present - {"me"}
         assert len(lane.monitor._watches) <= _WATCHES_MAX
-        assert lane._verdicts.heard.keys() <= present
+        assert lane._quorum.heard.keys() <= present
         assert len(lane._healing) <= _DEAD_MAX
         assert len(lane._timeouts) <= _DEAD_MAX
         assert len(lane._probes) <= _QUESTIONS_MAX

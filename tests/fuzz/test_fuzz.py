@@ -82,8 +82,8 @@ def test_the_inputs_to_begin_with_lead_to_a_verdict_and_to_none_where_a_rule_for
     ("rule", "broken", "script", "complaint"),
     [
         ("accusation._misses_needed", 1, tuple(step for step in ACCUSED if step[0] != 7), "lived"),
-        ("verdicts.Verdicts._jury", [], UNACCUSED, "nobody else accused a"),
-        ("verdicts.Verdicts.proven_since", True, CUT_OFF, "nobody else answered"),
+        ("quorum.Quorum._voters", [], UNACCUSED, "nobody else accused a"),
+        ("quorum.Quorum.proven_since", True, CUT_OFF, "nobody else answered"),
     ],
 )
 def test_a_lane_without_a_rule_is_found_out(

@@ -26,7 +26,7 @@ def test_an_echo_ends_no_doubt_and_answers_no_signed_ping():
     watch.asked(1.0, signed=True)
     watch.missed(1.1, proven=True)
     watch.echoed(b"nonce")
-    assert (watch.unanswered, watch.doubtful, watch.misses) == (True, True, 1)
+    assert (watch.unanswered, watch.silent, watch.misses) == (True, True, 1)
 
 
 def test_a_filtering_member_gets_ten_echoes_a_minute_at_most():

@@ -120,7 +120,7 @@ def test_after_a_change_of_the_secret_the_size_stays() -> None:
 def test_only_a_plain_member_is_sent_the_foreign_key_unasked() -> None:
     keys = PeerKeys(ALL, most=8)
     assert keys.to(OTHER, ping=True) == (LONG, SHORT)
-    assert keys.in_turn(OTHER) == [LONG, SHORT, HASHED]
+    assert keys.stream_keys(OTHER) == [LONG, SHORT, HASHED]
     keys.met(OTHER, ours=False)
     assert keys.to(OTHER, ping=True) == (HASHED, LONG, SHORT)
     keys.heard(OTHER, HASHED)

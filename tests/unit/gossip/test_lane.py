@@ -79,17 +79,17 @@ def test_the_longest_silence_of_ten_minutes_counts() -> None:
 def test_who_is_late_needs_more_patience_for_a_while() -> None:
     lateness = Lateness(PACE_S)
     assert not lateness.tick(0.03)
-    assert lateness.stretch == 1
+    assert lateness.factor == 1
     assert all(lateness.tick(0.04) for _ in range(10))
-    assert lateness.stretch == 4
+    assert lateness.factor == 4
     for _ in range(10):
         assert not lateness.tick(0.0)
-    assert lateness.stretch == 3
+    assert lateness.factor == 3
     for _ in range(20):
         lateness.tick(0.0)
-    assert lateness.stretch == 1
+    assert lateness.factor == 1
     assert lateness.tick(0.04, skipped=2)
-    assert lateness.stretch == 4
+    assert lateness.factor == 4
 
 
 @pytest.mark.parametrize(

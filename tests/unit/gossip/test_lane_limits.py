@@ -56,7 +56,7 @@ def test_who_was_heard_within_three_paces_has_a_say_and_nobody_else() -> None:
         made = bench("a", "b", seed=seed)
         live(made, 1.0, set())
         assert not of(MemberDead, live(made, 0.8, {"a"}, wire=SILENT)), "the other lives and does not agree"
-        heard_at = lane(made)._verdicts.heard["b"]
+        heard_at = lane(made)._quorum.heard["b"]
         while not of(MemberDead, step(made, {"a", "b"}, SILENT)):
             assert made.now < heard_at + 2.0
         waited.append((made.now - heard_at) / PACE_S)
@@ -95,7 +95,7 @@ def test_all_are_told_directly_and_each_of_them_four_times(members: int) -> None
     everyone = [
         Member(f"n{number}", address(1), PORT, Versions.decode(VSN), 0.0) for number in range(members)
     ]
-    direct.tell(everyone, b"news", 0.0)
+    direct.send(everyone, b"news", 0.0)
     assert len(sent.to) == 64, "a batch at once"
     while (fired := context.timers.pop(10.0)) is not None:
         direct.due(fired[1])

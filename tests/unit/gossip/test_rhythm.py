@@ -101,5 +101,5 @@ def test_misses_are_due_a_pace_apart_and_later_delays_do_not_add_up():
         watch.asked(asked_at, signed=True)
         assert watch.next_miss_at(PACE_S) == pytest.approx(due)
         watch.missed(missed_at, proven=True)
-    watch.vouched()
+    watch.reached_indirectly()
     assert watch.next_miss_at(PACE_S) == math.inf

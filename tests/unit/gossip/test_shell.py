@@ -284,7 +284,7 @@ async def test_a_flood_does_not_stop_what_is_due(monkeypatch: pytest.MonkeyPatch
             patched.setattr(one, "_batches", 0)
             patched.setattr(one._node, "handle_timer", lambda now: handled.append(flood.taken))
             for _ in range(96):
-                assert one._turn() is not None, "the flood may end with this very batch"
+                assert one._iterate() is not None, "the flood may end with this very batch"
     assert handled == [2048, 4096, 6144], "what waited in the socket before the deadline comes first"
 
 

@@ -23,7 +23,7 @@ _RESYNC_AFTER_REFUTATION_S: Final = 0.5
 """A margin: by then, the members of a healed partition have sent their refutations to their own side."""
 
 
-class Spreading:
+class Dissemination:
     """The ticks of one node at which it gossips and exchanges state."""
 
     def __init__(

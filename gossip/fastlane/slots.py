@@ -27,15 +27,15 @@ _COVERED: Final = {1: 2, 2: 1}
 A distance of two lasts only where the circle closes."""
 
 
-class Turns:
+class HeartbeatSlots:
     """Counts the paces of a round, which lasts from one signed ping to the next. Times are monotonic seconds."""
 
     __slots__ = (
         "_allowed",
         "_covered",
+        "_interval_s",
+        "_intervals",
         "_moved_at",
-        "_pace_s",
-        "_paces",
         "_pinged_at",
         "_place",
         "_ticked_at",
@@ -43,11 +43,11 @@ class Turns:
     )
 
     def __init__(self, config: FastLaneConfig) -> None:
-        self._paces = max(1, config.paces(SIGNED_S))
-        self._pace_s = config.pace_s
+        self._intervals = max(1, config.paces(SIGNED_S))
+        self._interval_s = config.pace_s
         # A watcher that begins two paces late must still have the fewest misses of its own when the first accuses.
         self._allowed = (
-            self._paces == WATCHERS and not config.quick and config.misses >= MISSES_ALLOWED[0] + 2
+            self._intervals == WATCHERS and not config.quick and config.misses >= MISSES_ALLOWED[0] + 2
         )
         self._place = 0
         """The latest tick's place in the round. This member's turn is place 0."""
@@ -57,23 +57,23 @@ class Turns:
         """How many ticks after this member's turn are covered by its neighbours."""
         self._ticked_at = self._pinged_at = self._moved_at = 0.0
 
-    def tick(self, now: float, skipped: int, *, watchers: int) -> bool:
+    def tick(self, now: float, skipped: int, *, monitors: int) -> bool:
         """Whether this tick carries the signed ping.
 
         `skipped`: how many ticks before it were left out. `watchers`: how many each member has.
         """
         self._ticked_at = now
-        self._place = (self._place + 1 + skipped) % self._paces
+        self._place = (self._place + 1 + skipped) % self._intervals
         self._unsigned += 1 + skipped
         if self._place == 0:
-            behind = (now - self._pinged_at) / self._pace_s
+            behind = (now - self._pinged_at) / self._interval_s
             # After a move, the two members that follow this one need a round each to notice.
             settled = now - self._moved_at > 2 * SIGNED_S
             in_step = settled and abs(behind - round(behind)) <= _IN_STEP
-            shared = self._allowed and watchers > 1
+            shared = self._allowed and monitors > 1
             self._covered = _COVERED.get(round(behind), 0) if shared and in_step else 0
         # A turn that has moved must not delay the ping.
-        if self._place == 0 or self._unsigned >= self._paces:
+        if self._place == 0 or self._unsigned >= self._intervals:
             self._unsigned = 0
         return self._unsigned == 0
 
@@ -84,18 +84,18 @@ class Turns:
 
     def pinged(self, now: float, *, follow: bool) -> None:
         """The nearest watcher's ping has arrived. It shows that watcher's turn only if no other came for a round."""
-        if follow and round((now - self._pinged_at) / self._pace_s) == self._paces:
-            place = (round((self._ticked_at - now) / self._pace_s) - 1) % self._paces
+        if follow and round((now - self._pinged_at) / self._interval_s) == self._intervals:
+            place = (round((self._ticked_at - now) / self._interval_s) - 1) % self._intervals
             if place != self._place:
                 self._place, self._moved_at = place, now
         self._pinged_at = now
 
     def missed_at(self) -> float | None:
         """When the nearest watcher has missed its turn, which is the last of the spare ticks. None once that ping has come."""
-        turn = self._ticked_at + self._covered * self._pace_s
-        return None if self._pinged_at > turn - self._pace_s / 2 else turn + _MISSED * self._pace_s
+        slot = self._ticked_at + self._covered * self._interval_s
+        return None if self._pinged_at > slot - self._interval_s / 2 else slot + _MISSED * self._interval_s
 
     def awake_at(self, tick: float) -> float:
         """The time of a future tick, or of the turn before it if that tick may be left out."""
-        place = (self._place + round((tick - self._ticked_at) / self._pace_s)) % self._paces
-        return tick - place * self._pace_s if place <= self._covered else tick
+        place = (self._place + round((tick - self._ticked_at) / self._interval_s)) % self._intervals
+        return tick - place * self._interval_s if place <= self._covered else tick

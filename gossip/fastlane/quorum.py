@@ -17,16 +17,16 @@ from gossip.state import Membership
 from gossip.transmit import Transmitter
 from gossip.wire.messages import Dead, Suspect, encode
 
-_FRESH_PACES: Final = 3
+_FRESH_INTERVALS: Final = 3
 """A sign of life counts for this many paces: to be asked for agreement, and to prove this node's link.
 With more, a node whose link has just failed may accuse others. With fewer, a lost packet shrinks the jury."""
 
-_ACCUSATION_PACES: Final = 5
+_ACCUSATION_INTERVALS: Final = 5
 """Another watcher's accusation counts for this many paces. That watcher repeats it every pace.
 With fewer, lost packets delay the agreement. With more, an outdated accusation can complete a verdict."""
 
 
-class Verdicts:
+class Quorum:
     """The detector records signs of life in `heard` and `link`. Times are monotonic seconds."""
 
     def __init__(
@@ -73,7 +73,7 @@ class Verdicts:
         return Evidence(
             misses=watch.misses,
             misses_with_link=watch.misses_with_link,
-            silent_intervals=watch.silent_paces,
+            silent_intervals=watch.silent_intervals,
             unseen_misses=watch.unseen_misses,
             echoes_work=watch.echoes.works,
             echo_misses=watch.echoes.misses,
@@ -81,11 +81,11 @@ class Verdicts:
             wire=watch.wire,
             machine_silence=machine_silence,
             process_silence=process_silence,
-            lateness_factor=self._timeouts.lateness.stretch,
-            link_works=watch.doubtful and self.link_proven(watch, now),
+            lateness_factor=self._timeouts.lateness.factor,
+            link_works=watch.silent and self.link_proven(watch, now),
             retry_misses=watch.quick.misses,
             retries_with_link=watch.quick.with_link,
-            isolated=watch.quick.begun and not self._jury(watch.name, now) and self._has_third(watch.name),
+            isolated=watch.quick.begun and not self._voters(watch.name, now) and self._has_third(watch.name),
         )
 
     def agreed(self, watch: Watch, accuser: str, now: float) -> None:
@@ -93,7 +93,7 @@ class Verdicts:
         watch.accused_by(accuser, now)
         # This node's accusation may be old, and its link may have failed since. The next tick checks again.
         if watch.accused and self.link_proven(watch, now):
-            self._conclude(watch, self._jury(watch.name, now), now)
+            self._conclude(watch, self._voters(watch.name, now), now)
         elif watch.unseen_misses:
             self.judge(watch, now)
 
@@ -107,16 +107,18 @@ class Verdicts:
         accusation = Suspect(member.incarnation, member.name, self._me.name)
         if watch.accuse():
             self._membership.suspect(accusation, now)
-        jury = self._jury(watch.name, now)
+        voters = self._voters(watch.name, now)
         request = encode(Suspect(member.incarnation, member.name, self._me.name, fast=True))
-        for other in jury:
+        for other in voters:
             self._transmitter.send_together(other, [request])
-        self._conclude(watch, jury, now)
+        self._conclude(watch, voters, now)
 
     def link_proven(self, watch: Watch, now: float) -> bool:
         """Whether this node's link was proven recently, and after the doubt began."""
-        assert watch.doubted_at is not None
-        return self.proven_since(watch, max(watch.doubted_at, now - _FRESH_PACES * self._config.pace_s))
+        assert watch.first_miss_at is not None
+        return self.proven_since(
+            watch, max(watch.first_miss_at, now - _FRESH_INTERVALS * self._config.pace_s)
+        )
 
     def proven_since(self, watch: Watch, since: float) -> bool:
         """Whether someone other than the watched member has answered since then. True too if nobody exists who could."""
@@ -133,23 +135,23 @@ class Verdicts:
             for member in self._membership.members.values()
         )
 
-    def _jury(self, name: str, now: float) -> list[Member]:
+    def _voters(self, name: str, now: float) -> list[Member]:
         """The members to ask for agreement: the next ones after this member that were heard recently."""
         fresh = takewhile(lambda other: self.is_fresh(other, now), reversed(self.heard))
-        jury = in_order_after(name, set(fresh) - {name, self._me.name})[:WATCHERS]
-        return [self._membership.members[other] for other in jury]
+        voters = in_order_after(name, set(fresh) - {name, self._me.name})[:WATCHERS]
+        return [self._membership.members[other] for other in voters]
 
     def is_fresh(self, name: str, now: float) -> bool:
         """Whether a member was heard recently."""
-        return now - self.heard.get(name, float("-inf")) <= _FRESH_PACES * self._config.pace_s
+        return now - self.heard.get(name, float("-inf")) <= _FRESH_INTERVALS * self._config.pace_s
 
-    def _conclude(self, watch: Watch, jury: list[Member], now: float) -> None:
-        agreeing = 1 + watch.accusers_since(now - _ACCUSATION_PACES * self._config.pace_s)
-        if agreeing < min(self._config.agreement, 1 + len(jury)):
+    def _conclude(self, watch: Watch, voters: list[Member], now: float) -> None:
+        agreeing = 1 + watch.accusers_since(now - _ACCUSATION_INTERVALS * self._config.pace_s)
+        if agreeing < min(self._config.agreement, 1 + len(voters)):
             return
         member = self._membership.members[watch.name]
         self._context.counters.verdicts += 1
-        verdict = Dead(member.incarnation, member.name, self._me.name, fast=True)
+        declaration = Dead(member.incarnation, member.name, self._me.name, fast=True)
         # The dead member is notified too, so that it can refute a wrong verdict.
         # Its watchers decide at the same moment, so each begins at another place in the circle.
         recipients = self.others()
@@ -157,5 +159,5 @@ class Verdicts:
         if self._me.name in watchers:
             start = len(recipients) * watchers.index(self._me.name) // len(watchers)
             recipients = recipients[start:] + recipients[:start]
-        self._membership.dead(verdict, now)
-        self._direct.tell(recipients, encode(verdict), now)
+        self._membership.dead(declaration, now)
+        self._direct.send(recipients, encode(declaration), now)
