@@ -56,10 +56,10 @@ def _answer(
         return Answer(reason)
     if not election.makeshift(node, rule.ending):
         return Answer(None)
-    makeshift = partial(election.makeshift, ending=rule.ending)
+    penalty = partial(election.makeshift, ending=rule.ending)
 
     def without_cordon(name: str) -> int:
-        return makeshift(name) & ~CORDON
+        return penalty(name) & ~CORDON
 
     others = election.eligible if rule.nodes is None else election.eligible & rule.nodes
     if node in service.routed:
@@ -70,6 +70,6 @@ def _answer(
         return own > 0 and any(rank(other) < own for other in others)
 
     if not outranked(without_cordon):
-        return Answer(None, depends=True, backup=outranked(makeshift))
+        return Answer(None, depends=True, backup=outranked(penalty))
     reason = Reason.NO_READY_ENDPOINT if node in rule.ending else Reason.NODE_IN_MAINTENANCE
     return Answer(reason, depends=True)

@@ -38,7 +38,7 @@ class AddressClaimed:
 
 
 @dataclass(frozen=True, slots=True)
-class Witnessed:
+class JournalWrite:
     """An observation that only the speaker's journal needs. The main loop calls `write` to record it."""
 
     write: Callable[[Journal], None]
@@ -86,7 +86,7 @@ Output = (
     Notice
     | Line
     | AddressClaimed
-    | Witnessed
+    | JournalWrite
     | MemberProbed
     | LinksChanged
     | NeighboursProven
@@ -243,7 +243,7 @@ class Listener(ABC):
         """Handle a change in which addresses this speaker advertises to the ring that it may own."""
 
 
-class NodeWatcher(ABC):
+class NodeMonitor(ABC):
     """An announcer that runs its own health checks of other nodes, and is notified of which ones to check."""
 
     @abstractmethod

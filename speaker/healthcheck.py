@@ -34,14 +34,14 @@ class HealthChecks:
 
     def tick(self) -> None:
         """Start a round of health checks if any Service is waiting for kube-proxy to program a new endpoint."""
-        if self._decider.warmup.questions():
+        if self._decider.warmup.pending_checks():
             self._due.set()
 
     async def run(self) -> None:
         """Run until cancelled."""
         while True:
             await self._due.wait()
-            keys = iter(self._decider.warmup.questions())
+            keys = iter(self._decider.warmup.pending_checks())
             # Pass an explicit TLS context, or httpx2 would load all of the system's CA certificates.
             client = httpx2.AsyncClient(timeout=_TIMEOUT_S, trust_env=False, verify=client_context())
             async with client, anyio.create_task_group() as tasks:

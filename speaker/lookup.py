@@ -36,7 +36,7 @@ class ServiceLookup:
     def __init__(self, lb_class: str) -> None:
         self.client: ApiClient | None = None
         self._lb_class = lb_class
-        self._turn = anyio.Lock()
+        self._lock = anyio.Lock()
         self._next_at = 0.0
 
     async def diagnose(self, key: str, config: Config | None) -> Diagnosis | None:
@@ -47,7 +47,7 @@ class ServiceLookup:
         if self.client is None or not _KEY.fullmatch(key):
             return None
         with anyio.move_on_after(PATIENCE_S), suppress(ClusterError):
-            async with self._turn:
+            async with self._lock:
                 await anyio.sleep(max(0.0, self._next_at - time.monotonic()))
                 self._next_at = time.monotonic() + INTERVAL_S
                 return await self._ask(self.client, key, config)

@@ -44,6 +44,7 @@ from speaker.announcer import (
     Announcer,
     Failed,
     Handover,
+    JournalWrite,
     KubeProxyFound,
     LeaseHolder,
     LinkMonitor,
@@ -53,7 +54,6 @@ from speaker.announcer import (
     NeighboursProven,
     NotReady,
     Output,
-    Witnessed,
 )
 from speaker.bgp.announcer import Bgp
 from speaker.bgp.events import SessionEvents
@@ -98,12 +98,12 @@ log = structlog.get_logger()
 HANDOVER_S: Final = 1.0
 """After leaving the ring, how long to keep answering for addresses that no other node has taken over.
 A lower value leaves addresses unanswered until a slow successor has probed. A higher one can delay the exit."""
-INPUTS_A_TURN: Final = 500
+INPUTS_PER_ITERATION: Final = 500
 """The maximum number of queued inputs that one iteration of the main loop handles.
 
 With many more, a burst would delay the heartbeats and the renewal of the responders' watchdog timers.
 """
-VIPS_A_TURN: Final = 20
+VIPS_PER_ITERATION: Final = 20
 """The most rankings that /status computes before it yields to other tasks.
 With many more, a request would delay the heartbeats."""
 DATA_PATH_S: Final = 2.0
@@ -217,7 +217,7 @@ class Speaker:
             ring_diagnostics=keeper.diagnostics if keeper is not None else RingDiagnostics,
             node_gone=keeper.node_gone if keeper is not None else lambda _: None,
             ring_queue=keeper.queue_depth if keeper is not None else None,
-            last_turn=started,
+            last_iteration=started,
             reach=reach,
         )
         liveness = Liveness(node, boot_id(), resets=options.resets)
@@ -266,7 +266,7 @@ class Speaker:
         page = StatusPage(self.state, params)
         page.looked_up = looked_up
         for number, _ in enumerate(page.fill(), start=1):
-            if number % VIPS_A_TURN == 0:
+            if number % VIPS_PER_ITERATION == 0:
                 await anyio.lowlevel.checkpoint()
         return msgspec.json.encode(page.document(self._not_ready(), time.monotonic()))
 
@@ -308,7 +308,7 @@ class Speaker:
                 tasks.start_soon(self._health_checks.run)
                 tasks.start_soon(self._decide)
                 if self._ring is not None:
-                    tasks.start_soon(self._ring.run, self._watches.looked)
+                    tasks.start_soon(self._ring.run, self._watches.api_synced)
                 else:
                     tasks.start_soon(self._without_ring)
                 await self._stop.wait()
@@ -325,7 +325,7 @@ class Speaker:
 
         If that fails, the speaker learns them when vipring's controller next writes the status.
         """
-        await self._watches.looked.wait()
+        await self._watches.api_synced.wait()
         decider = self.state.decider
         if decider.config is None or not overwritten(
             decider.services.values(), lambda address: decider.pool_of(address) is not None, decider.lb_class
@@ -390,13 +390,13 @@ class Speaker:
         )
 
     async def _without_ring(self) -> None:
-        await self._watches.looked.wait()
+        await self._watches.api_synced.wait()
         self._put(self._ring_events.joined)
 
     # Event routing between the announcers, the ring and the Decider
 
     def _heard(self, event: MembershipEvent) -> None:
-        self._ticker.schedule.changed(self.state.last_turn)
+        self._ticker.schedule.changed(self.state.last_iteration)
         self._ring_events.heard(event)
         self.members.heard(event)
 
@@ -420,7 +420,7 @@ class Speaker:
                 case AddressClaimed():
                     self.state.decider.announced(output.address)
                     arrival = self.state.journal.announced(output.address, output.at)
-                case Witnessed():
+                case JournalWrite():
                     output.write(self.state.journal)
                 case MemberProbed():
                     self.members.probed(link_proven=output.link_proven)
@@ -477,11 +477,11 @@ class Speaker:
                 await anyio.lowlevel.checkpoint()
             self._wake = anyio.Event()
             now = time.monotonic()
-            self.state.last_turn = now
+            self.state.last_iteration = now
             if tick := now >= ticker.renewal_at:
                 self._tick(now)
             ticker.schedule.passed(now, had_input=bool(self._inbox) or not tick)
-            for _ in range(min(len(self._inbox), INPUTS_A_TURN)):
+            for _ in range(min(len(self._inbox), INPUTS_PER_ITERATION)):
                 self._inbox.popleft()()
                 if time.monotonic() >= ticker.renewal_at:
                     break
@@ -495,14 +495,14 @@ class Speaker:
                 self._boot.update(now, tick=tick)
                 if self.state.decider.pending:
                     self._perform(self.state.decider.take(now))
-                    if self.state.decider.warmup.has_new_question:
+                    if self.state.decider.warmup.has_unchecked:
                         self._health_checks.tick()
                 self._apply(self._gate.try_open(self.state.announcers, now))
             if self.state.wait or self._boot.probing or not self._settled():
                 ticker.schedule.changed(now)
 
     def _renew(self) -> None:
-        self.state.last_turn = time.monotonic()
+        self.state.last_iteration = time.monotonic()
         for holder in self._leased:
             holder.renew()
 
@@ -528,12 +528,12 @@ class Speaker:
 
         Log lines are queued, so that a burst cannot delay the renewal of the responders' watchdog timers.
         """
-        self._ticker.schedule.changed(self.state.last_turn)
+        self._ticker.schedule.changed(self.state.last_iteration)
         outputs = self._gate.decided(self.state.announcers, decisions)
-        self.state.journal.decided(decisions, self.state.last_turn)
+        self.state.journal.decided(decisions, self.state.last_iteration)
         for change in decisions.owner_changes:
             self.state.owner_changes += 1
-            self.state.last_owner_change = self.state.last_turn
+            self.state.last_owner_change = self.state.last_iteration
             self._write_line(owner_line(change, self.state.decider.node))
         self._apply(outputs)
         if self._ring is not None:

@@ -107,7 +107,7 @@ class SpeakerCollector(Collector):
             # on purpose, and must not displace real faults.
             found = (
                 (problem == "noReadyEndpoint", service, ip.version, ip, problem)
-                for (service, ip), problem in state.unannounced.problems(state.last_turn)
+                for (service, ip), problem in state.unannounced.problems(state.last_iteration)
             )
             for _, service, _, ip, problem in nsmallest(MAX_UNANNOUNCED, found):
                 named.add_metric([service, str(ip), problem], 1)

@@ -97,7 +97,7 @@ class RingEventHandler:
         state.decider.set_members(self.eligible, "joined")
 
     def _own_eligibility_changed(self, ring: RingKeeper) -> None:
-        state, lost = self._state, lost_by(ring.said)
+        state, lost = self._state, lost_by(ring.advertised_meta)
         self._set_lost(state.node, lost)
         for listener in state.listeners():
             listener.eligibility_changed()
@@ -111,7 +111,7 @@ class RingEventHandler:
             if name != self._state.node:
                 self._state.journal.eligibility(name, time.monotonic(), full=not lost)
         # Use the local copy of this speaker's metadata, because the ring's member list may still have the old one.
-        self._set_lost(self._state.node, lost_by(self.ring.said))
+        self._set_lost(self._state.node, lost_by(self.ring.advertised_meta))
         for listener in self._state.listeners():
             listener.set_members(members.values())
         self._stale = True
@@ -136,8 +136,8 @@ class RingEventHandler:
                     self._state.journal.heard(event.view.name, event.heard_at, event.delays)
                 for prober in self._state.probers():
                     prober.probe(event.view)
-                for watcher in self._state.node_watchers():
-                    watcher.member_doubted(event.view)
+                for monitor in self._state.node_monitors():
+                    monitor.member_doubted(event.view)
             case EventsLost():
                 log.warning("eventsLost", count=event.count)
                 self._resync()
@@ -195,7 +195,7 @@ class RingEventHandler:
         """
         self._report_relay(now)
         self._yield_blocked(now)
-        self._end_doubts()
+        self._record_recoveries()
         self._remind(now)
         peers, reach = self._state.peers, self._state.reach
         due = self.ring is not None and not self.leaving and reach.is_due(now)
@@ -232,9 +232,9 @@ class RingEventHandler:
         if self.ring is not None and self.ring.table.present.values:
             self._reminders.set_members(self.ring.table, self._state.peers, now)
 
-    def _end_doubts(self) -> None:
+    def _record_recoveries(self) -> None:
         journal = self._state.journal
-        if self.ring is None or not (ended := journal.doubted().difference(self.ring.doubts())):
+        if self.ring is None or not (ended := journal.missing_heartbeats().difference(self.ring.doubts())):
             return
         # A member also leaves the missed-heartbeat list when it is declared dead. So record a recovery only after all
         # of the ring's events have been read.
@@ -278,8 +278,8 @@ class RingEventHandler:
         self._note_missing(time.monotonic())
         self._read_pods()
         self._read_members()
-        before = self._state.dialect
-        found = self._state.dialect = self._speakers.mode(
+        before = self._state.mode
+        found = self._state.mode = self._speakers.mode(
             flag=self._flag,
             ignores_label=self._options.ignore_exclude_lb,
             before=before.order,
@@ -316,8 +316,8 @@ class RingEventHandler:
             self._speakers.set_pod(name, pod)
         if self._speaker_nodes is None or (changed and peers.nodes() != self._speaker_nodes):
             self._speaker_nodes = frozenset(peers.nodes())
-            for watcher in self._state.node_watchers():
-                watcher.set_speakers(self._speaker_nodes)
+            for monitor in self._state.node_monitors():
+                monitor.set_speakers(self._speaker_nodes)
 
     def _read_members(self) -> None:
         changed: set[str] = set()

@@ -21,7 +21,7 @@ from speaker.announcer import (
     Advertiser,
     Announcer,
     Listener,
-    NodeWatcher,
+    NodeMonitor,
     NotReady,
     Prober,
     Spreader,
@@ -121,7 +121,7 @@ class SpeakerState:
     config_unused: str = ""
     on_config: Callable[[], None] = lambda: None
     """Called whenever the Decider's configuration or `config_error` may change."""
-    last_turn: float = 0.0
+    last_iteration: float = 0.0
     updates: int = 0
     update_errors: int = 0
     owner_changes: int = 0
@@ -131,14 +131,14 @@ class SpeakerState:
     last_events: dict[str, LastEvent] = field(default_factory=dict)
     refutations: int = 0
     reach: Reachability = field(default_factory=lambda: Reachability(DEFAULT_RING_PORT))
-    dialect: CompatibilityMode = field(default_factory=CompatibilityMode)
+    mode: CompatibilityMode = field(default_factory=CompatibilityMode)
     wait: WaitStatus | None = None
     journal: Journal = field(init=False)
 
     def __post_init__(self) -> None:
         self.journal = Journal(self.decider, self.started)
 
-    def looked(self) -> bool:
+    def api_synced(self) -> bool:
         """Whether the initial list of every required Kubernetes resource kind is complete."""
         return self.awaited <= self.synced
 
@@ -191,7 +191,7 @@ class SpeakerState:
         if self.decider.config is not None:
             return self.partial_config
         ours = filter(self.decider.is_ours, self.decider.services.values())
-        return self.gate.refusal is not None or (self.looked() and any(map(addresses_of, ours)))
+        return self.gate.refusal is not None or (self.api_synced() and any(map(addresses_of, ours)))
 
     def update_fallback(self) -> None:
         """Activate a partial configuration once no other node can own anything, as after a power cut of the whole cluster.
@@ -221,9 +221,9 @@ class SpeakerState:
         """Return the announcers that must be notified of changes in the ring's membership."""
         return [each for each in self.announcers if isinstance(each, Listener)]
 
-    def node_watchers(self) -> list[NodeWatcher]:
+    def node_monitors(self) -> list[NodeMonitor]:
         """Return the announcers that run their own health checks of other nodes."""
-        return [each for each in self.announcers if isinstance(each, NodeWatcher)]
+        return [each for each in self.announcers if isinstance(each, NodeMonitor)]
 
     def probers(self) -> list[Prober]:
         """The announcers that probe members on the segment."""
@@ -235,7 +235,7 @@ class SpeakerState:
 
     def why_not_healthy(self, now: float) -> str | None:
         """Return an error message if the main loop has stalled, else None."""
-        silent = now - self.last_turn
+        silent = now - self.last_iteration
         return f"the decision loop has not turned for {silent:.1f} s" if silent > LOOP_DEAD_AFTER_S else None
 
     def member_event(self, member: str, event: str, now: float) -> None:
@@ -269,8 +269,8 @@ class SpeakerState:
                 )
                 for one in outsiders
             ),
-            order=str(self.dialect.order),
-            order_reason=self.dialect.because,
+            order=str(self.mode.order),
+            order_reason=self.mode.because,
             alive=len(alive),
             missing=tuple(sorted(expected - alive - {""})),
             doubts=tuple(
@@ -297,7 +297,7 @@ class SpeakerState:
     def api_status(self) -> ApiStatus:
         """The API server's part of /status."""
         error = next((f"{kind}: {text}" for kind, text in sorted(self.troubles.errors.items())), None)
-        return ApiStatus(connected=error is None and self.looked(), error=error)
+        return ApiStatus(connected=error is None and self.api_synced(), error=error)
 
     def _member(self, view: MemberView) -> MemberStatus:
         meta = Meta.decode(view.meta)

@@ -25,7 +25,7 @@ from speaker.state import SpeakerState
 
 BATCH_S: Final = 0.5
 """The longest time for which changes are batched before a status write. Each batch scans all announcements."""
-OFFERS_A_TURN: Final = 200
+OFFERS_PER_ITERATION: Final = 200
 BGP_OBJECTS_PER_S: Final = 50
 """The cluster-wide rate limit for writes of ServiceBGPStatus objects.
 
@@ -129,7 +129,7 @@ class StatusWriter:
                 layer2 |= layer2_report(state.decider, offer)
             else:
                 bgp |= bgp_report(state.decider, offer, self._peers_of)
-            if number % OFFERS_A_TURN == 0:
+            if number % OFFERS_PER_ITERATION == 0:
                 await anyio.lowlevel.checkpoint()
         self._layer2.want(layer2)
         self._bgp.pause_s = max(PAUSE_S, len(state.decider.election.eligible) / BGP_OBJECTS_PER_S)

@@ -29,7 +29,7 @@ from cluster.services.slicewatch import SliceWatch
 from cluster.services.slim import LOAD_BALANCERS, read_announceable, read_node
 from cluster.text import few
 from speaker.announcer import ConnectionResetter, ProcessOwner
-from speaker.decide.grace import Grace
+from speaker.decide.grace import ConfigGrace
 from speaker.drill import Drill, end
 from speaker.lookup import ServiceLookup
 from speaker.options import SpeakerOptions
@@ -45,7 +45,7 @@ class KubernetesWatches:
     """Lists and watches the Kubernetes resources that a speaker needs.
 
     It keeps only the LoadBalancer Services of the speaker's class, and their EndpointSlices. `put` queues each change
-    for the main loop, which alone changes the Decider. The loop sets the event `looked` when all initial lists are
+    for the main loop, which alone changes the Decider. The loop sets the event `api_synced` when all initial lists are
     complete, and calls `on_pods` for each change of a speaker Pod.
     """
 
@@ -63,13 +63,13 @@ class KubernetesWatches:
         self._rng = rng
         self._put = put
         self._on_pods = on_pods
-        self._grace = Grace(state.decider)
+        self._grace = ConfigGrace(state.decider)
         self._namespace = ""
         self._drill = Drill(options.node_name)
         self._may_list_slices = anyio.Event()
         """Set once the Services and Nodes are listed, because they determine which EndpointSlice data is kept."""
         self.lookup = ServiceLookup(options.lb_class)
-        self.looked = anyio.Event()
+        self.api_synced = anyio.Event()
         self.resources_came = anyio.Event()
 
     def watches(self, client: ApiClient) -> list[Callable[[], Coroutine[object, object, Never]]]:
@@ -216,12 +216,12 @@ class KubernetesWatches:
         self._state.synced.add(kind)
         if {"services", "nodes"} <= self._state.synced:
             self._may_list_slices.set()
-        if self._state.looked() and not self.looked.is_set():
+        if self._state.api_synced() and not self.api_synced.is_set():
             log.info("stateSynced", services=len(self._state.decider.services))
             if self._state.decider.config is None and self._state.config_error is None:
                 self._no_config()
             self._follow_grace()
-            self.looked.set()
+            self.api_synced.set()
 
     def _service(self, change: Upserted[Service] | Deleted[Service]) -> None:
         self._grace.service_changed()
@@ -291,16 +291,18 @@ class KubernetesWatches:
             self._accept(config)
 
     def _accept(self, config: Config) -> None:
-        with_grace = self._grace.set_config(config, time.monotonic(), listed=self._state.looked())
+        with_grace = self._grace.set_config(config, time.monotonic(), listed=self._state.api_synced())
         self._announce_by(with_grace)
         log.info("configLoaded", **self._source(), pools=[pool.name for pool in config.pools])
-        for remark in config.remarks:
-            log.warning("configRemark", **self._source(), msg=remark)
+        for warning in config.remarks:
+            log.warning("configRemark", **self._source(), msg=warning)
         self._log_waiting()
 
     def _follow_grace(self) -> None:
         waited = bool(self._grace.kept)
-        if (config := self._grace.handle_timer(time.monotonic(), listed=self._state.looked())) is not None:
+        if (
+            config := self._grace.handle_timer(time.monotonic(), listed=self._state.api_synced())
+        ) is not None:
             self._announce_by(config)
             if not waited:
                 self._log_waiting()

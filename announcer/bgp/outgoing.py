@@ -96,12 +96,12 @@ class Outgoing:
         return self._wanted
 
     @property
-    def told(self) -> Mapping[Prefix, Path]:
+    def advertised(self) -> Mapping[Prefix, Path]:
         """The routes that are advertised to the peer in the current session."""
         return self._advertised
 
     @property
-    def untold(self) -> AbstractSet[Prefix]:
+    def not_advertised(self) -> AbstractSet[Prefix]:
         """The prefixes that cannot be advertised to this peer.
 
         The peer lacks their address family, this node has no next hop for them, or their communities exceed one

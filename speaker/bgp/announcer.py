@@ -17,7 +17,7 @@ from typing_extensions import override
 from cluster.address import Address
 from cluster.config.model import Config, Peer
 from speaker.announcements import Announcements, Notice
-from speaker.announcer import Advertiser, Announcer, Loop, Witnessed
+from speaker.announcer import Advertiser, Announcer, JournalWrite, Loop
 from speaker.bgp.loading import load
 from speaker.bgp.routes import Routes
 from speaker.decide.changes import Decisions
@@ -95,7 +95,7 @@ class Bgp(Announcer, Advertiser):
 
     def advertised_to(self, address: Address) -> list[str]:
         """The sorted names of the BGPPeers that have a route to the address over an established session."""
-        return sorted({self.routers[name].config.name for name in self._told_to(address)} - {""})
+        return sorted({self.routers[name].config.name for name in self._advertised_to(address)} - {""})
 
     # Decisions
 
@@ -210,13 +210,17 @@ class Bgp(Announcer, Advertiser):
 
     def _known(self, address: Address) -> list[Notice]:
         return [
-            notice for name in self._told_to(address) for notice in self.announced.reported(address, name)
+            notice
+            for name in self._advertised_to(address)
+            for notice in self.announced.reported(address, name)
         ]
 
-    def _told_to(self, address: Address) -> list[str]:
+    def _advertised_to(self, address: Address) -> list[str]:
         prefixes = self._routes.prefixes(address)
         return [
-            name for name, router in self.routers.items() if any(prefix in router.told for prefix in prefixes)
+            name
+            for name, router in self.routers.items()
+            if any(prefix in router.advertised for prefix in prefixes)
         ]
 
     # Events of the sessions
@@ -228,7 +232,7 @@ class Bgp(Announcer, Advertiser):
         assert self._routers is not None
         match news:
             case Told():
-                self._told(name, iter(news.prefixes.items()))
+                self._record_advertised(name, iter(news.prefixes.items()))
             case Changed():
                 # Update the BFD sessions: each connection attempt may use another source address, or find a route to
                 # the router.
@@ -238,13 +242,13 @@ class Bgp(Announcer, Advertiser):
                     write = partial(
                         Journal.session, peer=name, event=line.event, error=news.reason, now=time.monotonic()
                     )
-                    self._loop.emit([line, Witnessed(write)])
+                    self._loop.emit([line, JournalWrite(write)])
                 if news.previous is State.ESTABLISHED:
                     self._loop.emit(self.announced.interfaces_changed(self._routers.up(), "sessionDown"))
             case Oddity():
                 log.warning("peerOddity", peer=name, problem=news.problem)
 
-    def _told(self, name: str, prefixes: Iterator[tuple[Prefix, bool]]) -> None:
+    def _record_advertised(self, name: str, prefixes: Iterator[tuple[Prefix, bool]]) -> None:
         """Record the prefixes that were advertised to a peer (True) or withdrawn (False)."""
         from speaker.bgp.reconcile import SLICE
 
@@ -254,7 +258,7 @@ class Bgp(Announcer, Advertiser):
             for address in self._routes.under(prefix):
                 self._loop.emit(report(address, name))
         if len(part) == SLICE:
-            self._loop.put(partial(self._told, name, prefixes))
+            self._loop.put(partial(self._record_advertised, name, prefixes))
 
     # State
 

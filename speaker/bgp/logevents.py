@@ -15,11 +15,11 @@ def session_line(peer: str, router: PeerSession, change: Changed) -> Line | None
         "peerASN": router.config.peer_asn or router.asn,
     }
     if change.state is State.ESTABLISHED:
-        router.told_error = ""
+        router.logged_error = ""
         return Line("info", "sessionUp", {**fields, "msg": "BGP session established"})
-    if not change.reason or router.told_error == change.reason:
+    if not change.reason or router.logged_error == change.reason:
         return None
-    router.told_error = change.reason
+    router.logged_error = change.reason
     fields["error"] = change.reason
     if change.previous is State.ESTABLISHED:
         return Line("warning", "sessionDown", fields)

@@ -22,11 +22,15 @@ def _count(messages: Mapping[Kind, int], name: str) -> int:
 
 _GAUGES: Final[tuple[tuple[str, str, Callable[[PeerSession], float]], ...]] = (
     ("session_up", "1 while the BGP session is established.", lambda one: one.state == ESTABLISHED),
-    ("announced_prefixes_total", "Prefixes currently advertised to the peer.", lambda one: len(one.told)),
+    (
+        "announced_prefixes_total",
+        "Prefixes currently advertised to the peer.",
+        lambda one: len(one.advertised),
+    ),
     (
         "pending_prefixes_total",
         "Prefixes that should be advertised to the peer, including those already sent.",
-        lambda one: len(one.wanted) - len(one.untold),
+        lambda one: len(one.wanted) - len(one.not_advertised),
     ),
 )
 _COUNTERS: Final[tuple[tuple[str, str, Callable[[PeerSession], float]], ...]] = (

@@ -79,7 +79,7 @@ class PeerSession:
         """Why the last session or attempt ended, empty if none has."""
         self.last_ending = Ending.OTHER
         """The kind of `last_error`."""
-        self.told_error = ""
+        self.logged_error = ""
         """The last error that was logged, to suppress repeats. It is cleared when the session comes up."""
         self._on_news = on_news
         session = Session(session_config(config), Outgoing(), rng=rng, restarted=True)
@@ -174,14 +174,14 @@ class PeerSession:
         return self._peering.session.outgoing.wanted
 
     @property
-    def told(self) -> Mapping[Prefix, Path]:
+    def advertised(self) -> Mapping[Prefix, Path]:
         """The routes that have been advertised to the router."""
-        return self._peering.session.outgoing.told
+        return self._peering.session.outgoing.advertised
 
     @property
-    def untold(self) -> AbstractSet[Prefix]:
+    def not_advertised(self) -> AbstractSet[Prefix]:
         """The prefixes that should be advertised to the router, but that this session cannot carry."""
-        return self._peering.session.outgoing.untold
+        return self._peering.session.outgoing.not_advertised
 
     @property
     def sent(self) -> Counter[Kind]:
@@ -203,8 +203,8 @@ class PeerSession:
             since=wall(self.since),
             error=self.last_error,
             local=str(self.local or ""),
-            routes=len(self.told),
-            untold=len(self.untold),
+            routes=len(self.advertised),
+            untold=len(self.not_advertised),
             bfd=bfd,
             router=key_of(self.config),
         )
@@ -213,12 +213,12 @@ class PeerSession:
         """Whether the session is established, and can carry routes of this IP version."""
         if self.state is not State.ESTABLISHED or not self.config.gets(version):
             return False
-        refused = any(prefix.version == version for prefix in self.untold)
-        return not refused or any(prefix.version == version for prefix in self.told)
+        refused = any(prefix.version == version for prefix in self.not_advertised)
+        return not refused or any(prefix.version == version for prefix in self.advertised)
 
     def route_status(self, prefix: Prefix) -> PeerRoute:
         """Report whether a prefix has been advertised to the router, with the next hop or else the reason."""
-        peer, path = self.name, self.told.get(prefix)
+        peer, path = self.name, self.advertised.get(prefix)
         if path is not None:
             return PeerRoute(peer, str(prefix), str(path.next_hop))
         if not self.config.gets(prefix.version):
@@ -229,7 +229,7 @@ class PeerSession:
             why = f"no session: {self.last_error or self.state}"
         elif not self.wanted[prefix].fits:
             why = "its advertisements have more communities than a BGP message holds"
-        elif prefix in self.untold:
+        elif prefix in self.not_advertised:
             why = f"the peer takes no IPv{prefix.version} routes, or this node has no address for them in its network"
         else:
             why = "it is told in a moment"

@@ -67,7 +67,7 @@ class StartupCheck(ReadinessCheck):
         self._state = state
         self._routers = routers
         self._passed = skip
-        self._witness = ""
+        self._node_ahead = ""
         """The node whose speaker, at the last scrape, had a session or route that this one lacks."""
         self._missed: str | None = None
 
@@ -123,9 +123,9 @@ class StartupCheck(ReadinessCheck):
         """
         expected, decider, pods = self._expected(), self._state.decider, self._state.peers
         nodes = expected.nodes_to_ask(filter(None, map(pods.node_at, pods.running())))
-        for asked in ([node for node in nodes if node == self._witness], nodes):
+        for asked in ([node for node in nodes if node == self._node_ahead], nodes):
             hosts = {node: decider.node_object(node).host_ip for node in asked}
             if (found := await scraper.first(hosts, expected.missed)) is not None:
-                self._witness, self._missed = found.node, expected.missed(found)
+                self._node_ahead, self._missed = found.node, expected.missed(found)
                 return True
-        return self._witness in scraper.silent
+        return self._node_ahead in scraper.silent

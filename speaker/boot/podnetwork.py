@@ -52,7 +52,9 @@ def targets(decider: DecisionState, is_up: Callable[[str], bool]) -> Targets:
     found: dict[tuple[str, int], list[EndpointAddress]] = {}
     for node in sorted(filter(is_up, slices), key=lambda name: digest(name, decider.node))[:MAX_NODES]:
         namespaces = [_pods_on(node, pieces, own) for pieces in islice(slices[node].values(), MAX_ENDPOINTS)]
-        found |= {(node, version): turns for version in (4, 6) if (turns := _in_turns(namespaces, version))}
+        found |= {
+            (node, version): ordered for version in (4, 6) if (ordered := _interleaved(namespaces, version))
+        }
     return found
 
 
@@ -68,10 +70,10 @@ def _pods_on(node: str, pieces: Sequence[EndpointSlice], own: AbstractSet[str]) 
     return [each for each in endpoints if str(ip_address(each.address)) not in own]
 
 
-def _in_turns(lists: Sequence[Sequence[EndpointAddress]], version: int) -> list[EndpointAddress]:
+def _interleaved(lists: Sequence[Sequence[EndpointAddress]], version: int) -> list[EndpointAddress]:
     """The endpoints of one IP version: the first of each list, then the second of each, and so on."""
     alike = ([each for each in one if version_of(each.address) == version] for one in lists)
-    return [each for turn in zip_longest(*alike) for each in turn if each]
+    return [each for row in zip_longest(*alike) for each in row if each]
 
 
 def _services(decider: DecisionState) -> dict[str, dict[str, None]]:

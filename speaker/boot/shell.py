@@ -166,8 +166,8 @@ class BootKeeper:
             self._socket = None
 
     def _has_kube_proxy(self) -> bool:
-        said = self._ring.said if self._ring is not None else None
-        return said is not None and bool(said.kube_proxy)
+        meta = self._ring.advertised_meta if self._ring is not None else None
+        return meta is not None and bool(meta.kube_proxy)
 
     def _read_members(self) -> None:
         if self._ring is None:
@@ -223,7 +223,7 @@ class BootKeeper:
         """
         state = self._state
         prefixes = withheld(state.decider.election, state.node, others) if others else frozenset()
-        keeps = not fits(prefixes or (), by_segment=state.dialect.by_segment)
+        keeps = not fits(prefixes or (), by_segment=state.mode.by_segment)
         if keeps and self._loss.unproven:
             prefixes, keeps = None, False
         if keeps and not self._keeps_addresses:

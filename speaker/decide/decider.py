@@ -152,7 +152,7 @@ class Decider(DecisionState):
         self._moved(self.election.set_node(view), "nodeChanged")
         self._index_node(view.name, known)
         if view != known:
-            self._look_again(view.name, "nodeChanged")
+            self._queue_anycast(view.name, "nodeChanged")
         self._next_hops_due |= (
             view != known or before is None or before.status.addresses != node.status.addresses
         )
@@ -169,7 +169,7 @@ class Decider(DecisionState):
         known = self.election.node(name)
         self._moved(self.election.remove_node(name), "nodeDeleted")
         self._index_node(name, known)
-        self._look_again(name, "nodeDeleted")
+        self._queue_anycast(name, "nodeDeleted")
         self._next_hops_due = True
 
     def ignore_exclude_label(self, ignored: bool) -> None:
@@ -245,12 +245,12 @@ class Decider(DecisionState):
             self._members = None
             self._steps.ring_off(cause)
         elif self._steps.want(live, cause):
-            self._stop_waiting(self.warmup.questions())
+            self._stop_waiting(self.warmup.pending_checks())
 
     def set_member(self, name: str, lost: frozenset[Network] | None, cause: str) -> None:
         """Add or update one ring member, with the prefixes in which it may own no address. None removes it."""
         if self._steps.want_one(name, lost, cause):
-            self._stop_waiting(self.warmup.questions())
+            self._stop_waiting(self.warmup.pending_checks())
 
     def leave_to(self, nodes: frozenset[str]) -> None:
         """Stop announcing the anycast addresses that one of `nodes` announces.
@@ -259,7 +259,7 @@ class Decider(DecisionState):
         """
         if nodes != self._anycast.leaves_to:
             self._anycast.leaves_to = nodes
-            self._look_again(self.node, "membersChanged")
+            self._queue_anycast(self.node, "membersChanged")
 
     def set_relay_reports(self, reports: RelayReports, changed: Iterable[str] | None = None) -> None:
         """Set the relay state that each member advertises, including this node. `changed` limits which are read."""
@@ -345,7 +345,7 @@ class Decider(DecisionState):
         for key in self.warmup.stop_waiting(keys):
             self._dirty.setdefault(key, "endpointsChanged")
 
-    def _look_again(self, node: str | None, cause: str) -> None:
+    def _queue_anycast(self, node: str | None, cause: str) -> None:
         """Queue the Services whose anycast addresses depend on a node that has changed."""
         for address in self._anycast.moved(node):
             for key in self._users.get(address, ()):
@@ -387,7 +387,7 @@ class Decider(DecisionState):
         """
         relabelled, self._relabelled = self._relabelled, set()
         if self.config is not None and self.config.peers:
-            self._look_again(None, "nodeChanged")
+            self._queue_anycast(None, "nodeChanged")
         pools = self.config.pools if self.config is not None and self.node in relabelled else ()
         if self._advertising.nodes_changed(relabelled) or any(
             each.node_selectors for pool in pools for each in pool.advertisements
@@ -408,7 +408,7 @@ class Decider(DecisionState):
         at_once = max(1, HASHES_A_BATCH // max(1, len(self._users)))
         self._steps.advance(at_once)
         self._members = self._steps.counted
-        self._look_again(None, "membersChanged")
+        self._queue_anycast(None, "membersChanged")
 
     def _there(self, addresses: Iterable[Address]) -> set[tuple[Address, str]]:
         return {

@@ -50,7 +50,7 @@ class ConfigWithGrace(Config):
         return self.kept.get(address) or Config.pool_of(self, address)
 
 
-class Grace:
+class ConfigGrace:
     """Extends the cluster's configuration so that addresses outlive a deleted pool or advertisement for a while.
 
     `kept` maps those addresses to their retained pools. An address without a pool stays as long as its Service has it.

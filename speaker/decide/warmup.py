@@ -97,7 +97,7 @@ class EndpointWarmup:
         )
         return dataclasses.replace(view, endpoints=endpoints)
 
-    def questions(self) -> list[str]:
+    def pending_checks(self) -> list[str]:
         """Return the keys of the Services that need a kube-proxy health check, with the unchecked ones first."""
         return sorted(self._lags, key=self._lags.__getitem__)
 
@@ -107,7 +107,7 @@ class EndpointWarmup:
             self._lags[key] = True
 
     @property
-    def has_new_question(self) -> bool:
+    def has_unchecked(self) -> bool:
         """Whether any Service is waiting for the result of its first kube-proxy health check."""
         return not all(self._lags.values())
 

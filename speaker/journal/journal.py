@@ -29,7 +29,7 @@ SIGHTING_WAITS_S: Final = 0.5
 
 With a lower value, such a move is recorded without its cause. A higher one delays the entry.
 """
-DOUBT_KEPT_S: Final = 60.0
+LAST_SEEN_KEPT_S: Final = 60.0
 """How long the last sign of life of a member that missed heartbeats is kept, in case it is declared dead."""
 DEAF_S: Final = 0.4
 """The margin added before and after a period in which this node may have missed frames.
@@ -97,7 +97,7 @@ class Journal:
         self._last_election = 0.0
         self._unexplained: dict[Address, list[tuple[str, float]]] = {}
         """Other nodes' gratuitous ARPs, as (node, time) in order, that the local election has not explained yet."""
-        self._doubts: dict[str, float] = {}
+        self._last_seen: dict[str, float] = {}
         """The time of the last sign of life of each member that has missed a heartbeat, is suspected or is dead."""
         self._delays: dict[str, set[str]] = {}
         """For each member that has missed a heartbeat, the reasons that delay declaring it dead."""
@@ -116,25 +116,27 @@ class Journal:
 
         `delays` are the reasons that postpone declaring it dead.
         """
-        if name not in self._doubts or at > self._doubts[name]:
-            self._doubts[name], self._delays[name] = at, set()
+        if name not in self._last_seen or at > self._last_seen[name]:
+            self._last_seen[name], self._delays[name] = at, set()
         self._delays[name].update(delays)
 
-    def doubted(self) -> set[str]:
+    def missing_heartbeats(self) -> set[str]:
         """Return the members that have recently missed a heartbeat, but are not declared dead."""
-        return {name for name in self._doubts if not self._causes.is_gone(name)}
+        return {name for name in self._last_seen if not self._causes.is_gone(name)}
 
     def recovered(self, name: str) -> None:
         """Forget the last sign of life of a member that answers again. It would date a later failure too early."""
-        self._doubts.pop(name, None)
+        self._last_seen.pop(name, None)
 
     def member(self, name: str, event: str, by: str, now: float) -> None:
         """Record a membership event by its name in the log. `by` is the member that reported the failure, if any."""
         self._causes.member(name, event)
-        if event == "memberDead" and name in self._doubts:
-            self._note("local", self._doubts[name], "lastHeard", name, " ".join(sorted(self._delays[name])))
+        if event == "memberDead" and name in self._last_seen:
+            self._note(
+                "local", self._last_seen[name], "lastHeard", name, " ".join(sorted(self._delays[name]))
+            )
         elif event != "memberSuspect":
-            self._doubts.pop(name, None)
+            self._last_seen.pop(name, None)
         # Skip events until this speaker has joined: at startup it sees a join for every existing member.
         if self._joined is not None and event != "memberUpdated":
             self._note("members", now, event.removeprefix("member").lower(), name, by)
@@ -242,7 +244,7 @@ class Journal:
             if arrival.cause is Cause.NODE_DEAD:
                 # Only a member's monitoring peers know its last heartbeat. Other nodes measure from the failure
                 # declaration.
-                since = arrival.silent or self._doubts.get(arrival.previous or "") or arrival.elected or at
+                since = arrival.silent or self._last_seen.get(arrival.previous or "") or arrival.elected or at
                 self.takeovers.add(max(0.0, at - since))
         return arrival
 
@@ -283,8 +285,10 @@ class Journal:
             self._note("local", self._deaf_until, "hearing", self._node)
             self._deaf_until = None
         if self._delays:
-            self._doubts = {name: at for name, at in self._doubts.items() if now - at < DOUBT_KEPT_S}
-            self._delays = {name: self._delays[name] for name in self._doubts}
+            self._last_seen = {
+                name: at for name, at in self._last_seen.items() if now - at < LAST_SEEN_KEPT_S
+            }
+            self._delays = {name: self._delays[name] for name in self._last_seen}
 
     # /journal
 

@@ -50,6 +50,7 @@ from speaker.announcer import (
     Blocked,
     Failed,
     Handover,
+    JournalWrite,
     LeaseHolder,
     LinkMonitor,
     Links,
@@ -61,7 +62,6 @@ from speaker.announcer import (
     Prober,
     ProcessOwner,
     ReadinessCheck,
-    Witnessed,
 )
 from speaker.decide.changes import Decisions
 from speaker.decide.protocols import LAYER2
@@ -187,7 +187,7 @@ class Layer2(
             self._responder.answer_pings(config.pinged)
         if outputs := self._resumption.tick(now):
             self._loop.emit(outputs)
-        if self.facts.told and self._restrictions_due:
+        if self.facts.interfaces_known and self._restrictions_due:
             # The check scans every address that is restricted to certain interfaces, so run it only after a change.
             self._restrictions_due = False
             self._warn_of_missing_interfaces()
@@ -203,14 +203,14 @@ class Layer2(
         """
         if not self._awake:
             return
-        if self._responder.pid and self._watchdog.look(unread(self._responder.fileno())):
+        if self._responder.pid and self._watchdog.check(unread(self._responder.fileno())):
             log.error(
                 "responderStandsStill", pid=self._responder.pid, msg="it reads nothing; this speaker ends"
             )
             with suppress(ProcessLookupError):
                 os.kill(self._responder.pid, signal.SIGKILL)
         self._responder.renew()
-        self._watchdog.told(unread(self._responder.fileno()))
+        self._watchdog.record_sent(unread(self._responder.fileno()))
 
     def _forget_unused(self, changed: Iterable[Address], now: float) -> None:
         """Delete the counters of long-unused addresses, in both the speaker and the responder.
@@ -288,7 +288,7 @@ class Layer2(
 
     @override
     def probe(self, view: MemberView) -> None:
-        self.claims.doubt(view)
+        self.claims.probe_member(view)
 
     @override
     def refuted(self) -> None:
@@ -305,7 +305,7 @@ class Layer2(
     def links(self) -> Links:
         """Return which addresses the links allow this node to own. Lacking IPv6 does not affect IPv4 addresses."""
         facts, whole = self.facts, ALL[self.version]
-        if self.version != 4 and facts.told and not facts.interfaces:
+        if self.version != 4 and facts.interfaces_known and not facts.interfaces:
             return Links(usable=True, lost={whole} if self._decider.has_address_in((whole,)) else ())
         usable = bool(facts.interfaces) or self.version != 4
         lost = facts.lost(self._decider.has_address_in)
@@ -326,7 +326,7 @@ class Layer2(
             # The NDP responder is not started while nothing uses IPv6, so it cannot block readiness.
             return None
         # A node without IPv6 still announces IPv4 addresses, and must not block a rolling update.
-        if not self.facts.interfaces and (self.version == 4 or not self.facts.told):
+        if not self.facts.interfaces and (self.version == 4 or not self.facts.interfaces_known):
             return NotReady(Unready.NO_INTERFACE)
         if missed := self.facts.missed(self._decider.has_address_in):
             return NotReady(Unready.LINK_CUT, ", ".join(missed))
@@ -405,7 +405,7 @@ class Layer2(
     def heard(self, event: ResponderEvent) -> None:
         """Handle one report of the responder."""
         if (write := self._journaling.of(event, time.monotonic())) is not None:
-            self._loop.emit([Witnessed(write)])
+            self._loop.emit([JournalWrite(write)])
         if withdrawn := self._resumption.heard(event):
             self._loop.emit(withdrawn)
         self._apply(event)
@@ -420,7 +420,7 @@ class Layer2(
                 if self._leaving and not announced.addresses():
                     self._handed_over.set()
             case InterfacesChanged():
-                facts.told, facts.views = True, event.interfaces
+                facts.interfaces_known, facts.views = True, event.interfaces
                 self._restrictions_due = True
                 self._node_link.update(self._ring_address, event.interfaces)
                 facts.interfaces = tuple(interface.name for interface in event.interfaces)

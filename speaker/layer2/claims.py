@@ -114,7 +114,7 @@ STATES: Final = tuple(map(word_of, State))
 """The states of a claim as logs, status and metrics spell them (docs/internals/claims.md)."""
 
 
-def turn_of(priority: int) -> int:
+def priority_key(priority: int) -> int:
     """The sort key for a pool's priority. The lowest priority goes first, except that 0 goes last."""
     return priority or LAST_TURN
 
@@ -312,7 +312,7 @@ class Claims:
         for lost, names in alike.items():
             self._responder.set_able(names, able=False, lost=sorted(lost, key=str))
 
-    def doubt(self, view: MemberView) -> None:
+    def probe_member(self, view: MemberView) -> None:
         """Probe a member that has missed a heartbeat by ARP or NDP, if its ring address has this IP version."""
         if (address := ip_address(view.address)).version == self._version:
             self._responder.ask(view.name, address)
@@ -389,18 +389,18 @@ class Claims:
         for address in _in_order(addresses):
             key = self._priorities.get(address, LAST_TURN), address not in self._known
             alike.setdefault(key, []).append(address)
-        for turn, fresh in sorted(alike):
-            self._responder.own(alike[turn, fresh], known=not fresh, turn=turn)
+        for priority, fresh in sorted(alike):
+            self._responder.own(alike[priority, fresh], known=not fresh, turn=priority)
 
     def _update_priorities(self, offers: Iterable[Offer]) -> set[Address]:
         """Record the offers' priorities. Return the addresses whose priority has changed."""
         reprioritised: set[Address] = set()
         for offer in offers:
             ip = offer.ip
-            turn = turn_of(offer.priority)
-            if self._priorities.get(ip, LAST_TURN) != turn:
+            priority = priority_key(offer.priority)
+            if self._priorities.get(ip, LAST_TURN) != priority:
                 reprioritised.add(ip)
-                self._priorities[ip] = turn
+                self._priorities[ip] = priority
         return reprioritised
 
     def leave(self) -> None:

@@ -15,7 +15,7 @@ FOREIGN_AGAIN_S: Final = 600.0
 
 It keeps an unchanged conflict from being posted repeatedly. The exact value is not critical.
 """
-MAX_FOREIGN_TOLD: Final = 16_384
+MAX_FOREIGN_REPORTED: Final = 16_384
 """The maximum number of (Service, address, MAC) combinations that get an Event within FOREIGN_AGAIN_S.
 
 A limit is needed because any host on the segment can forge MACs.
@@ -28,7 +28,7 @@ class ConflictEvents:
     def __init__(self, record: Callable[[str, str, str, str], bool]) -> None:
         self._record = record
         self._limiter: RateLimiter[tuple[str, Address, bytes, Contest]] = RateLimiter(
-            again_s=FOREIGN_AGAIN_S, most=MAX_FOREIGN_TOLD
+            again_s=FOREIGN_AGAIN_S, most=MAX_FOREIGN_REPORTED
         )
 
     def post(self, event: ForeignAnswer, users: Collection[str], message: str, now: float) -> None:

@@ -31,10 +31,10 @@ def excluded_interfaces(path: str = FILE) -> list[str] | None:
             os._exit(status)
     os.close(writing)
     with open(reading, encoding="utf-8") as pipe:
-        said = pipe.read()
+        output = pipe.read()
     if os.waitpid(pid, 0)[1]:
-        raise ResponderError(f"{path}: {said or 'cannot be read'}")
-    return said.split("\0")[:-1]
+        raise ResponderError(f"{path}: {output or 'cannot be read'}")
+    return output.split("\0")[:-1]
 
 
 def _write(path: str, descriptor: int) -> int:

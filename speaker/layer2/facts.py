@@ -21,14 +21,14 @@ ALL: Final = {4: ip_network("0.0.0.0/0"), 6: ip_network("::/0")}
 class ResponderFacts:
     """The latest state that one ARP or NDP responder process has reported.
 
-    `told`: it has reported its interfaces. `exited` says how it ended. `lost_links` maps each interface that fails the
+    `interfaces_known`: it has reported its interfaces. `exited` says how it ended. `lost_links` maps each interface that fails the
     link check to the prefixes that no other interface has. An empty tuple means that every address needs the link.
     """
 
     pid: int
     version: int = 4
     interfaces: tuple[str, ...] = ()
-    told: bool = False
+    interfaces_known: bool = False
     lost_links: dict[str, tuple[Network, ...]] = field(default_factory=dict)
     lease: str = "none"
     exited: str | None = None

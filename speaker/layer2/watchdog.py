@@ -40,7 +40,7 @@ class Watchdog:
         self._checks = 0
         self._limit = STARTUP_CHECKS
 
-    def look(self, waiting: int) -> bool:
+    def check(self, waiting: int) -> bool:
         """Return whether the responder is stalled. Call it before sending, with the socket's unread bytes as `waiting`."""
         self._checks = self._checks + 1 if waiting and waiting >= self._unread else 0
         return self._checks >= self._limit
@@ -50,6 +50,6 @@ class Watchdog:
         self._checks = 0
         self._limit = STALLED_CHECKS
 
-    def told(self, waiting: int) -> None:
+    def record_sent(self, waiting: int) -> None:
         """Record the number of unread bytes after sending."""
         self._unread = waiting

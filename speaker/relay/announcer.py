@@ -32,18 +32,18 @@ from speaker.announcer import (
     Announcer,
     ConnectionResetter,
     Failed,
+    JournalWrite,
     KubeProxyFound,
     Listener,
     Loop,
     MissingRules,
     NeighboursProven,
-    NodeWatcher,
+    NodeMonitor,
     NotReady,
     Output,
     Prerequisite,
     ReadinessCheck,
     Spreader,
-    Witnessed,
 )
 from speaker.decide.changes import Decisions
 from speaker.decide.readonly import DecisionView
@@ -73,7 +73,7 @@ _POLL_S: Final = 0.005
 """The polling interval while the channel to the relay process is full, or while that process is exiting."""
 
 
-class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spreader, ConnectionResetter):
+class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeMonitor, Spreader, ConnectionResetter):
     """Runs the relay in a speaker: sends the probes, and drives the child process that writes the nftables rules.
 
     `mode`, `resets`, `grace_s` and `idle_clients` are the values of --relay, --reset-connections,
@@ -407,7 +407,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         self._emit(logevents.resets_line(summary))
         if (at := summary.first_at) is not None:
             self._emit(
-                Witnessed(
+                JournalWrite(
                     lambda journal: journal.connections_reset(
                         summary.node, summary.counts, at, summary.unanswered
                     )

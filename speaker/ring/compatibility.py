@@ -253,25 +253,25 @@ class SpeakerIndex:
         heeds_cordon: bool,
     ) -> CompatibilityMode:
         """Compute the election rules that all speakers can follow. `compatibility_mode` documents the arguments."""
-        running, silent, said = self._running.groups, self._silent.groups, self._settings.groups
+        running, silent, findings = self._running.groups, self._silent.groups, self._settings.groups
         # vipring's first release advertises metadata without `order`. MetalLB advertises no metadata at all.
-        released = any(not meta.order for meta in said)
+        released = any(not meta.order for meta in findings)
         plain = any(not program.ours for program in silent) or bool(self._plain)
-        order, because, against = _order(flag, running, said, before)
-        inherited = not always_ignores and _inherited(silent, said, released=released, so_far=inherited)
+        order, because, against = _order(flag, running, findings, before)
+        inherited = not always_ignores and _inherited(silent, findings, released=released, so_far=inherited)
         ignored = (
             ignores_label
-            or any(meta.ignores_label for meta in said)
+            or any(meta.ignores_label for meta in findings)
             or any(one.ignores_label for one in silent)
         )
         return CompatibilityMode(
             order=order,
             serving_alike=released or any(program.serves_alike for program in silent),
             maintenance=not released and not plain,
-            by_segment=all(meta.reads_prefixes for meta in said),
+            by_segment=all(meta.reads_prefixes for meta in findings),
             ignores_label=ignored and not inherited,
             label_inherited=inherited,
-            heeds_cordon=heeds_cordon and not plain and all(meta.heeds_cordon for meta in said),
+            heeds_cordon=heeds_cordon and not plain and all(meta.heeds_cordon for meta in findings),
             because=because,
             given=flag is not None,
             unread=_grouped(
@@ -299,10 +299,10 @@ def _inherited(
     return found or so_far or any(meta.label_inherited for meta in metas)
 
 
-def _grouped(said: Iterable[_Finding]) -> tuple[SpeakerGroup, ...]:
+def _grouped(findings: Iterable[_Finding]) -> tuple[SpeakerGroup, ...]:
     """Merge findings with the same text into groups, sorted by their first speaker. Members sort before Pods."""
     found: dict[str, list[str]] = {}
-    for kind, names, what in said:
+    for kind, names, what in findings:
         found.setdefault(what, []).extend(map(f"{kind} ".__add__, names))
     return tuple(sorted(SpeakerGroup(tuple(sorted(who)), what) for what, who in found.items()))
 

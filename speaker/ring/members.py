@@ -150,16 +150,16 @@ class SpeakerPods:
 class PeerComplaints:
     """Rate-limits log lines about rejected peers, and counts the rejections for a metric.
 
-    It allows one line per peer and reason in `interval_s`, for at most MAX_TOLD such pairs. The next line reports how
+    It allows one line per peer and reason in `interval_s`, for at most MAX_LOGGED such pairs. The next line reports how
     many were suppressed. Both tables are bounded, because peers can forge their source addresses.
     """
 
-    MAX_TOLD: Final = 256
+    MAX_LOGGED: Final = 256
     MAX_LABELS: Final = 64
     OTHER: Final = "other"
 
     def __init__(self, *, interval_s: float = 60.0) -> None:
-        self._told: RateLimiter[tuple[str, str]] = RateLimiter(again_s=interval_s, most=self.MAX_TOLD)
+        self._logged: RateLimiter[tuple[str, str]] = RateLimiter(again_s=interval_s, most=self.MAX_LOGGED)
         self.totals: Counter[str] = Counter()
 
     def count(self, peer: str, times: int) -> None:
@@ -169,4 +169,4 @@ class PeerComplaints:
 
     def tell(self, peer: str, reason: str, times: int, now: float) -> int | None:
         """Record rejections of a peer. If a log line is due, return how many were suppressed before it, else None."""
-        return self._told.tell((peer, reason), now, times=times)
+        return self._logged.tell((peer, reason), now, times=times)

@@ -17,7 +17,7 @@ from speaker.options import MAX_SECRET_BYTES, RingOptions, secret_file
 
 log = structlog.get_logger()
 
-LOOK_S: Final = 10.0
+POLL_S: Final = 10.0
 """The interval at which the secret file is reread. The kubelet itself takes a minute to deliver a change."""
 
 
@@ -29,11 +29,11 @@ class SecretKeeper:
     is tried first.
     """
 
-    def __init__(self, secret: bytes, options: RingOptions, *, look_s: float = LOOK_S) -> None:
+    def __init__(self, secret: bytes, options: RingOptions, *, poll_s: float = POLL_S) -> None:
         self._path = secret_file(Path(options.secret_path)) if options.secret_path is not None else None
         self._sizes: tuple[Literal[16, 32], ...] = (32, 16) if options.key_size == 32 else (16, 32)
         # Poll often enough for the timed steps of a key rotation, halfway through the overlap and at its end.
-        self._look_s = min(look_s, options.key_overlap_s / 8)
+        self._poll_s = min(poll_s, options.key_overlap_s / 8)
         self._complaint: str | None = None
         self.rotation = Rotation(self._keys(secret), overlap_s=options.key_overlap_s, now=time.monotonic())
 
@@ -51,14 +51,14 @@ class SecretKeeper:
     async def run(self, ring: Ring, on_keys: Callable[[Sequence[bytes]], None]) -> None:
         """Poll the secret file, and pass changed keys to the ring and to `on_keys`. Without a file, return at once."""
         while self._path is not None:
-            if self._look(self._path, time.monotonic()):
+            if self._reload(self._path, time.monotonic()):
                 keyring = self.rotation.keyring()
                 await ring.set_keyring(keyring)
                 on_keys(self.keys)
                 log.info("ringKeysChanged", keys=self.rotation.secrets, incoming=self.rotation.later)
-            await anyio.sleep(self._look_s)
+            await anyio.sleep(self._poll_s)
 
-    def _look(self, path: Path, now: float) -> bool:
+    def _reload(self, path: Path, now: float) -> bool:
         """Reread the secret file, and advance any key rotation. Return whether the keys have changed."""
         changed = self.rotation.handle_timer(now)
         try:

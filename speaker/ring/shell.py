@@ -45,7 +45,7 @@ REJOIN_PEERS: Final = 3
 class JoinTiming:
     """The timeouts and intervals for joining the ring, in seconds."""
 
-    look_patience_s: float = 30.0
+    api_sync_timeout_s: float = 30.0
     """How long to wait for the API server before joining the ring as a member that may not own addresses."""
     first_join_s: float = 2.0
     """How long to try to reach other members at startup, before this speaker decides with the members known so far."""
@@ -114,7 +114,7 @@ def meta(
         return replace(made, eligible=False, lost=()).encode()
 
 
-class _Doubted(NamedTuple):
+class _MissedHeartbeats(NamedTuple):
     """When a member first and last missed a heartbeat."""
 
     first: float
@@ -158,7 +158,7 @@ class RingKeeper:
         self._on_joined = on_joined
         self._on_keys = on_keys
         self._reach = reach or Reachability(options.port)
-        self._doubted: dict[str, _Doubted] = {}
+        self._missed: dict[str, _MissedHeartbeats] = {}
         """The times of the first and the latest missed heartbeat, by member address."""
         self._tasks: TaskGroup | None = None
         self._joins: TaskGroup | None = None
@@ -169,7 +169,7 @@ class RingKeeper:
         self._secret = SecretKeeper(options.secret, options) if options.secret is not None else None
         self._config = swim_config(options)
         self._instance = rng.randbytes(_INSTANCE_BYTES)
-        self._looked = False
+        self._api_synced = False
         self._met = False
         self._eligibility = Eligibility(timing.able_again_s, others)
         self._blocked: tuple[bytes, ...] = ()
@@ -195,10 +195,10 @@ class RingKeeper:
 
         It must have synced with the API server, have a usable interface, and not be yielding all addresses to others.
         """
-        return self._looked and self._eligibility.able and self._withheld is not None
+        return self._api_synced and self._eligibility.able and self._withheld is not None
 
     @property
-    def said(self) -> Meta | None:
+    def advertised_meta(self) -> Meta | None:
         """The metadata that this speaker advertises in the ring, including changes that have not been gossiped yet."""
         return Meta.decode(self._meta())
 
@@ -211,12 +211,12 @@ class RingKeeper:
         if self._eligibility.update(able, lost, anyio.current_time()):
             # Advertise a link failure without delay, because other nodes take over only when they learn of it.
             urgent = self._eligibility.able < was_able or not self._eligibility.lost <= lost_before
-            self._say_able(urgent=urgent)
+            self._advertise_meta(urgent=urgent)
 
     def tick(self) -> None:
         """End the hold-down of recovered links. Call it a few times a second."""
         if self._eligibility.tick(anyio.current_time()):
-            self._say_able()
+            self._advertise_meta()
 
     look_at_time = tick
     """An alias of `tick`, kept for backward compatibility."""
@@ -255,7 +255,7 @@ class RingKeeper:
         """
         if (waiting, withheld, gave_up) != (self._waiting, self._withheld, self._gave_up):
             self._waiting, self._withheld, self._gave_up = waiting, withheld, gave_up
-            self._say_able(urgent=True)
+            self._advertise_meta(urgent=True)
 
     def set_blocked(self, segments: tuple[bytes, ...], yielded: frozenset[Network]) -> None:
         """Advertise the pools that this node's interfaces cannot serve (`segments`), and the prefixes that it yields.
@@ -266,9 +266,9 @@ class RingKeeper:
         yielded = frozenset(one for one in yielded if not any(one[0] in to and one[-1] in to for to in lost))
         if (segments, yielded) != (self._blocked, self._yielded):
             self._blocked, self._yielded = segments, yielded
-            self._say_able(urgent=True)
+            self._advertise_meta(urgent=True)
 
-    def _say_able(self, *, urgent: bool = False) -> None:
+    def _advertise_meta(self, *, urgent: bool = False) -> None:
         if self.ring is not None:
             self.ring.set_meta(self._meta(), urgent=urgent)
             if self._met:
@@ -287,7 +287,7 @@ class RingKeeper:
     @property
     def api_synced(self) -> bool:
         """Whether the speaker has its first lists from the API server, and has contacted the speakers in them."""
-        return self._looked
+        return self._api_synced
 
     @property
     def caught_up(self) -> bool:
@@ -314,20 +314,20 @@ class RingKeeper:
         """Return a heartbeat time near `at`, so that a timer can share its wake-up (see `SwimNode.tick_near`)."""
         return self.ring.tick_near(at, within_s) if self.ring is not None else at
 
-    async def run(self, looked: anyio.Event) -> None:
-        """Stay in the ring until cancelled. The event `looked` is set after the initial sync with the API server.
+    async def run(self, api_synced: anyio.Event) -> None:
+        """Stay in the ring until cancelled. The event `api_synced` is set after the initial sync with the API server.
 
         If the sync times out, this speaker joins as a member that may own no address. MetalLB cannot read that flag,
         and would yield addresses to it. So if the speaker meets a MetalLB member, it leaves again until the sync is
         complete.
         """
-        with anyio.move_on_after(self._timing.look_patience_s):
-            await looked.wait()
+        with anyio.move_on_after(self._timing.api_sync_timeout_s):
+            await api_synced.wait()
         with self._echo_socket() as echoes:
             while not self._leaving:
-                self._looked = looked.is_set()
-                await self._live(looked, echoes)
-                await looked.wait()
+                self._api_synced = api_synced.is_set()
+                await self._live(api_synced, echoes)
+                await api_synced.wait()
 
     @contextlib.contextmanager
     def _echo_socket(self) -> Iterator[EchoTransport | None]:
@@ -340,7 +340,7 @@ class RingKeeper:
                     stack.callback(echoes.close)
             yield echoes
 
-    async def _live(self, looked: anyio.Event, echoes: EchoTransport | None) -> None:
+    async def _live(self, api_synced: anyio.Event, echoes: EchoTransport | None) -> None:
         """Join the ring and stay in it. Return only if this speaker must leave until it has synced with the API server."""
         async with self._made(echoes) as ring, anyio.create_task_group() as tasks:
             if self._leaving:
@@ -354,20 +354,20 @@ class RingKeeper:
                 self._on_keys(self._secret.keys if self._secret is not None else ())
                 if self._secret is not None:
                     tasks.start_soon(self._secret.run, ring, self._on_keys)
-                if not self._looked:
+                if not self._api_synced:
                     log.warning("joiningNotEligible", reason="no full look at the API server yet")
                 async with anyio.create_task_group() as joins:
                     self._joins = joins
-                    await self._keep_joined(ring, joins, looked)
+                    await self._keep_joined(ring, joins, api_synced)
                 # A graceful leave has cancelled the join tasks. Keep processing membership events until cancelled.
                 await anyio.sleep_forever()
             finally:
                 self.ring, self._tasks, self._joins, self._met = None, None, None, False
                 self.table.replace(())
 
-    async def _keep_joined(self, ring: Ring, joins: TaskGroup, looked: anyio.Event) -> None:
-        if not self._looked:
-            joins.start_soon(self._become_eligible, ring, joins, looked)
+    async def _keep_joined(self, ring: Ring, joins: TaskGroup, api_synced: anyio.Event) -> None:
+        if not self._api_synced:
+            joins.start_soon(self._become_eligible, ring, joins, api_synced)
         await self._first_join(ring, joins)
         self._met = True
         self._on_joined()
@@ -393,9 +393,9 @@ class RingKeeper:
         """Leave the ring gracefully, and stop all further join attempts. It takes at most a second."""
         self._leaving = True
         if self.ring is not None:
-            await self._say_goodbye(self.ring)
+            await self._leave_gracefully(self.ring)
 
-    async def _say_goodbye(self, ring: Ring) -> None:
+    async def _leave_gracefully(self, ring: Ring) -> None:
         if self._joins is not None:
             self._joins.cancel_scope.cancel()
         self.table.update(replace(ring.members()[self._node], state=MemberState.LEFT))
@@ -433,11 +433,11 @@ class RingKeeper:
             heeds_cordon=self._heeds_cordon,
         )
 
-    async def _become_eligible(self, ring: Ring, tasks: TaskGroup, looked: anyio.Event) -> None:
+    async def _become_eligible(self, ring: Ring, tasks: TaskGroup, api_synced: anyio.Event) -> None:
         """Wait for the initial API sync, join the speakers that it lists, and only then become eligible for addresses."""
-        await looked.wait()
+        await api_synced.wait()
         await self._first_join(ring, tasks)
-        self._looked = True
+        self._api_synced = True
         ring.set_meta(self._meta())
         self._on_joined()
 
@@ -451,7 +451,7 @@ class RingKeeper:
                 self._heard(ring, event)
                 if (
                     isinstance(event, MemberJoined)
-                    and not self._looked
+                    and not self._api_synced
                     and event.view.name in self.table.plain
                 ):
                     log.warning(
@@ -459,7 +459,7 @@ class RingKeeper:
                         member=event.view.name,
                         reason="no full look at the API server yet",
                     )
-                    await self._say_goodbye(ring)
+                    await self._leave_gracefully(ring)
                     tasks.cancel_scope.cancel()
                     return
             # The ring reports lost events only with its next event, which may take long.
@@ -474,14 +474,14 @@ class RingKeeper:
             self.table.update(event.view)
         self._on_event(event)
         if isinstance(event, MemberDoubtful):
-            self._doubt(event, anyio.current_time())
+            self._heartbeat_missed(event, anyio.current_time())
         elif isinstance(event, MemberJoined):
             self._contact.set()
             self._reach.reached(event.view.address)
 
-    def _doubt(self, event: MemberDoubtful, now: float) -> None:
-        first, _ = self._doubted.get(event.view.address, (now, now))
-        self._doubted[event.view.address] = _Doubted(first, now)
+    def _heartbeat_missed(self, event: MemberDoubtful, now: float) -> None:
+        first, _ = self._missed.get(event.view.address, (now, now))
+        self._missed[event.view.address] = _MissedHeartbeats(first, now)
 
     async def _first_join(self, ring: Ring, tasks: TaskGroup) -> None:
         """Join the ring, and wait until the member list is stable or `first_join_s` has passed.
@@ -509,12 +509,12 @@ class RingKeeper:
         The ring keeps working over the other protocol, so a blocked port would go unnoticed until the next restart.
         """
         now = anyio.current_time()
-        self._doubted = {
-            address: doubted
-            for address, doubted in self._doubted.items()
-            if now - doubted.last < self._timing.rejoin_s[1]
+        self._missed = {
+            address: missed
+            for address, missed in self._missed.items()
+            if now - missed.last < self._timing.rejoin_s[1]
         }
-        silent = {address for address, (first, _) in self._doubted.items() if now - first >= SURE_S}
+        silent = {address for address, (first, _) in self._missed.items() if now - first >= SURE_S}
         silent |= ring.not_exchanging | self._reach.failed()
         for wanted in (self._missing(), self.table.present.groups.keys() & silent):
             free = sorted(wanted - self._joining)
@@ -535,8 +535,8 @@ class RingKeeper:
             self._contact.set()
         if self._met:
             why = next(iter(result.failed.values()), "")
-            look = why or address in self._doubted or address in self._reach.failed()
-            udp = await ring.ping(address, self._options.port) if look else True
+            needs_ping = why or address in self._missed or address in self._reach.failed()
+            udp = await ring.ping(address, self._options.port) if needs_ping else True
             if missing and address not in self._missing():
                 return  # The peer has joined the ring meanwhile, so this attempt's result is obsolete.
             self._reach.tried(address, tcp=why, udp=udp, since=begun, now=anyio.current_time())

@@ -240,11 +240,11 @@ class Node:
     def tell_able(self) -> None:
         """As the speaker and its ring keeper do."""
         if self.ability.update(True, self.facts.lost(self.decider.has_address_in), self.now):
-            self._say_able()
+            self._advertise_meta()
 
     def _look(self) -> None:
         if self.ability.tick(self.now):
-            self._say_able()
+            self._advertise_meta()
 
     def serves(self, lan: int) -> bool:
         """Whether it may own the addresses of a segment, as far as its links go."""
@@ -259,7 +259,7 @@ class Node:
         """Whether a link has returned that does not count yet."""
         return any(ability.again_at is not None for ability in self.ability._prefixes.values())
 
-    def _say_able(self) -> None:
+    def _advertise_meta(self) -> None:
         self.segment.able_changed(self)
         self._look_at_members()
         self.decide()

@@ -72,13 +72,13 @@ class Speaker(Node):
 
     def join(self):
         self.journal.joined(self.now)
-        self._say_able()
+        self._advertise_meta()
         super().join()
 
-    def _say_able(self):
+    def _advertise_meta(self):
         self.cause = "joined"
         self.journal.eligibility(self.name, self.now, full=self.serves_all)
-        super()._say_able()
+        super()._advertise_meta()
 
     def decide(self):
         if self.joined and not self.leaving:

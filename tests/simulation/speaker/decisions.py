@@ -63,7 +63,7 @@ class BgpWithRouter(Bgp):
     def _load_if_needed(self):
         pass
 
-    def _told_to(self, address):
+    def _advertised_to(self, address):
         return ["router"] if self._routes.prefixes(address) else []
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from announcer.layer2.ratelimit import RateLimiter
 from speaker.layer2.conflicts import FOREIGN_AGAIN_S as AGAIN_S
-from speaker.layer2.conflicts import MAX_FOREIGN_TOLD as MAX_TOLD
+from speaker.layer2.conflicts import MAX_FOREIGN_REPORTED as MAX_TOLD
 
 ONE, TWO = bytes.fromhex("0200000000aa"), bytes.fromhex("0200000000ab")
 

@@ -60,7 +60,7 @@ class Booted:
             on_keys=lambda _: None,
             others=lambda _: True,
         )
-        self.ring._looked = True
+        self.ring._api_synced = True
         self.state = SpeakerState(
             node="n1",
             version="0",
@@ -80,4 +80,4 @@ class Booted:
         self.now += after
         self.ring.table.replace(view(name, "", meta=said.encode()) for name, said in self.others.items())
         self.keeper.update(self.now, tick=True)
-        return lost_by(self.ring.said)
+        return lost_by(self.ring.advertised_meta)

@@ -17,7 +17,11 @@ def test_with_only_local_services_a_node_takes_nothing_until_its_proxy_answers(c
     assert first_reason(booted.state).code == Unready.SERVICE_PROXY
     assert [each.endpoint for each in cluster_ip.sent] == [(bytes([198, 19, 128, 1]), 443)] * 2
     cluster_ip.answers = cluster_ip.sent[-1:]
-    assert (booted.withholds(), booted.state.wait, booted.ring.said.waiting) == (NOTHING, None, False)
+    assert (booted.withholds(), booted.state.wait, booted.ring.advertised_meta.waiting) == (
+        NOTHING,
+        None,
+        False,
+    )
 
 
 def test_the_rules_of_kube_proxy_are_proof_enough(cluster_ip):
@@ -37,9 +41,17 @@ def test_outside_a_pod_there_is_no_proxy_to_wait_for():
 
 def test_a_node_that_gave_up_says_so():
     booted = Booted(decider(WEB), n2=RUNNING)
-    assert (booted.withholds(), booted.withholds(70), booted.ring.said.gave_up) == (ALL, ALL, False)
+    assert (booted.withholds(), booted.withholds(70), booted.ring.advertised_meta.gave_up) == (
+        ALL,
+        ALL,
+        False,
+    )
     assert booted.withholds(BOOT_WAIT_S - 70) == NOTHING
-    assert (booted.ring.said.waiting, booted.ring.said.gave_up, booted.state.wait) == (False, True, None)
+    assert (booted.ring.advertised_meta.waiting, booted.ring.advertised_meta.gave_up, booted.state.wait) == (
+        False,
+        True,
+        None,
+    )
 
 
 @pytest.mark.parametrize(("then", "withheld"), [(GAVE_UP, NOTHING), (RUNNING, ALL)])

@@ -17,7 +17,7 @@ from cluster.address import Address
 from gossip.member import MemberState, MemberView
 from gossip.versions import Versions
 from speaker.decide.changes import Decisions, Offer, OwnerChange
-from speaker.layer2.claims import Claims, ClaimView, turn_of
+from speaker.layer2.claims import Claims, ClaimView, priority_key
 from speaker.layer2.idle import IdleResponder
 from speaker.ring.shell import meta
 from tests.unit.speaker.builders import our_meta, view
@@ -105,8 +105,8 @@ def test_members_are_told_once_and_only_ours() -> None:
     claims.member_changed(PLAIN)
     claims.member_changed(replace(OURS, state=MemberState.SUSPECT))
     claims.member_changed(replace(OURS, state=MemberState.DEAD))
-    claims.doubt(OURS)
-    claims.doubt(replace(OURS, address="2001:2::12"))
+    claims.probe_member(OURS)
+    claims.probe_member(replace(OURS, address="2001:2::12"))
     assert told.take() == [("members", {"n2"}, False), ("ask", "n2", "198.18.0.12")]
     claims.member_changed(OURS)
     claims.member_changed(replace(OURS, state=MemberState.LEFT))
@@ -407,7 +407,7 @@ def test_a_holder_that_the_ring_has_never_met_has_the_name_of_its_node(
 
 @pytest.mark.parametrize("priorities", [(1, 2, 0), (-1, 1, 0), (-5, -2, 2**31 - 2)])
 def test_the_lowest_priority_goes_first_and_none_last(priorities: tuple[int, ...]) -> None:
-    turns = list(map(turn_of, priorities))
+    turns = list(map(priority_key, priorities))
     assert turns == sorted(set(turns))
 
 

@@ -57,14 +57,14 @@ def lagging():
 
 
 def test_only_the_node_with_the_new_pod_asks():
-    assert [with_new_pod(each).warmup.questions() for each in (NEW, OLD)] == [[WEB], []]
+    assert [with_new_pod(each).warmup.pending_checks() for each in (NEW, OLD)] == [[WEB], []]
 
 
 def test_the_wait_has_a_limit():
     made = lagging()
     assert (owner_at(made, LAG_S - 0.1), owner_at(made, LAG_S)) == (OLD, NEW)
     made.warmup.answered(WEB, lags=True)
-    assert not made.warmup.questions()
+    assert not made.warmup.pending_checks()
 
 
 @pytest.mark.parametrize(
@@ -79,7 +79,7 @@ def test_the_wait_has_a_limit():
 def test_what_ends_the_wait_at_once(event):
     made = lagging()
     event(made)
-    assert (owner_at(made, 5.0), made.warmup.questions()) == (NEW, [])
+    assert (owner_at(made, 5.0), made.warmup.pending_checks()) == (NEW, [])
 
 
 def rolled_out(*, serving=True):

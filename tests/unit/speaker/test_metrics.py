@@ -35,7 +35,7 @@ def speaker(name):
 
 
 def settle(made, events, now):
-    made.last_turn = now
+    made.last_iteration = now
     while made.decider.pending:
         made.decider.take(now)
     for _ in range(10):

@@ -34,8 +34,8 @@ def test_a_node_without_rules_leaves_its_addresses_until_the_relay_is_back():
     assert (node.state.wait, node.state.why_not_ready()) == (WaitStatus(KUBE_PROXY_LOST), None)
     assert samples(node.state)["vipring_kube_proxy_rules_lost", ()] == 1
     node.relay.missing = None
-    assert (node.withholds(), node.state.wait, node.ring.said.waiting) == (ALL, None, True)
-    assert (node.withholds(AGAIN_S), node.ring.said.waiting) == (NOTHING, False)
+    assert (node.withholds(), node.state.wait, node.ring.advertised_meta.waiting) == (ALL, None, True)
+    assert (node.withholds(AGAIN_S), node.ring.advertised_meta.waiting) == (NOTHING, False)
     assert [each.event for each in node.lines] == ["kubeProxyLost", "serviceProxyRestored"]
 
 
@@ -61,7 +61,7 @@ def test_it_withdraws_the_routes_that_another_node_has():
 
 def test_if_no_node_can_do_better_the_addresses_stay():
     node = flushed(n2=WAITING)
-    assert (node.withholds(), node.ring.said.waiting) == (NOTHING, True)
+    assert (node.withholds(), node.ring.advertised_meta.waiting) == (NOTHING, True)
     assert node.state.wait == WaitStatus(KUBE_PROXY_LOST, keeps_addresses=True)
     node.others["n2"] = GAVE_UP
     assert node.withholds() == ALL, "a NetworkPolicy may have ended every node's wait after its boot"
@@ -71,7 +71,7 @@ def test_the_first_node_to_recover_has_no_hold_down():
     node = flushed(n2=WAITING)
     node.withholds()
     node.relay.missing = None
-    assert (node.withholds(), node.ring.said.waiting) == (NOTHING, False)
+    assert (node.withholds(), node.ring.advertised_meta.waiting) == (NOTHING, False)
 
 
 def test_an_address_that_only_this_node_can_announce_stays():

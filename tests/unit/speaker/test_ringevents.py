@@ -54,7 +54,7 @@ class Stage:
             SimpleNamespace(
                 ring=None,
                 eligible=True,
-                said=None,
+                advertised_meta=None,
                 table=self.table,
                 caught_up=True,
                 members=lambda: self.members,

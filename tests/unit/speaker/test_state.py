@@ -165,7 +165,7 @@ def test_what_a_node_has_lost() -> None:
 
 def test_health_follows_the_decision_loop() -> None:
     made = state()
-    made.last_turn = 100.0
+    made.last_iteration = 100.0
     assert made.why_not_healthy(100.0 + LOOP_DEAD_AFTER_S) is None
     assert "has not turned" in (made.why_not_healthy(101.0 + LOOP_DEAD_AFTER_S) or "")
 

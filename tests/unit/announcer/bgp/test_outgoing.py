@@ -30,21 +30,25 @@ def counts(messages):
 
 def test_each_family_gets_this_nodes_address_of_that_family():
     outgoing, messages = begun({V4: Route(), V6: Route()})
-    assert {prefix: path.next_hop for prefix, path in outgoing.told.items()} == {V4: OWN4, V6: OWN6}
+    assert {prefix: path.next_hop for prefix, path in outgoing.advertised.items()} == {V4: OWN4, V6: OWN6}
     assert counts(messages) == [(1, 0), (1, 0), (0, 0), (0, 0)]
 
 
 def test_a_session_without_ipv4_takes_ipv4_routes_where_the_peer_can():
     only = {"own": {Family.IPV6: OWN6}}
     outgoing, _ = begun({V4: Route()}, **only, next_hops_v6=True)
-    assert outgoing.told[V4].next_hop == OWN6
+    assert outgoing.advertised[V4].next_hop == OWN6
     outgoing, _ = begun({V4: Route()}, **only)
-    assert (outgoing.told, outgoing.untold) == ({}, {V4})
+    assert (outgoing.advertised, outgoing.not_advertised) == ({}, {V4})
 
 
 def test_a_family_that_the_peer_does_not_take_is_not_told():
     outgoing, messages = begun({V4: Route(), V6: Route()}, families=frozenset({Family.IPV4}))
-    assert (set(outgoing.told), outgoing.untold, counts(messages)) == ({V4}, {V6}, [(1, 0), (0, 0)])
+    assert (set(outgoing.advertised), outgoing.not_advertised, counts(messages)) == (
+        {V4},
+        {V6},
+        [(1, 0), (0, 0)],
+    )
 
 
 def test_only_changes_are_told_and_withdrawals_first():
@@ -57,22 +61,22 @@ def test_only_changes_are_told_and_withdrawals_first():
 
 def test_the_preference_is_for_peers_of_the_same_as():
     route = Route(local_pref=150, next_hop=IPv4Address("198.18.0.100"))
-    assert begun({V4: route})[0].told[V4].local_pref is None
-    path = begun({V4: route}, local_as=None)[0].told[V4]
+    assert begun({V4: route})[0].advertised[V4].local_pref is None
+    path = begun({V4: route}, local_as=None)[0].advertised[V4]
     assert (path.local_pref, path.next_hop) == (150, IPv4Address("198.18.0.100"))
 
 
 def test_every_peer_gets_the_prepended_path():
     routes = {V4: Route(as_path_prepend=2)}
-    assert begun(routes, my_as=64512)[0].told[V4].as_path == (64512,) * 3
-    assert begun(routes, my_as=64512, local_as=None)[0].told[V4].as_path == (64512,) * 2
+    assert begun(routes, my_as=64512)[0].advertised[V4].as_path == (64512,) * 3
+    assert begun(routes, my_as=64512, local_as=None)[0].advertised[V4].as_path == (64512,) * 2
 
 
 def test_the_longest_path_fits_beside_the_most_communities():
     routes = (Route(as_path_prepend=10, communities=frozenset(range(n))) for n in range(1024, 0, -1))
     fullest = next(route for route in routes if route.fits)
     outgoing, messages = begun({V6: fullest}, local_as=2**16, my_as=2**16, four_byte_asn=False)
-    assert V6 in outgoing.told
+    assert V6 in outgoing.advertised
     assert max(map(len, messages)) <= MAX_BYTES
 
 
@@ -82,4 +86,4 @@ def test_a_route_that_goes_while_the_peer_asks_for_all_again_is_withdrawn():
     outgoing.again(Family.IPV4)
     outgoing.change({V4: None})
     assert counts(outgoing.messages()) == [(0, 1), (1, 0), (0, 0)]
-    assert set(outgoing.told) == {other}
+    assert set(outgoing.advertised) == {other}

@@ -339,7 +339,7 @@ def test_a_peer_that_is_corrected_after_many_refusals_gets_both_families(refusal
         pair.now = session.next_deadline()
         session.handle_timer(pair.now)
     pair.start().run(60)
-    assert (pair.states, len(session.outgoing.told)) == (UP, 2)
+    assert (pair.states, len(session.outgoing.advertised)) == (UP, 2)
 
 
 def test_a_session_that_could_carry_no_route_does_not_come_up():
@@ -362,7 +362,7 @@ def test_a_new_next_hop_is_one_update_in_the_same_session():
     before, moved = session.sent[Kind.UPDATE], pair.left.own[Family.IPV6] + 8
     session.addresses_changed({**pair.left.own, Family.IPV6: moved}, None, pair.now)
     pair.run(1)
-    assert (session.outgoing.told[prefix].next_hop, session.sent[Kind.UPDATE] - before) == (moved, 1)
+    assert (session.outgoing.advertised[prefix].next_hop, session.sent[Kind.UPDATE] - before) == (moved, 1)
     assert session.sent[Kind.OPEN] == 1
 
 

@@ -10,7 +10,7 @@ from announcer.bgp.outgoing import Outgoing, Terms
 from announcer.bgp.session import State, Told
 from announcer.bgp.wire.prefixes import Family
 from cluster.config.model import Peer
-from speaker.announcer import Witnessed
+from speaker.announcer import JournalWrite
 from speaker.bgp.announcer import Bgp
 from speaker.bgp.loading import load
 from speaker.bgp.peer import PeerSession
@@ -29,7 +29,7 @@ class Listener(PeerSession):
     """A router whose session is up from the start, and hears everything at once."""
 
     def __init__(self, config, node, *, rng, on_news):
-        self.config, self.on_news, self.told_error = config, on_news, ""
+        self.config, self.on_news, self.logged_error = config, on_news, ""
         self.outgoing = Outgoing()
         self.outgoing.begin(
             Terms(
@@ -43,8 +43,8 @@ class Listener(PeerSession):
 
     state = State.ESTABLISHED
     wanted = property(lambda self: self.outgoing.wanted)
-    untold = property(lambda self: self.outgoing.untold)
-    told = property(lambda self: self.outgoing.told)
+    not_advertised = property(lambda self: self.outgoing.not_advertised)
+    advertised = property(lambda self: self.outgoing.advertised)
 
     def start(self):
         self.change({})
@@ -80,7 +80,7 @@ class Stage:
 
     def emit(self, outputs):
         for each in outputs:
-            if isinstance(each, Witnessed):
+            if isinstance(each, JournalWrite):
                 each.write(self.journal)
             else:
                 (self.lines if isinstance(each, Line) else self.notices).append(each)

@@ -53,7 +53,7 @@ def test_an_address_counts_as_announced_once_a_router_was_told():
     stage.decider.remove_service("default/web")
     stage.turn()
     assert stage.said() == [(ServiceWithdrawn, "default/web")]
-    assert not stage.bgp.routers["198.18.0.1:179"].told
+    assert not stage.bgp.routers["198.18.0.1:179"].advertised
 
 
 def test_sessions_begin_once_all_is_decided():
@@ -64,7 +64,7 @@ def test_sessions_begin_once_all_is_decided():
     assert stage.bgp.routers == {}
     stage.bgp._settled = lambda: True
     stage.turn()
-    assert [set(router.told) for router in stage.bgp.routers.values()] == [{PREFIX}]
+    assert [set(router.advertised) for router in stage.bgp.routers.values()] == [{PREFIX}]
 
 
 def test_a_batch_opens_and_closes_sessions_without_a_tick():

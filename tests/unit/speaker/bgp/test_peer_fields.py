@@ -59,7 +59,7 @@ def test_too_many_communities_cost_the_route_and_not_the_session(count, told):
     pair, prefix = Pair(), ip_network("2001:2:0:200::1/128")
     outgoing = pair.left.session.outgoing
     outgoing.want({prefix: Route(large_communities=frozenset((1, 1, number) for number in range(count)))})
-    assert (pair.start().states, prefix in outgoing.told) == (UP, told)
+    assert (pair.start().states, prefix in outgoing.advertised) == (UP, told)
 
 
 def test_the_advertisement_makes_nobody_route_through_this_node():
@@ -162,5 +162,5 @@ def test_a_local_as_makes_a_router_of_our_own_as_an_external_one():
     ours = session_config(replace(PEER, peer_asn=64512, local_asn=64999))
     pair, prefix = Pair(ours, PeerConfig(my_as=64512, peer_as=64999)), ip_network("198.19.200.1/32")
     pair.left.session.outgoing.want({prefix: Route()})
-    path = pair.start().left.session.outgoing.told[prefix]
+    path = pair.start().left.session.outgoing.advertised[prefix]
     assert (pair.states, path.local_as, path.local_pref) == (UP, 64999, None)

@@ -87,4 +87,4 @@ def test_peers_cannot_grow_the_tables() -> None:
         told.append(complaints.tell(f"peer-{number}", "undecryptable", 1, 0.0))
     assert len(complaints.totals) == PeerComplaints.MAX_LABELS + 1
     assert complaints.totals[PeerComplaints.OTHER] == 10_000 - PeerComplaints.MAX_LABELS
-    assert sum(tell is not None for tell in told) == PeerComplaints.MAX_TOLD, "as many lines at most"
+    assert sum(tell is not None for tell in told) == PeerComplaints.MAX_LOGGED, "as many lines at most"

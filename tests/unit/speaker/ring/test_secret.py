@@ -47,21 +47,21 @@ def keeper(path: Path, overlap_s: float = 60.0) -> SecretKeeper:
         key_overlap_s=overlap_s,
     )
     assert options.secret is not None
-    return SecretKeeper(options.secret, options, look_s=0.01)
+    return SecretKeeper(options.secret, options, poll_s=0.01)
 
 
 def test_a_swapped_secret_is_read_and_the_one_before_counts_for_a_while(tmp_path: Path) -> None:
     mount(tmp_path, "1", b"first")
     kept = keeper(tmp_path)
     assert kept._path == tmp_path / "secretkey"
-    assert not kept._look(kept._path, 1e6)
+    assert not kept._reload(kept._path, 1e6)
     mount(tmp_path, "2", b"second")
-    assert kept._look(kept._path, 1e6)
+    assert kept._reload(kept._path, 1e6)
     first, second = both(b"first"), both(b"second")
     assert kept.keys == (*first, *second)
-    assert kept._look(kept._path, 1e6 + 30)
+    assert kept._reload(kept._path, 1e6 + 30)
     assert kept.keys == (second[0], *first, second[1])
-    assert kept._look(kept._path, 1e6 + 60)
+    assert kept._reload(kept._path, 1e6 + 60)
     assert kept.rotation.keyring().keys == (*second, hashed_key(b"second"))
 
 
@@ -82,7 +82,7 @@ def test_a_secret_that_cannot_be_used_changes_nothing_and_is_told_once(
         file.write_bytes(content)
     kept = keeper(file)
     for moment in range(5):
-        assert not kept._look(file, float(moment))
+        assert not kept._reload(file, float(moment))
     assert kept.keys == both(b"first")
     assert capsys.readouterr().out.count("secretUnreadable") == 1
 

@@ -25,7 +25,7 @@ from speaker.ring.unreachable import SURE_S, Reachability
 from tests.seed import chosen_seed
 from tests.unit.speaker.builders import our_meta, pod
 
-QUICK = JoinTiming(look_patience_s=0.05, first_join_s=0.5, first_retry_s=0.05, rejoin_s=(0.05, 0.1))
+QUICK = JoinTiming(api_sync_timeout_s=0.05, first_join_s=0.5, first_retry_s=0.05, rejoin_s=(0.05, 0.1))
 OWN, PEER, THIRD = "127.0.1.1", "127.0.1.2", "127.0.1.3"
 LOST = (IPv4Network("198.18.0.0/16"), IPv6Network("2001:2::/64"))
 
@@ -54,7 +54,7 @@ class Stage:
         self.keys: Sequence[bytes] | None = None
         self.keys_when_joined: Sequence[bytes] | None = None
         self.others = True
-        self.looked = anyio.Event()
+        self.api_synced = anyio.Event()
         self.peers = SpeakerPods(own_address=OWN)
         self.port = port
         self.reach = Reachability(port)
@@ -83,7 +83,7 @@ class Stage:
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
         async with anyio.create_task_group() as tasks:
-            tasks.start_soon(self.keeper.run, self.looked)
+            tasks.start_soon(self.keeper.run, self.api_synced)
             yield
             tasks.cancel_scope.cancel()
 
@@ -115,7 +115,7 @@ def outsider(stage: Stage) -> str:
 async def test_a_speaker_that_is_not_reached_is_named(port: int, rng: random.Random) -> None:
     stage = Stage(port, rng)
     stage.peers.set_pod(pod("speaker-2", "n2", PEER))
-    stage.looked.set()
+    stage.api_synced.set()
     async with stage.running():
         await until(lambda: outsider(stage))
         why = f"neither TCP (Connection refused) nor UDP port {port} can be reached"
@@ -130,7 +130,7 @@ async def test_a_member_that_answers_by_tcp_alone_is_named(
 ) -> None:
     stage = Stage(port, rng)
     stage.peers.set_pod(pod("speaker-2", "n2", PEER))
-    stage.looked.set()
+    stage.api_synced.set()
 
     async def unanswered(*_: object) -> bool:
         return False
@@ -141,8 +141,8 @@ async def test_a_member_that_answers_by_tcp_alone_is_named(
         assert outsider(stage) == ""
         view = stage.keeper.members()["n2"]
         # What the fast lane says of a member that does not answer; the clock is asyncio's own.
-        stage.keeper._doubt(MemberDoubtful(view, 1), anyio.current_time() - SURE_S)
-        stage.keeper._doubt(MemberDoubtful(view, 9), anyio.current_time() + 60.0)
+        stage.keeper._heartbeat_missed(MemberDoubtful(view, 1), anyio.current_time() - SURE_S)
+        stage.keeper._heartbeat_missed(MemberDoubtful(view, 9), anyio.current_time() + 60.0)
         await until(lambda: outsider(stage))
         assert outsider(stage) == f"UDP port {port} cannot be reached, TCP can"
 
@@ -153,7 +153,7 @@ async def test_a_member_with_which_no_state_can_be_exchanged_is_named(
 ) -> None:
     stage = Stage(port, rng)
     stage.peers.set_pod(pod("speaker-2", "n2", PEER))
-    stage.looked.set()
+    stage.api_synced.set()
     async with stage.peer(our_meta()), stage.running():
         await until(lambda: "n2" in stage.keeper.members() and stage.joined)
 
@@ -174,11 +174,11 @@ def meta_of(ring: Ring, name: str) -> Meta | None:
 
 @pytest.mark.system
 async def test_alone_it_joins_as_soon_as_it_has_looked(port: int, rng: random.Random) -> None:
-    stage = Stage(port, rng, JoinTiming(look_patience_s=60.0))
+    stage = Stage(port, rng, JoinTiming(api_sync_timeout_s=60.0))
     async with stage.running():
         await anyio.lowlevel.checkpoint()
         assert stage.keeper.members() == {}
-        stage.looked.set()
+        stage.api_synced.set()
         await until(lambda: stage.joined)
         assert stage.keeper.eligible
         assert set(stage.keeper.members()) == {"n1"}
@@ -191,7 +191,7 @@ async def test_the_keys_are_told_before_an_address_can_be_owned(
     port: int, rng: random.Random, secret: bytes | None
 ) -> None:
     stage = Stage(port, rng, secret=secret)
-    stage.looked.set()
+    stage.api_synced.set()
     async with stage.running():
         await until(lambda: stage.joined)
     both = (derive_key(secret, 32), derive_key(secret, 16)) if secret is not None else ()
@@ -202,7 +202,7 @@ async def test_the_keys_are_told_before_an_address_can_be_owned(
 async def test_known_peers_are_met_before_the_view_counts(port: int, rng: random.Random) -> None:
     stage = Stage(port, rng, JoinTiming())
     stage.peers.set_pod(pod("speaker-2", "n2", PEER))
-    stage.looked.set()
+    stage.api_synced.set()
     async with stage.peer(our_meta()), stage.running():
         await until(lambda: stage.joined)
         assert set(stage.keeper.members()) == {"n1", "n2"}
@@ -212,7 +212,7 @@ async def test_known_peers_are_met_before_the_view_counts(port: int, rng: random
 async def test_a_peer_that_appears_later_is_joined_without_being_told(port: int, rng: random.Random) -> None:
     stage = Stage(port, rng)
     stage.peers.set_pod(pod("speaker-2", "n2", PEER))
-    stage.looked.set()
+    stage.api_synced.set()
     async with stage.running():
         await until(lambda: stage.joined)
         async with stage.peer(our_meta()):
@@ -232,7 +232,7 @@ async def test_without_the_api_it_joins_as_not_eligible_until_it_has_looked(
         assert seen is not None
         assert not seen.eligible
         assert not stage.keeper.eligible
-        stage.looked.set()
+        stage.api_synced.set()
         await until(lambda: (meta_of(peer, "n1") or seen).eligible)
         await until(lambda: stage.keeper.eligible and stage.joined >= 2)
 
@@ -245,7 +245,7 @@ async def test_a_ring_with_plain_members_is_left_until_it_has_looked(port: int, 
         await until(lambda: stage.events)
         await until(lambda: stage.keeper.ring is None)
         await until(lambda: meta_of(peer, "n1") is None)
-        stage.looked.set()
+        stage.api_synced.set()
         await until(lambda: meta_of(peer, "n1"))
         seen = meta_of(peer, "n1")
         assert seen is not None
@@ -258,12 +258,12 @@ async def test_a_ring_with_plain_members_is_left_until_it_has_looked(port: int, 
 async def test_once_the_api_is_back_its_peers_are_met_before_the_view_counts(
     port: int, rng: random.Random
 ) -> None:
-    stage = Stage(port, rng, JoinTiming(look_patience_s=0.05, first_join_s=5.0, rejoin_s=(60.0, 60.0)))
+    stage = Stage(port, rng, JoinTiming(api_sync_timeout_s=0.05, first_join_s=5.0, rejoin_s=(60.0, 60.0)))
     async with stage.running():
         await until(lambda: stage.joined == 1)
         async with stage.peer(our_meta()):
             stage.peers.set_pod(pod("speaker-2", "n2", PEER))
-            stage.looked.set()
+            stage.api_synced.set()
             await until(lambda: stage.joined == 2)
             assert set(stage.keeper.members()) == {"n1", "n2"}
 
@@ -274,7 +274,7 @@ async def test_without_an_interface_it_says_that_it_may_not_own_addresses(
 ) -> None:
     stage = Stage(port, rng, JoinTiming(able_again_s=0.05))
     stage.peers.set_pod(pod("speaker-2", "n2", PEER))
-    stage.looked.set()
+    stage.api_synced.set()
     async with stage.peer(our_meta()) as peer, stage.running():
         await until(lambda: stage.joined)
         joined = stage.joined
@@ -285,11 +285,11 @@ async def test_without_an_interface_it_says_that_it_may_not_own_addresses(
         stage.keeper.set_able(True)
         assert not stage.keeper.eligible, "not before the interface has been there for a while"
 
-        def looked() -> bool:
+        def api_synced() -> bool:
             stage.keeper.tick()
             return stage.keeper.eligible
 
-        await until(looked)
+        await until(api_synced)
         await until(lambda: (meta := meta_of(peer, "n1")) is not None and meta.eligible)
         stage.keeper.set_able(True)
         stage.keeper.set_able(False)
@@ -300,11 +300,11 @@ async def test_without_an_interface_it_says_that_it_may_not_own_addresses(
 async def test_it_says_which_segments_it_has_lost(port: int, rng: random.Random) -> None:
     stage = Stage(port, rng)
     stage.peers.set_pod(pod("speaker-2", "n2", PEER))
-    stage.looked.set()
+    stage.api_synced.set()
     async with stage.peer(our_meta()) as peer, stage.running():
         await until(lambda: stage.joined)
-        assert stage.keeper.said is not None
-        assert (stage.keeper.said.eligible, stage.keeper.said.lost) == (True, ())
+        assert stage.keeper.advertised_meta is not None
+        assert (stage.keeper.advertised_meta.eligible, stage.keeper.advertised_meta.lost) == (True, ())
         stage.keeper.set_able(True, LOST)
         await until(lambda: (meta := meta_of(peer, "n1")) is not None and meta.lost == LOST)
         seen = meta_of(peer, "n1")
@@ -315,7 +315,7 @@ async def test_it_says_which_segments_it_has_lost(port: int, rng: random.Random)
             stage.keeper.set_able(True, both)
             await until(lambda: (meta := meta_of(peer, "n1")) is not None and set(meta.lost or ()) == both)
         stage.keeper.set_able(False, LOST)
-        assert (stage.keeper.said.eligible, stage.keeper.said.lost) == (False, ())
+        assert (stage.keeper.advertised_meta.eligible, stage.keeper.advertised_meta.lost) == (False, ())
 
 
 def test_who_has_lost_more_segments_than_it_can_say_may_own_no_addresses() -> None:
@@ -336,7 +336,7 @@ async def test_where_no_other_may_own_addresses_it_says_at_once_that_it_may(
     port: int, rng: random.Random
 ) -> None:
     stage = Stage(port, rng, JoinTiming(able_again_s=3_600.0))
-    stage.looked.set()
+    stage.api_synced.set()
     async with stage.running():
         await until(lambda: stage.joined)
         stage.keeper.set_able(False)
@@ -350,7 +350,7 @@ async def test_where_no_other_may_own_addresses_it_says_at_once_that_it_may(
 @pytest.mark.system
 async def test_who_died_is_asked_after_until_its_node_is_gone(port: int, rng: random.Random) -> None:
     stage = Stage(port, rng)
-    stage.looked.set()
+    stage.api_synced.set()
     stage.peers.set_pod(pod("speaker-2", "n2", PEER))
     async with stage.running():
         async with stage.peer(Meta(software="vipring", version="1").encode()) as other:
@@ -370,7 +370,7 @@ async def test_who_says_goodbye_joins_nobody_any_more(port: int, rng: random.Ran
     stage = Stage(port, rng)
     stage.peers.set_pod(pod("speaker-2", "n2", PEER))
     stage.peers.set_pod(pod("speaker-3", "n3", THIRD))
-    stage.looked.set()
+    stage.api_synced.set()
     async with stage.peer(our_meta()) as peer, stage.running():
         await until(lambda: meta_of(peer, "n1"))
         await until(lambda: stage.joined)
@@ -386,12 +386,12 @@ async def test_who_says_goodbye_joins_nobody_any_more(port: int, rng: random.Ran
 
 @pytest.mark.system
 async def test_a_goodbye_before_the_ring_was_made_is_for_good(port: int, rng: random.Random) -> None:
-    stage = Stage(port, rng, JoinTiming(look_patience_s=60.0))
+    stage = Stage(port, rng, JoinTiming(api_sync_timeout_s=60.0))
     async with anyio.create_task_group() as tasks:
-        tasks.start_soon(stage.keeper.run, stage.looked)
+        tasks.start_soon(stage.keeper.run, stage.api_synced)
         await anyio.lowlevel.checkpoint()
         await stage.keeper.leave()
-        stage.looked.set()
+        stage.api_synced.set()
         # `run` returns, or the test runs into its own limit.
         tasks.cancel_scope.deadline = anyio.current_time() + 20.0
     assert not tasks.cancel_scope.cancelled_caught
@@ -404,7 +404,7 @@ async def test_a_goodbye_while_the_sockets_are_opened_is_for_good(
 ) -> None:
     stage = Stage(port, rng)
     stage.peers.set_pod(pod("speaker-2", "n2", PEER))
-    stage.looked.set()
+    stage.api_synced.set()
     made = stage.keeper._made
 
     @asynccontextmanager
@@ -416,6 +416,6 @@ async def test_a_goodbye_while_the_sockets_are_opened_is_for_good(
     monkeypatch.setattr(stage.keeper, "_made", opened)
     async with stage.peer(our_meta()) as peer:
         with anyio.fail_after(20):
-            await stage.keeper.run(stage.looked)
+            await stage.keeper.run(stage.api_synced)
         assert "n1" not in peer.members()
     assert stage.joined == 0

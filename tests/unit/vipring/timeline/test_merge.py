@@ -311,6 +311,6 @@ def test_a_witness_keeps_the_order_and_the_cause_of_frames_that_it_reads_at_once
 def test_a_dead_member_is_no_longer_doubted():
     journal = Cluster(nodes=1).up["n1"].journal
     journal.heard("n2", 1.0)
-    assert journal.doubted() == {"n2"}
+    assert journal.missing_heartbeats() == {"n2"}
     journal.member("n2", "memberDead", "", 1.5)
-    assert not journal.doubted()
+    assert not journal.missing_heartbeats()
