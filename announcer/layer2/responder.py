@@ -359,12 +359,10 @@ class ResponderCore:
         self._outputs.append(InterfaceFailed(interface, detail))
 
     def receive_frame(self, interface: int, frame: bytes, now: float) -> bytes | None:
-        """Handle a frame.
+        """Handle a received ARP or NDP frame, and return the reply to send on the same interface, if any.
 
-        Return the reply to send on the same interface, if any, and report the result to `reply_sent`.
-
-        The caller must truncate a frame to `arp.FOREIGN_BYTES` if the kernel classifies it as meant for another
-        host.
+        Report the result of sending to `reply_sent`. The caller must truncate a frame to `arp.FOREIGN_BYTES` if the
+        kernel classifies it as meant for another host.
         """
         # Every line before the reply adds latency, because the code leaves the CPU caches between requests.
         # So an ordinary request gets only the work that it needs.
@@ -576,7 +574,7 @@ class ResponderCore:
             if self.busy and isinstance(reply, DropReason):
                 self._drain_outputs(now)
             return reply
-        # An unsigned frame may move a deadline, or queue a greeting.
+        # An unsigned frame may move a deadline or queue a hello, so the next renewal must not take the fast path.
         self._quiet_until = -inf
         if isinstance(reply, bytes):
             return self._unsigned.answer(interface, heard, reply, now)

@@ -36,7 +36,7 @@ With a higher value, a lost offer prolongs the handover more. A lower one costs 
 
 
 class ClaimMachine:
-    """Holds the claims, changes their states and runs their timers. Units are those of `ClaimBook`."""
+    """Holds the claims, changes their states and runs their timers. Times are monotonic seconds."""
 
     def __init__(
         self, neighbours: Neighbours, priorities: Priorities, entropy: Callable[[int], bytes], *, now: float

@@ -97,6 +97,6 @@ class Reannouncements:
         for address in batch:
             del self._queue[address]
         if not self._queue:
-            # An emptied dict keeps its memory.
+            # Use a new dict, because one whose entries were deleted keeps its peak memory.
             self._queue = {}
         return [a for a in batch if a in self._claims and self._claims[a].state in ANSWERING]

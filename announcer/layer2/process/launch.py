@@ -32,9 +32,10 @@ def launch(exclude: Sequence[str] | None = None) -> Responder:
 
 
 def launch_both(exclude: Sequence[str] | None = None) -> tuple[Responder, Responder]:
-    """As `launch`, for ARP and NDP. The NDP responder stays small until its first command.
+    """Fork both the ARP and the NDP responder. The NDP responder stays small until its first command.
 
-    Kept for programs that embed a speaker. `vipring speaker` uses a `DeferredNdpResponder`.
+    Kept for programs that embed a speaker. `vipring speaker` uses a `DeferredNdpResponder`. See `launch` for
+    `exclude`.
     """
     arp, ndp = _launch((4, 6), exclude)
     return arp, ndp

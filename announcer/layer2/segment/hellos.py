@@ -50,8 +50,9 @@ With a lower value, the responder may not know its interfaces in time. With a hi
 mistaken for a start.
 """
 GREETING_GAP_S: Final = 0.0004
-"""On a large segment, the members spread their greetings so that they arrive this far apart on average.
-A socket holds only a few hundred frames, and an overflow would also drop replies to the receiver's probes."""
+"""On a large segment, members stagger their replies to a hello, so that these arrive this far apart on average.
+A socket holds only a few hundred frames, and an overflow would also drop replies to the receiver's probes.
+"""
 GREETING_DELAY_S: Final = 0.4
 """The longest delay of a greeting (a unicast reply to a hello).
 It must be below MEET_S, or the receiver repeats its request.
@@ -91,7 +92,7 @@ class Hellos:
         self._last_call = float("-inf")
         self._starting = True
         self._greetings: dict[tuple[int, bytes], bytes] = {}
-        """By interface and name, the MACs of the members to greet at `_greet_at`."""
+        """The MACs of the members whose hellos get a delayed reply at `_greet_at`, by interface and name."""
         self._greet_at: float | None = None
 
     def introduce(self, signer: Signer, now: float) -> None:
@@ -205,7 +206,7 @@ class Hellos:
 
     @property
     def greetings_wait(self) -> bool:
-        """Whether a delayed greeting has not been sent yet."""
+        """Whether a delayed reply to a member's hello is still unsent."""
         return self._greet_at is not None
 
     def next_deadline(self) -> float | None:

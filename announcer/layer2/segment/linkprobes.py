@@ -22,8 +22,9 @@ PROBED_MEMBERS: Final = 2
 If the gateway answered its last probe, it replaces one of these members.
 """
 ROUTINE_TARGETS: Final = 4
-"""On a large segment, the routine probes go to only this many members: those whose names follow this node's.
-Each probe leaves a neighbour entry in the member's kernel. After a miss, any member may be probed."""
+"""On a large segment, routine link probes go to only this many members: the next ones in name hash order.
+Each probe leaves a neighbour entry in the member's kernel. After an unanswered probe, any member may be probed.
+"""
 _ROUND_GAP_S: Final = 0.02
 """The minimum interval between rounds of link probes on one interface.
 With a lower value, a takeover of many addresses sends more probes. With a higher one, claims wait longer to learn that

@@ -22,8 +22,7 @@ class Places:
         """The MAC of each non-vipring member, such as a MetalLB speaker, or empty if it is unknown."""
 
     def locate(self, places: Iterable[tuple[str, bytes]], *, plain: bool) -> None:
-        """Record the members' ring addresses. An all-zero address stands for one that this responder cannot see in
-        frames.
+        """Record the members' ring addresses. Zeros stand for an address that this responder's frames never show.
 
         `plain`: these members are not vipring speakers.
         """

@@ -21,8 +21,9 @@ from announcer.layer2.wire.signed import FLAG_GO, FLAG_STARTING, Kind, Signer
 
 _ZERO_MAC: Final = b"\x00" * 6
 GREET_ME: Final = BROADCAST
-"""The target MAC of a hello that requests a greeting. Other hosts ignore that field.
-It repeats the trailer's flag, for networks that strip the trailer."""
+"""The target MAC by which a hello requests a hello in return. Other hosts ignore that field.
+It duplicates FLAG_GO, for networks that strip the signature trailer.
+"""
 _HOST_BITS: Final = 32
 
 Outgoing = tuple[int, bytes]
@@ -104,7 +105,7 @@ class Sender:
             flags |= FLAG_STARTING
         if welcome or seeks:
             frame = frame._replace(target_mac=GREET_ME)
-        # The member that should greet this node may use any key.
+        # A hello that requests replies is signed with every key, because an unknown member may use any of them.
         to = None if welcome else listeners
         signed = self.signer.sign_for_all(frame, Kind.HELLO, to=to, flags=flags)
         self.frames += [(interface, one) for one in signed]
