@@ -1,3 +1,3 @@
-"""Who is alive: a SWIM ring on the wire of hashicorp/memberlist. Knows nothing of Kubernetes."""
+"""SWIM cluster membership, compatible with hashicorp/memberlist's wire protocol and independent of Kubernetes."""
 
 import _vipring_aliases  # noqa: F401 - old import paths

@@ -2,7 +2,7 @@
 
 
 class Awareness:
-    """A score from 0, healthy, to one less than the multiplier; it stretches our own failing probes."""
+    """The local health score, from 0 (healthy) to `multiplier` - 1. A higher score extends this node's probe timeouts."""
 
     __slots__ = ("_ceiling", "score")
 
@@ -15,5 +15,5 @@ class Awareness:
         self.score = max(0, min(self._ceiling, self.score + delta))
 
     def scale(self, duration_s: float) -> float:
-        """The duration stretched by the score."""
+        """Return the duration multiplied by the score plus one."""
         return duration_s * (self.score + 1)

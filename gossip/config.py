@@ -1,4 +1,4 @@
-"""Settings of a ring node: memberlist's own, by memberlist's names, and the limits that bound what peers can cost us."""
+"""The settings of a ring node: those of memberlist under the same names, and limits on the resources that peers can use."""
 
 from dataclasses import dataclass, fields
 from typing import Final
@@ -8,16 +8,16 @@ from gossip.fastconfig import FastLaneConfig
 from gossip.versions import Versions
 
 META_MAX_SIZE: Final = 512
-"""Bytes of meta that a member may announce (memberlist net.go)."""
+"""The maximum size of a member's metadata in bytes (memberlist net.go)."""
 
 LABEL_MAX_SIZE: Final = 255
-"""Bytes of a label (memberlist label.go)."""
+"""The maximum size of a ring's label in bytes (memberlist label.go)."""
 
 PUSH_PULL_SCALE_THRESHOLD: Final = 32
-"""Members up to which push/pull runs at its plain interval (memberlist util.go)."""
+"""Beyond this many members, the push/pull interval grows with the ring (memberlist util.go)."""
 
 SMALL_RING: Final = 32
-"""Beyond this many members, a ring with the fast lane follows the rules for large rings (decision 102)."""
+"""Beyond this many members, a ring with heartbeats uses fixed gossip partners and extra state exchanges (decision 102)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,73 +30,84 @@ class SwimConfig:
     probe_interval_s: float = 1.0
     """One member is probed each interval. Shorter finds failures sooner and costs packets in proportion."""
     probe_timeout_s: float = 0.5
-    """Wait for a direct answer before asking others; about the 99th percentile of the round trip, below the interval."""
+    """How long to wait for a direct ack before indirect pings. Use about the 99th percentile of the round-trip time, and
+    less than the probe interval.
+    """
     indirect_checks: int = 3
-    """Members asked to probe on our behalf."""
+    """How many members receive an indirect ping request when a direct ping fails."""
     disable_tcp_pings: bool = False
-    """Whether a failing probe is denied its try by TCP (which shows a UDP-only fault instead of a false death)."""
+    """Whether to omit the TCP fallback ping, which keeps a UDP-only fault from causing a false positive."""
     awareness_max_multiplier: int = 8
-    """An unhealthy node stretches its own failing probes up to this factor (Lifeguard)."""
+    """An unhealthy node extends its own probe timeouts by up to this factor (Lifeguard)."""
 
     suspicion_mult: int = 4
     """Scales the time that a suspect has to refute, with log10 of the size of the ring."""
     suspicion_max_timeout_mult: int = 6
-    """The same time, as a multiple, as long as nobody else confirms the suspicion."""
+    """The multiplier for a suspect's time to refute, while no other member confirms the suspicion."""
     gossip_to_the_dead_time_s: float = 30.0
     """How long a dead member still gets gossip, so that it can refute; then it is forgotten."""
     dead_node_reclaim_time_s: float = 0.0
-    """After this time a dead name may come back at another address; 0 means only when it was forgotten."""
+    """How long a member must have been dead before its name may return at another address. With 0, it must first expire
+    from the table.
+    """
 
     gossip_interval_s: float = 0.2
     gossip_nodes: int = 3
-    """Members that get the queued messages at each gossip interval."""
+    """How many members receive the queued messages in each gossip interval."""
     retransmit_mult: int = 4
     """Each message is sent this many times, multiplied with log10 of the size of the ring."""
     push_pull_interval_s: float = 30.0
-    """Full exchange of state with one random member; 0 turns it off."""
+    """The interval between full state exchanges with one random member. 0 turns them off."""
     tcp_timeout_s: float = 10.0
-    """For dialling, for writing our half of an exchange, and for reading the peer's: each has this time for itself."""
+    """The timeout for each step of a TCP exchange: connecting, writing the request, and reading the reply."""
 
     udp_buffer_size: int = 1400
     """Largest datagram we compose (a CRC may add 5 bytes). It must fit the path MTU."""
     enable_compression: bool = False
     """Compress datagrams that become shorter. Peers accept both forms; LZW in Python costs up to 1 ms a packet."""
     protocol_version: int = 2
-    """memberlist protocol spoken; 1 means the padded encryption of old members."""
+    """The memberlist protocol version to use. Version 1 selects the padded encryption of old members."""
     delegate_protocol_min: int = 0
     delegate_protocol_max: int = 0
     delegate_protocol_version: int = 0
-    """Versions of the layer above: 0 0 0 for MetalLB and vipring, 2 5 5 for a serf agent's ring. Never mix."""
+    """The application's protocol version. Minimum, maximum and current are 0 0 0 for MetalLB and vipring, and 2 5 5 for
+    serf agents. Never mix them in one ring.
+    """
 
     fast_lane: FastLaneConfig | None = None
-    """Detection in well under a second among members with our Meta (see gossip.fastlane.lane); None turns it off."""
+    """The settings of the sub-second heartbeat failure detector among vipring members. None turns it off."""
 
     label: str = ""
-    """Text at the head of everything sent and wanted in all that arrives: keeps rings apart that share a network. At
-    most 255 bytes; MetalLB and serf have none."""
+    """A prefix that is added to all outgoing traffic and required of all incoming traffic, to separate rings on one
+    network. At most 255 bytes. MetalLB and serf use none.
+    """
     gossip_verify_incoming: bool = True
     """Whether a ring with keys refuses plain text."""
     gossip_verify_outgoing: bool = True
-    """Whether a ring with keys encrypts what it sends. To give a living ring keys, begin with both off, then turn this
-    on everywhere, then the other."""
+    """Whether a ring with keys encrypts what it sends. To add encryption to a running ring, start with this and
+    `gossip_verify_incoming` off. Then turn this on everywhere, and finally `gossip_verify_incoming`.
+    """
 
     meta_min_interval_s: float = 5.0
-    """Least time between two announcements of meta: a MetalLB member re-announces every address at each."""
+    """The minimum time between two metadata updates, because each makes MetalLB's members re-announce all their
+    addresses.
+    """
     max_members: int = 8192
-    """Names remembered; further ones are refused, so a liar cannot fill the memory."""
+    """The maximum size of the member table. Further names are rejected, so that a malicious peer cannot exhaust memory."""
     max_streams: int = 127
-    """TCP exchanges at once in each direction (memberlist state.go)."""
+    """The maximum number of concurrent TCP streams in each direction (memberlist state.go)."""
     max_relays: int = 512
-    """Pings under way on behalf of others."""
+    """The maximum number of concurrent indirect pings on behalf of other members."""
     max_stream_bytes: int = 20 * 1024 * 1024
-    """Bytes of one encrypted frame or one plain stream, as upstream refuses them."""
+    """The maximum size of one encrypted frame or one plain stream. memberlist has the same limit."""
     max_buffered_bytes: int = 40 * 1024 * 1024
-    """Bytes of unfinished streams held at once, all streams together."""
+    """The maximum total size of the data buffered for unfinished streams."""
     max_user_bytes: int = 2 * 1024 * 1024
-    """Bytes of one message or state of the application on a stream (serf's state: some 40 for each member)."""
+    """The maximum size of one application message or state on a stream. serf's state takes about 40 bytes per member."""
     max_decompressed_bytes: int = 8 * 1024 * 1024
-    """What a compressed stream may expand to (the largest table with full metas takes 5 MiB). LZW in Python takes two
-    seconds for that, in slices. A datagram may expand to 64 KiB."""
+    """The maximum decompressed size of a stream. The largest member table with full metadata takes 5 MiB. LZW in Python
+    needs two seconds for that, so it runs in slices. A datagram may expand to 64 KiB.
+    """
 
     def __post_init__(self) -> None:
         for field in fields(self):

@@ -1,6 +1,6 @@
-"""The ring's sockets, and its conversations over TCP: those that the node opens, and those that others begin.
+"""Opens the ring's sockets, and performs the I/O of its incoming and outgoing TCP connections.
 
-What is said, to whom and for how long is decided in gossip.exchange; here it is carried.
+gossip.exchange decides what is sent, to whom, and with which timeouts.
 """
 
 import errno
@@ -20,28 +20,28 @@ from gossip.outputs import OpenStream
 from gossip.wire.address import Endpoint, display, packed
 
 _RECEIVE_BUFFER: Final = 2 * 1024 * 1024
-"""Bytes asked of the kernel for arriving datagrams, as upstream does (memberlist net_transport.go)."""
+"""The UDP receive buffer size to request, as in memberlist (net_transport.go)."""
 _PORT_ATTEMPTS: Final = 20
 _CHUNK: Final = 65_536
 _ACCEPT_PAUSE_S: Final = 0.1
 _LINGER_S: Final = 1.0
 _ADDRESSES_MAX: Final = 127
-"""Addresses of one name that are contacted: as many as memberlist serves at once."""
+"""The maximum number of addresses contacted for one host name. It equals memberlist's limit of concurrent streams."""
 
 T = TypeVar("T")
 
 
 class Ask(Protocol):
-    """How the node is reached from a task that does not own it."""
+    """The function through which a connection's task calls the node."""
 
     def __call__(self, action: Callable[[SwimNode, float], T], /) -> Awaitable[T]:
-        """Have the owner run something, with the node and the time now; what came of it."""
+        """Run `action` with the node and the current time in the ring's loop, and return its result."""
         ...
 
 
 @dataclass(slots=True)
 class _Link:
-    """A stream's task: how to stop it, how to end its waiting for more, and what it shall still write."""
+    """Controls a stream's task: `scope` cancels it, `waiting` interrupts its read, and `reply` is the data to write."""
 
     scope: anyio.CancelScope
     waiting: anyio.CancelScope | None = None
@@ -50,16 +50,16 @@ class _Link:
 
 @dataclass(frozen=True, slots=True)
 class JoinResult:
-    """What came of a join."""
+    """The endpoints that a join has reached, and those that failed."""
 
     contacted: tuple[Endpoint, ...]
     failed: Mapping[Endpoint, str]
-    """Reason by endpoint."""
+    """The error message for each endpoint that could not be joined."""
 
 
 @dataclass(slots=True)
 class Join:
-    """A join under way."""
+    """The progress of a running join."""
 
     waiting: dict[int, Endpoint] = field(default_factory=dict)
     contacted: list[Endpoint] = field(default_factory=list)
@@ -68,12 +68,12 @@ class Join:
 
 
 class Connections:
-    """The connections of one node, each a task of its own, by the numbers that the node gives them.
+    """A node's TCP connections by stream number. Each runs in its own task.
 
     Args:
-        tasks: where they run; they end with it.
-        ask: how they reach the node.
-        timeout_s: for writing a reply, seconds.
+        tasks: the task group in which the connections run.
+        ask: the function through which they call the node.
+        timeout_s: the timeout for writing a reply.
         udp: the node's socket. While the host lacks its address, no connection is opened.
     """
 
@@ -87,27 +87,28 @@ class Connections:
         self._links: dict[int, _Link] = {}
 
     def open(self, output: OpenStream) -> None:
-        """Connect, write, and hand over what comes."""
+        """Start a task that connects, writes the request, and passes the received bytes to the node."""
         link = self._links[output.stream] = _Link(anyio.CancelScope())
         self._tasks.start_soon(self._dial, output, link.scope)
 
     def write(self, stream: int, data: bytes) -> None:
-        """Reply on a stream that another member began, if it is still there."""
+        """Send the reply on an incoming stream, unless it has closed."""
         link = self._links.get(stream)
         if link is not None:
             link.reply = data
-            # A large table is expanded in slices: by now the task waits for more, and the peer for the answer.
+            # A large table is decompressed in slices, so the task may be blocked in a read by now. Interrupt it to
+            # reply.
             if link.waiting is not None:
                 link.waiting.cancel()
 
     def close(self, stream: int) -> None:
-        """Give a stream up, if it is still there; the node hears no more of it."""
+        """Close a stream if it is still open, without notifying the node."""
         if stream in self._links:
             self._links[stream].scope.cancel()
 
     async def serve(self, listener: SocketListener) -> None:
-        """Take what others begin, until cancelled."""
-        # Not listener.accept(): asyncio's raises out of its loop when it is cancelled just as somebody connects.
+        """Accept incoming connections until cancelled."""
+        # Avoid listener.accept(): asyncio raises in its event loop if that is cancelled just as a peer connects.
         waiting: socket.socket = listener.extra(SocketAttribute.raw_socket)  # noqa: S610 - anyio's
         while True:
             await anyio.wait_readable(waiting)
@@ -150,7 +151,10 @@ class Connections:
             await self._ask(lambda node, now: node.stream_ended(number, error=error, now=now))
 
     def _check_own_address(self) -> None:
-        """Raises OSError. By another interface, the node would rejoin again and again with an address that nobody reaches."""
+        """Raise OSError if the host has lost the ring's address.
+
+        Otherwise the node would keep rejoining through another interface, and advertise an unreachable address.
+        """
         if self._udp is not None and not _has_address_of(self._udp):
             raise OSError(errno.EADDRNOTAVAIL, os.strerror(errno.EADDRNOTAVAIL))
 
@@ -177,7 +181,7 @@ class Connections:
                 await self._ask(lambda node, now: node.stream_ended(number, error=error, now=now))
 
     async def _converse(self, stream: SocketStream, number: int, link: _Link) -> str | None:
-        """Hand over what comes until there is a reply to write; the reason if the stream broke."""
+        """Pass received bytes to the node until it has a reply, and write that. Return the error text, or None."""
         try:
             while link.reply is None:
                 data = b""
@@ -189,7 +193,7 @@ class Connections:
             with anyio.move_on_after(self._timeout_s):
                 await stream.send(link.reply)
                 await stream.send_eof()
-            # Closing at once would throw away what the peer has not taken yet.
+            # Closing at once could discard data that the peer has not read yet.
             with anyio.move_on_after(_LINGER_S):
                 while True:
                     await stream.receive(_CHUNK)
@@ -201,16 +205,17 @@ class Connections:
 
 
 def _has_address_of(udp: socket.socket) -> bool:
-    """Whether the host still has a socket's address. It asks the routes, because any bind passes with `ip_nonlocal_bind`."""
+    """Whether the host still has a socket's address. It uses a route lookup, since `ip_nonlocal_bind` allows any bind."""
     host, *_ = own = udp.getsockname()
     if ip_address(host).is_unspecified:
         return True
     with socket.socket(udp.family, socket.SOCK_DGRAM) as trial:
         try:
-            # IPv4 has no route from a foreign source. IPv6 has, but takes a local destination as the source (RFC 6724, rule 1).
+            # IPv4 finds no route from a source address that is not local. IPv6 does, so check its source selection
+            # instead: it picks the destination itself if that is local (RFC 6724, rule 1).
             if "." in host:
                 trial.bind((host, 0))
-            # This sends nothing.
+            # Connecting a UDP socket sends no packet.
             trial.connect(own)
         except OSError:
             return False
@@ -218,7 +223,7 @@ def _has_address_of(udp: socket.socket) -> bool:
 
 
 async def open_sockets(bind: Endpoint) -> tuple[socket.socket, Sequence[SocketListener]]:
-    """UDP and TCP on the same port; a free port for one may be taken for the other, so try some.
+    """Bind UDP and TCP to the same port. With port 0, retry if the free UDP port is taken for TCP.
 
     Raises:
         ConfigError: the address cannot be bound.
@@ -250,14 +255,14 @@ async def open_sockets(bind: Endpoint) -> tuple[socket.socket, Sequence[SocketLi
 async def resolved(
     endpoints: Sequence[tuple[str, int]], timeout_s: float
 ) -> tuple[list[Endpoint], dict[Endpoint, str]]:
-    """The endpoints with all addresses of a host in place of its name, 127 at most; never raises for unknown names.
+    """Resolve host names to at most 127 addresses each. An unknown name never raises.
 
     Args:
         endpoints: addresses or names, with their ports.
-        timeout_s: for all names together, which are looked up at once, seconds.
+        timeout_s: the timeout for all lookups, which run concurrently.
 
     Returns:
-        Whom to contact, and the names that have no address, with the reason.
+        The resolved endpoints, and the error for each name that could not be resolved.
     """
     found: dict[Endpoint, list[Endpoint]] = {}
     failed: dict[Endpoint, str] = {}
@@ -286,13 +291,13 @@ async def resolved(
 
 
 def endpoint_of(address: tuple[str, int] | tuple[str, int, int, int]) -> Endpoint:
-    """A socket address; IPv4 seen through an IPv6 socket becomes IPv4."""
+    """Convert a socket address to an Endpoint. An IPv4-mapped IPv6 address becomes IPv4."""
     host = address[0].partition("%")[0]
     return Endpoint(display(packed(host)) if host.startswith("::ffff:") else host, address[1])
 
 
 def why(failure: BaseException) -> str:
-    """A failure of a socket in the words of the system."""
+    """Return the operating system's message for a socket error."""
     cause = failure.__cause__ or failure
     if isinstance(cause, OSError) and cause.errno and not isinstance(cause, socket.gaierror):
         return os.strerror(cause.errno)

@@ -1,4 +1,4 @@
-"""What the parts of one node share."""
+"""The state that all components of one ring node share."""
 
 import random
 from dataclasses import dataclass, field
@@ -26,11 +26,11 @@ class Context:
 
     def __post_init__(self) -> None:
         self.rejections = Rejections(self.counters, self.outputs)
-        # A random start keeps recorded acks of an earlier life from answering our questions.
+        # A random start keeps replayed acks from before a restart from matching new pings.
         self.sequence = self.rng.getrandbits(32)
 
     def next_sequence(self) -> int:
-        """A fresh number for a ping."""
+        """Return the next sequence number for a ping."""
         self.sequence = (self.sequence + 1) & 0xFFFFFFFF
         return self.sequence
 

@@ -8,26 +8,26 @@ from typing import Final
 from gossip.errors import RejectReason
 
 BOUNDS_S: Final = (0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0)
-"""Upper bounds of the classes of durations, seconds."""
+"""The upper bounds of the histogram buckets, in seconds."""
 
 
 @dataclass(slots=True)
 class Histogram:
-    """Durations by class."""
+    """A histogram of durations, with the buckets of BOUNDS_S."""
 
     counts: list[int] = field(default_factory=lambda: [0] * (len(BOUNDS_S) + 1))
-    """Number in each class; the last one has no upper bound."""
+    """The number of samples in each bucket. The last bucket has no upper bound."""
     sum_s: float = 0.0
 
     def add(self, seconds: float) -> None:
-        """Count one."""
+        """Record one duration."""
         self.counts[bisect_left(BOUNDS_S, seconds)] += 1
         self.sum_s += seconds
 
 
 @dataclass(slots=True)
 class Traffic:
-    """Packets of one kind."""
+    """The packet and byte counts of one message type."""
 
     packets: int = 0
     bytes: int = 0
@@ -35,12 +35,12 @@ class Traffic:
 
 @dataclass(slots=True)
 class Counters:
-    """Totals since the start; only ever rising."""
+    """A node's monotonically increasing totals since its start."""
 
     received: defaultdict[str, Traffic] = field(default_factory=lambda: defaultdict(Traffic))
-    """Packets that came, by the class of their first message (Ping, Ack, Alive …), or `rejected` where none could be read."""
+    """Received packets, by the type of their first message (Ping, Ack, Alive …), or `rejected` if none was readable."""
     sent: defaultdict[str, Traffic] = field(default_factory=lambda: defaultdict(Traffic))
-    """The same of those that went out."""
+    """Sent packets, by the type of their first message."""
     streams_in: int = 0
     streams_out: int = 0
     rejected: Counter[RejectReason] = field(default_factory=Counter)
@@ -49,38 +49,40 @@ class Counters:
     rtt: Histogram = field(default_factory=Histogram)
     """Round trips of the probes that were answered directly."""
     lag: Histogram = field(default_factory=Histogram)
-    """How late the node was woken for its deadlines: the lag of the loop that runs it."""
+    """How late the node's timers fired, which measures the lag of its event loop."""
     suspicions: int = 0
     """Times a member became suspect."""
     refutations: int = 0
-    """Times this node had to refute."""
+    """How often this node refuted an accusation, or outdated information about itself."""
     deaths: int = 0
     doubts: int = 0
-    """Times a member missed an answer of the fast lane (one lost packet is enough)."""
+    """How often a monitored member began to miss heartbeats. One lost packet is enough."""
     vetoes: int = 0
-    """Times a relay, the wire, TCP or our own unproven link spoke against a death that the fast lane had in mind."""
+    """Suspected failures that an indirect, TCP, ARP or NDP probe cancelled, or that waited because this node's own link
+    might be down.
+    """
     verdicts: int = 0
-    """Members that this node declared dead by the fast lane."""
+    """Members that this node's heartbeat failure detector declared dead."""
     false_deaths: int = 0
-    """Members that came back from the dead without having started anew."""
+    """False positives: members that were declared dead, and returned without having restarted."""
     send_errors: int = 0
-    """Datagrams that the socket refused (from the shell)."""
+    """Datagrams that the socket failed to send. `Ring` counts them."""
     events_lost: int = 0
-    """Events that the application did not read in time (from the shell)."""
+    """Events dropped because the application did not read them in time. `Ring` counts them."""
     messages_lost: int = 0
-    """Messages and states of other applications that ours did not read in time (from the shell)."""
+    """Peers' user messages and states dropped because the application did not read them in time. `Ring` counts them."""
 
     @property
     def packets_in(self) -> int:
-        """All packets that came."""
+        """The total number of received packets."""
         return sum(kind.packets for kind in self.received.values())
 
     @property
     def packets_out(self) -> int:
-        """All packets that went out."""
+        """The total number of sent packets."""
         return sum(kind.packets for kind in self.sent.values())
 
     @property
     def bytes_out(self) -> int:
-        """Their bytes."""
+        """The total size of the sent packets."""
         return sum(kind.bytes for kind in self.sent.values())

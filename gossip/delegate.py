@@ -1,7 +1,7 @@
-"""What the application says and hears over the ring: messages, state within exchanges, a word in every ack.
+"""Application data on the ring: user messages, state in push/pull exchanges, and ack payloads.
 
-Upstream calls back into a delegate (memberlist delegate.go, ping_delegate.go); here the application hands over bytes
-when it has some, and reads outputs when it likes, so that it can delay no answer of the node.
+memberlist calls back into a delegate (delegate.go, ping_delegate.go). Here the application supplies bytes in advance
+and reads outputs later, so that it can never delay the node's replies.
 """
 
 from typing import Final
@@ -18,11 +18,11 @@ from gossip.wire.messages import Ack, Ping, User, encode
 from gossip.wire.packet import COMPOUND_OVERHEAD, PacketCodec
 
 _MAX_WAITING: Final = 1024
-"""Messages of the application that may wait to be gossiped."""
+"""The maximum number of application messages in the gossip queue."""
 
 
 class Delegate:
-    """The application's side of a node."""
+    """Sends the application's messages, state and ack payload, and checks their sizes."""
 
     def __init__(
         self,
@@ -61,7 +61,7 @@ class Delegate:
         self._exchanges.local_state = state
 
     def send(self, name: str, payload: bytes, now: float, *, reliable: bool) -> int | None:
-        """To one member; the number of the stream for a reliable one."""
+        """Send a message to one member. Return the stream number if it is `reliable` (TCP), else None."""
         member = self._known(name)
         if not reliable:
             self._check(payload, self._budget, "message")
@@ -77,13 +77,13 @@ class Delegate:
         return number
 
     def broadcast(self, payload: bytes) -> None:
-        """To all members, by gossip."""
+        """Queue a message to be gossiped to all members."""
         self._check(payload, self._budget, "broadcast")
         if self._waiting >= _MAX_WAITING:
             raise UsageError(f"broadcast: {_MAX_WAITING} messages wait to be gossiped; try again later")
         self._waiting += 1
         self._number += 1
-        # The queue is keyed by member; a name that begins like this could only displace a message.
+        # Queue keys are member names, which the NUL prefix avoids. A collision would only displace one message.
         self._queue.put(f"\0user{self._number}", encode(User(payload)), on_done=self._sent)
 
     def _sent(self) -> None:

@@ -1,4 +1,4 @@
-"""How news travels without being asked for: gossip to a few members at a time, and exchanges of state with one (memberlist state.go)."""
+"""Disseminates membership updates by periodic gossip and push/pull state exchanges (memberlist state.go)."""
 
 import math
 from collections.abc import Iterable
@@ -16,15 +16,18 @@ from gossip.timers import TimerKind
 from gossip.transmit import Transmitter
 
 _RESYNC_AFTER_JOIN: Final = 10
-"""Gossip intervals from a join to another exchange of state: when many join at once, gossip alone leaves one of a
-thousand newcomers unknown to some member until the next regular exchange."""
+"""The gossip intervals between a join and an extra state exchange. When many members join at once, gossip alone leaves
+about one in a thousand unknown to some member until the next regular exchange.
+"""
 
 _RESYNC_AFTER_REFUTATION_S: Final = 0.5
-"""A margin: by then, the members of a healed partition have sent their refutations to their own side."""
+"""The delay between a refutation and an extra state exchange. It is a margin for the members of a healed partition to
+send their refutations to their own side.
+"""
 
 
 class Dissemination:
-    """The ticks of one node at which it gossips and exchanges state."""
+    """Schedules one node's gossip and state exchanges, and chooses their recipients."""
 
     def __init__(
         self,
@@ -43,10 +46,10 @@ class Dissemination:
         self._phase = now + context.rng.random() * context.config.gossip_interval_s
         self._partners = PartnerRounds(membership.partners, context.rng)
         self._merging = False
-        """The next state exchange follows a refutation."""
+        """Whether the next state exchange was triggered by a refutation, as after a partition."""
 
     def start(self, now: float) -> None:
-        """Begin with exchanges of state after a random part of their interval."""
+        """Schedule the first state exchange, after one interval plus a random part of another."""
         interval = self._context.config.push_pull_interval_s
         if interval > 0:
             stagger = self._context.rng.random() * interval
@@ -71,16 +74,16 @@ class Dissemination:
             self._context.timers.set((TimerKind.PUSH_PULL, 0), now + _RESYNC_AFTER_REFUTATION_S)
 
     def arm(self, now: float) -> None:
-        """Wake at the next tick of the gossip interval if there is something to say."""
+        """Set the timer for the next gossip tick, if any message is queued."""
         if not len(self._queue) or (TimerKind.GOSSIP, 0) in self._context.timers:
             return
         interval = self._context.config.gossip_interval_s
         at = self._phase + math.ceil((now - self._phase) / interval) * interval
-        # Rounding must not name this very instant again: a tick would then follow a tick without end.
+        # The deadline must be later than `now` despite rounding, or the timer would fire in an endless loop.
         self._context.timers.set((TimerKind.GOSSIP, 0), at if at > now else at + interval)
 
     def gossip(self, now: float) -> None:
-        """Tell some members what is queued."""
+        """Send the queued messages to a few members."""
         for member in self._recipients(now):
             if not self._transmitter.gossip(member):
                 return
@@ -106,7 +109,7 @@ class Dissemination:
         peers = members.pick(1, lambda member: member.state is MemberState.ALIVE and member is not members.me)
         if self._merging:
             self._merging = False
-            # A further exchange brings the refutations that were late.
+            # Schedule one more state exchange, to fetch the refutations that arrive after this one.
             self.joined(now)
             if members.last_joined is not None and members.last_joined.state.present:
                 peers = [members.last_joined]

@@ -1,7 +1,7 @@
 """Drives the ring's core from the event loop: when its socket is readable, at its deadline, and on request.
 
-By callbacks of asyncio's loop. A task that waits for either of the two anew each time costs several times as much, and a
-member of a ring at rest wakes dozens of times a second (docs/decisions/007-woken-together.md).
+It uses asyncio callbacks. A task that awaits the socket and the deadline costs several times as much CPU time, and
+even an idle member wakes dozens of times a second (docs/decisions/007-woken-together.md).
 """
 
 import asyncio
@@ -9,15 +9,15 @@ import socket
 from collections.abc import Callable
 
 Iteration = Callable[[], float | None]
-"""Does some of what there is to do and returns the deadline of the next turn (monotonic seconds), None where there is none."""
+"""A function that does some pending work, and returns its next deadline in monotonic seconds, or None."""
 
 
 class Driver:
-    """Calls a function again and again, never twice at once.
+    """Calls a function whenever a socket is readable, its deadline expires, or `ask` is called. Calls never overlap.
 
     Args:
-        readable: a socket; while it holds something, there is a turn in every round of the loop.
-        turn: what to call.
+        readable: a socket. While it has data, the function is called in every event loop iteration.
+        iterate: the function to call.
         more: further descriptors with the same effect.
     """
 
@@ -31,7 +31,7 @@ class Driver:
         self._asked = False
 
     async def run(self) -> None:
-        """Take turns until cancelled. Raises what a turn raises."""
+        """Run iterations until cancelled. An exception from an iteration propagates."""
         loop = self._loop = asyncio.get_running_loop()
         self._over = loop.create_future()
         for each in self._readable:
@@ -47,7 +47,7 @@ class Driver:
                 self._alarm.cancel()
 
     def ask(self) -> None:
-        """Have a turn soon."""
+        """Schedule an iteration as soon as possible."""
         if self._loop is not None and not self._asked:
             self._asked = True
             self._loop.call_soon(self._take)
@@ -65,7 +65,7 @@ class Driver:
             self._set_alarm(self._loop, deadline)
 
     def _set_alarm(self, loop: asyncio.AbstractEventLoop, deadline: float | None) -> None:
-        """Also where it would come too early: a turn for nothing costs more than another alarm."""
+        """Replace the timer, even if the deadline moved later: a needless wake-up costs more than a new timer."""
         if self._alarm is not None:
             self._alarm.cancel()
         self._alarm, self._alarm_at = None, deadline

@@ -1,4 +1,4 @@
-"""What can go wrong in the ring: one family of exceptions, and the reasons for which peer bytes are refused."""
+"""The ring's exceptions, and the reasons for rejecting data from a peer."""
 
 from enum import StrEnum
 
@@ -7,27 +7,27 @@ class RejectReason(StrEnum):
     """Why something that a peer sent was not acted upon; the value is the metric label."""
 
     UNDECRYPTABLE = "undecryptable"
-    """No key of ours opens it: another secret, another key size, or another program on the port."""
+    """None of this node's keys decrypts the data: the sender has another secret or key size, or is another program."""
     UNENCRYPTED = "unencrypted"
     """Plain text, while this ring is encrypted."""
     ENCRYPTED = "encrypted"
-    """It looks encrypted, while this ring is plain text."""
+    """The data looks encrypted, but this ring uses plain text."""
     LABELLED = "labelled"
-    """It carries another memberlist label than this ring's (MetalLB uses none)."""
+    """The data carries a different memberlist label than this ring's. MetalLB uses none."""
     CHECKSUM = "checksum"
-    """The CRC does not fit."""
+    """The packet's CRC does not match."""
     MALFORMED = "malformed"
     """Not a message of this protocol, or a field out of its range."""
     TRUNCATED = "truncated"
-    """It ended before its announced length."""
+    """The data ended before its declared length."""
     UNSUPPORTED = "unsupported"
-    """A message type that does not belong here."""
+    """The message type is unknown, or not allowed on this transport."""
     TOO_LARGE = "tooLarge"
-    """Beyond one of the limits of SwimConfig."""
+    """The data exceeds a size limit, such as those of SwimConfig."""
     WRONG_NODE = "wrongNode"
     """A ping meant for another name: an address was reused, or NAT is in the way."""
     CONFLICT = "conflict"
-    """A living member's name at another address."""
+    """A known member's name was advertised with a different address."""
     INCOMPATIBLE = "incompatible"
     """Protocol versions that do not fit together (memberlist state.go, verifyProtocol)."""
     TABLE_FULL = "tableFull"
@@ -43,7 +43,7 @@ class GossipError(Exception):
 
 
 class UsageError(GossipError):
-    """A wrong call by the application; nothing was changed."""
+    """The application made an invalid call. Nothing was changed."""
 
 
 class ConfigError(GossipError):

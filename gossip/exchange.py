@@ -1,4 +1,4 @@
-"""Streams under way, in both directions: exchanges of state and pings by TCP (memberlist net.go, state.go)."""
+"""The state of incoming and outgoing TCP streams: state exchanges and TCP pings (memberlist net.go, state.go)."""
 
 from collections import deque
 from collections.abc import Callable, Sequence
@@ -25,15 +25,18 @@ from gossip.wire.peerkeys import PeerKeys
 from gossip.wire.stream import PushPull, StreamMessage, StreamReader, encode_push_pull, encode_user, frame
 
 _PAUSE_S: Final = 0.003
-"""From one slice of an expansion to the next: leaves most of the time to everything else."""
+"""The pause between two slices of a decompression. It leaves most of the CPU time to other work."""
 
 
 class _Stream:
-    """One stream; `purpose` is None where the peer opened it. `answered`: our last word on it is being written; `gone`: the
-    connection has ended, while what came on it is still being expanded.
+    """The state of one TCP stream. `purpose` is None for an incoming one.
 
-    One that we opened knows the number that it was asked for by, what it said, when it must be over (None: each step has its own
-    time), whether it has connected, and in which further keys to say the same if the peer cannot read it.
+    `answered`: the reply is being written. `gone`: the connection has closed, but its data is still being
+    decompressed.
+
+    For an outgoing stream, `reported_as` is the number that the caller knows, and `message` the request. `end` is the
+    overall deadline, or None if each step has its own timeout. `others` holds the keys to retry with if the peer
+    cannot decrypt the request.
     """
 
     __slots__ = (
@@ -73,7 +76,7 @@ class _Stream:
 
 
 class Exchanges:
-    """All streams of a node. The shell moves bytes; what they mean, and how long they may take, is known here."""
+    """The protocol logic and timeouts of all of a node's TCP streams. The caller performs the I/O."""
 
     def __init__(
         self,
@@ -93,14 +96,14 @@ class Exchanges:
         self._buffered = 0
         self._expanding: list[int] = []
         self.tcp_ping_answered: Callable[[int], None] | None = None
-        """Told the number of each ping that was answered by TCP."""
+        """Called with the sequence number of each ping that was answered over TCP."""
         self.joined: Callable[[float], None] | None = None
-        """Told the time of each join that a peer answered."""
+        """Called with the time of each successful join."""
         self.local_state = b""
         """What the application adds to every exchange of state."""
 
     def sizes(self) -> dict[str, int]:
-        """What is held of streams, by what it counts."""
+        """Return the number of streams, queued joins and buffered bytes, for leak checks."""
         return {
             "streams in": self._count(inbound=True),
             "streams out": self._count(inbound=False),
@@ -110,7 +113,7 @@ class Exchanges:
         }
 
     def join(self, seeds: Sequence[Endpoint], now: float) -> list[int]:
-        """Exchange state with each; the numbers under which `ExchangeEnded` will tell the outcome."""
+        """Start a state exchange with each seed. Return the stream numbers that `ExchangeEnded` will report."""
         numbers = []
         for seed in seeds:
             self._last += 1
@@ -130,7 +133,7 @@ class Exchanges:
         user: bytes | None = None,
         number: int | None = None,
     ) -> int | None:
-        """Dial a peer; None if too many streams are open."""
+        """Open a stream to a peer. Return its number, or None if too many streams are open."""
         if self._count(inbound=False) >= self._context.config.max_streams:
             return None
         if number is None:
@@ -159,11 +162,13 @@ class Exchanges:
         self._context.emit(OpenStream(number, stream.peer, stream.purpose, data))
 
     def _dial_again(self, stream: _Stream, now: float) -> bool:
-        """Say the same in the next key, on a stream of its own: the peer was there and had no good answer, so it may hold another
-        one than we spoke in. False where there is none left."""
+        """Retry a failed request on a new stream with the next key, since the peer may hold a different one.
+
+        Return False if the peer never accepted the connection, or no key is left.
+        """
         if not stream.connected or not stream.others:
             return False
-        # An error that the peer sent was read in the key that it holds.
+        # If the peer sent an error reply, try the key that decrypted it first.
         spoken = stream.reader.key
         key, *others = sorted(stream.others, key=lambda key: key != spoken)
         again = _Stream(
@@ -181,13 +186,13 @@ class Exchanges:
         return True
 
     def abandon(self, number: int) -> None:
-        """The answer is not wanted any more."""
+        """Close a stream whose result is no longer needed."""
         current = next((key for key, stream in self._streams.items() if stream.reported_as == number), number)
         if self._forget(current) is not None:
             self._context.emit(CloseStream(current))
 
     def accept(self, source: Endpoint, now: float) -> int | None:
-        """A peer connected; its number, or None when the connection must be closed."""
+        """Register an incoming connection. Return its stream number, or None if it must be closed."""
         if self._count(inbound=True) >= self._context.config.max_streams and not self._make_room():
             self._context.reject(source, RejectReason.BUSY, "too many streams at once", now)
             return None
@@ -198,7 +203,7 @@ class Exchanges:
         return self._last
 
     def _make_room(self) -> bool:
-        """In a ring with keys, give up the stream that has gone longest without proof that its peer has one."""
+        """In an encrypted ring, close the oldest unauthenticated incoming stream. Return whether there was one."""
         if self._peers is None:
             return False
         streams = self._streams.items()
@@ -208,7 +213,7 @@ class Exchanges:
         return oldest is not None
 
     def progressed(self, number: int, now: float) -> None:
-        """We have connected, or written all that we had to say; what comes next gets a time of its own."""
+        """Restart an outgoing stream's timeout after it has connected or written its request, unless it has a deadline."""
         stream = self._streams.get(number)
         if stream is None:
             return
@@ -217,7 +222,7 @@ class Exchanges:
             self._context.timers.set((TimerKind.STREAM, number), now + self._context.config.tcp_timeout_s)
 
     def receive(self, number: int, data: bytes, now: float) -> None:
-        """Bytes came; unknown numbers are those of streams that were given up."""
+        """Handle bytes received on a stream. Those of a closed or already answered stream are ignored."""
         stream = self._streams.get(number)
         if stream is None or stream.answered:
             return
@@ -228,8 +233,11 @@ class Exchanges:
         self._advance(number, stream, lambda: stream.reader.feed(data), now)
 
     def expand(self, now: float) -> None:
-        """Expand a slice of a compressed message, so that none of them can hold up the ring. The one with the least left comes first:
-        many that took turns would all end too late, and behind a very long one nobody must wait."""
+        """Decompress one slice of a pending message, so that no large message blocks the ring.
+
+        The message with the least data left goes first. With round robin all would finish too late, and in arrival
+        order a very long one would delay the others.
+        """
         number = min(self._expanding, key=self._unexpanded)
         stream = self._streams.get(number)
         if stream is not None and stream.reader.expanding:
@@ -276,7 +284,7 @@ class Exchanges:
     def ended(self, number: int, error: str | None, now: float) -> None:
         """The peer closed the stream, or it broke; `error` is None for an orderly end."""
         if number in self._streams and self._streams[number].reader.expanding:
-            # Everything has come; only the expansion is not over.
+            # All data has arrived, so keep the stream until its decompression is complete.
             self._streams[number].gone = True
             return
         stream = self._forget(number)
@@ -284,7 +292,7 @@ class Exchanges:
             return
         fault = stream.reader.truncated()
         if stream.purpose is StreamPurpose.USER:
-            # There is no answer: a peer that has read the message closes.
+            # A user message has no reply: the peer closes the stream after reading it.
             self._report(stream, error, now)
         elif stream.purpose is not None:
             if not self._dial_again(stream, now):
@@ -293,7 +301,7 @@ class Exchanges:
             self._context.reject(stream.peer, fault.reason, fault.detail, now)
 
     def expired(self, number: int, now: float) -> None:
-        """The stream took too long."""
+        """Close a stream that has timed out, and report the failure."""
         stream = self._forget(number)
         if stream is None:
             return
@@ -306,8 +314,11 @@ class Exchanges:
     def _answer(
         self, number: int, stream: _Stream, message: bytes, now: float, *, key: bytes | None = None
     ) -> None:
-        """Have the last word on a stream that a peer began. It counts until that is written and the peer is gone, for
-        `tcp_timeout_s` at most: connections are what is scarce."""
+        """Send the reply on an incoming stream.
+
+        The stream counts towards `max_streams` until the peer disconnects, for at most `tcp_timeout_s`, because
+        connections are the scarce resource.
+        """
         self._buffered -= stream.reader.buffered
         stream.answered, stream.reader = True, self._reader(reply=False)
         stream.reader.key = key
@@ -341,7 +352,7 @@ class Exchanges:
         self._context.emit(CloseStream(number))
 
     def _heard(self, peer: Endpoint, key: bytes | None) -> None:
-        """A peer that connected speaks in this key. Its port is none of the member's, which is known by its address alone."""
+        """Record the key of an incoming stream's peer. It is matched by address alone, since its port is ephemeral."""
         members = self._membership.at(peer.host)
         if self._peers is not None and key is not None and len(members) == 1:
             self._peers.heard(members[0].endpoint, key)

@@ -8,23 +8,26 @@ from gossip.errors import ConfigError
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FastLaneConfig:
-    """Members may differ in these. Durations are seconds. Raises ConfigError, naming the field and its range."""
+    """Settings of the heartbeat failure detector, which may differ between members. Durations are seconds.
+
+    A value out of range raises ConfigError, which names the field and its range.
+    """
 
     pace_s: float = 0.1
-    """The time between two heartbeats to each watched member. It must exceed the round trip."""
+    """The heartbeat interval for each monitored member. It must exceed the round-trip time."""
     misses: int = 4
-    """The consecutive misses before a member is accused, if an ARP or NDP probe got no reply either.
+    """The consecutive missed heartbeats before a member is accused, if an ARP or NDP probe got no reply either.
 
-    A margin for a healthy node's pauses. Two misses at twice the interval would detect a death later.
+    It is a margin for a healthy node's pauses. Two misses at twice the interval would detect a death later.
     """
     misses_without_wire: int = 10
-    """The same if the member cannot be probed by ARP or NDP."""
+    """The consecutive missed heartbeats before a member is accused, if it cannot be probed by ARP or NDP."""
     agreement: int = 2
-    """How many members must have missed it themselves before it is declared dead. A lone survivor decides alone."""
+    """The quorum: how many monitors must accuse a member before it is declared dead. A lone survivor decides alone."""
     reclaim_s: float = 5.0
-    """A margin: the time after which a dead vipring member may return at another address."""
+    """How long a vipring member must have been dead before it may return at another address. A safety margin."""
     quick: bool = False
-    """Whether a missed echo is repeated every QUICK_RETRY_S. A silent machine is then dead after `misses` of those."""
+    """Whether an unanswered ICMP echo is retried every QUICK_RETRY_S. `misses` failed retries then cause an accusation."""
 
     def __post_init__(self) -> None:
         for name, low, high in _RANGES:
@@ -37,15 +40,15 @@ class FastLaneConfig:
             )
 
     def paces(self, seconds: float) -> int:
-        """How many whole paces fit into a duration."""
+        """Return how many whole heartbeat intervals fit into a duration."""
         return int(round(seconds / self.pace_s, 6))
 
 
 MISSES_MAX: Final = 20
-"""The most misses that a member is granted. Beyond that, memberlist's own probes are hardly slower."""
+"""The upper limit for a timeout in missed heartbeats. Beyond it, memberlist's own probes are hardly slower."""
 
 QUICK_RETRY_S: Final = 0.02
-"""A margin over the round trip of a wired network."""
+"""The retry interval of the setting `quick`. It leaves a margin over the round-trip time of a wired network."""
 
 PACE_ALLOWED_S: Final = (0.02, 1.0)
 MISSES_ALLOWED: Final = (2, MISSES_MAX)

@@ -1,4 +1,4 @@
-"""What is known of one member: the view handed out, and the record behind it."""
+"""One member's state: the immutable view for applications, and the mutable record behind it."""
 
 from dataclasses import dataclass
 from enum import IntEnum
@@ -41,12 +41,12 @@ class MemberView:
     state: MemberState
     incarnation: int
     meta: bytes
-    """At most 512 bytes, the application's own (see gossip.meta)."""
+    """The application's metadata, at most 512 bytes (see gossip.meta)."""
     versions: Versions
     since: float
     """Monotonic seconds of the last change of state."""
     rtt_s: float | None = None
-    """Round trip of the last probe of this node that was answered directly."""
+    """The round-trip time of the latest probe that the member answered directly, or None."""
 
     @property
     def endpoint(self) -> Endpoint:
@@ -85,13 +85,13 @@ class Member:
         self.suspicion: Suspicion | None = None
 
     def move(self, addr: bytes, port: int) -> None:
-        """Take an address in the form in which the member announced it (4 or 16 bytes)."""
+        """Change the member's address. `addr` keeps the form in which it was advertised, 4 or 16 bytes."""
         self.addr = addr
         self.port = port
         self.endpoint = endpoint(addr, port)
 
     def view(self) -> MemberView:
-        """A frozen copy."""
+        """Return an immutable snapshot of the member."""
         return MemberView(
             self.name,
             self.endpoint.host,

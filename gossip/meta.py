@@ -16,18 +16,21 @@ _MAGIC: Final = b"vip1"
 """Distinguishes vipring's metadata from that of others. MetalLB sends none, and serf's begins with 0xff."""
 
 SEGMENT_SIZE: Final = 4
-"""Bytes of one segment hash."""
+"""The size in bytes of each address pool's hash in `Meta.segments`."""
 
 Network: TypeAlias = IPv4Network | IPv6Network
 
 _IPV4_SIZE: Final = 5
 _IPV6_SIZE: Final = 17
-"""Bytes of a prefix: those of its address, and one for its length."""
+"""The size of an encoded prefix: the address bytes, plus one byte for the prefix length."""
 
 
 @dataclass(frozen=True, slots=True, weakref_slot=True, kw_only=True)
 class Meta:
-    """Encoded as four magic bytes and a msgpack map. Unknown keys are skipped, so later releases may add some."""
+    """A vipring member's metadata, encoded as four magic bytes and a msgpack map.
+
+    Unknown keys are skipped, so later releases may add some.
+    """
 
     software: str
     version: str
@@ -38,19 +41,19 @@ class Meta:
     eligible: bool = True
     """The member may own addresses, except those in `lost`."""
     segments: tuple[bytes, ...] = field(default=())
-    """4-byte hashes of the pools that the member's interfaces block (speaker/ring/yielding.py)."""
+    """4-byte hashes of the pools that the member has no usable interface for (speaker/ring/yielding.py)."""
     instance: bytes = b""
     """A random value for each start of the process. A dead member that returns with the same one never stopped."""
     order: str = ""
-    """The election order that the member uses (speaker/ring/compatibility.py). Empty if it advertises none."""
+    """The election algorithm that the member uses (speaker/ring/compatibility.py). Empty if it advertises none."""
     order_given: bool = False
-    """The order was set explicitly, and not adopted from other members."""
+    """The election algorithm was set explicitly, and not adopted from other members."""
     ignores_label: bool = False
     """The member is configured to ignore the label that excludes a node from load balancers."""
     always_ignores_label: bool = False
-    """It ignores that label even if the MetalLB that it replaced did not."""
+    """The member ignores the node exclude label even if the MetalLB that it replaced honoured it."""
     label_inherited: bool = False
-    """The label applies despite `ignores_label`, because it applied under the MetalLB that was replaced."""
+    """The node exclude label applies despite `ignores_label`, because the replaced MetalLB honoured it."""
     heeds_cordon: bool = False
     """The member is configured to treat a cordon as maintenance."""
     lost: tuple[Network, ...] | None = None
@@ -58,20 +61,21 @@ class Meta:
     None if its release lacks this field. Such a release knows only IPv4 and reads only `eligible`. So
     `eligible` is False if an IPv4 prefix is lost (docs/decisions/027-lost-segments.md)."""
     relays: tuple[int, ...] | None = None
-    """The IP versions in which the member relays on the segments of its next hops. None if it does not advertise
-    them."""
+    """The IP versions for which the member relays connections on the networks of its BGP next hops. None if not
+    advertised.
+    """
     unproven: tuple[int, ...] = ()
-    """Hashes of the names of members that it nevertheless cannot relay to (speaker/decide/relayreports.py)."""
+    """The name hashes of the members to which this member cannot relay connections (speaker/decide/relayreports.py)."""
     kube_proxy: tuple[int, ...] = ()
     """The IP versions in which the member's relay has found kube-proxy (speaker/relay/proxywait.py)."""
     waiting: bool = False
     """The member has just booted, and its service proxy or other nodes' Pods have not answered yet (speaker/boot/wait.py).
     Or it has lost its service proxy (speaker/boot/proxyloss.py)."""
     gave_up: bool = False
-    """The member's wait ended at the deadline, without an answer from those Pods."""
+    """The member's wait after booting timed out without an answer from other nodes' Pods."""
 
     def encode(self) -> bytes:
-        """The bytes for the ring.
+        """Return the metadata in its wire format.
 
         Raises:
             UsageError: a segment is not 4 bytes long, or the whole exceeds 512 bytes.
@@ -162,7 +166,7 @@ class Meta:
 
 
 _DECODED: Final = WeakValueDictionary[bytes, Meta]()
-"""Many parts of a speaker read the same metadata. An entry lasts only while one of them holds its value."""
+"""A cache of decoded metadata, which many parts of a speaker read. An entry lasts only while its value is referenced."""
 
 
 def _numbers(value: object) -> tuple[int, ...] | None:

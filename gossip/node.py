@@ -1,7 +1,7 @@
-"""A member of the ring without sockets or clock: bytes and time go in, outputs come out.
+"""A ring member without sockets or a clock: it takes bytes and the time, and produces outputs.
 
-The wire and the rules are those of hashicorp/memberlist. After every call the application takes the outputs, performs
-them in order, and arms one timer for `next_deadline`.
+The wire format and the rules are those of hashicorp/memberlist. After every call, the application takes the outputs,
+performs them in order, and sets one timer for `next_deadline`.
 """
 
 import random
@@ -51,26 +51,26 @@ from gossip.wire.sealing import overhead
 __all__ = ["MemberState", "MemberView", "SwimNode", "push_pull_scale"]
 
 _UNKNOWN_SYNC_INTERVALS: Final = 5
-"""Least gossip intervals between two exchanges of state that pings of strangers bring about."""
+"""The minimum number of gossip intervals between state exchanges triggered by pings from unknown or dead members."""
 
 
 _PINGS: Final = 64
-"""Pings of the application whose answers are waited for; of more the oldest are given up."""
+"""The maximum number of outstanding `SwimNode.ping` calls. Beyond it, the oldest are dropped."""
 
 
 class SwimNode:
-    """One member.
+    """The protocol state machine of one ring member, without I/O.
 
     Args:
         name: the identity of the member, unique in the ring.
         advertise: the address and port at which others reach it, an IP address as text.
         config: timing and limits.
         keyring: keys of the ring; None for a ring in plain text.
-        meta: what to announce, at most 512 bytes.
-        rng: for choice and jitter.
+        meta: the metadata to advertise, at most 512 bytes.
+        rng: the source of random choices and jitter.
         entropy: gives unpredictable bytes for nonces.
         now: monotonic seconds.
-        echoes: whether the shell performs `SendEcho`, so that most heartbeats can be ICMP echoes.
+        echoes: whether the caller performs `SendEcho`, so that most heartbeats can be ICMP echoes.
 
     Raises:
         UsageError: a name, address or meta that cannot be announced.
@@ -151,12 +151,12 @@ class SwimNode:
 
     @property
     def counters(self) -> Counters:
-        """Running totals; the shell adds to its own fields of them."""
+        """The running totals for metrics. `Ring` updates the fields that concern I/O."""
         return self._context.counters
 
     @property
     def endpoint(self) -> Endpoint:
-        """Where this node is announced to be."""
+        """This node's advertised address and port."""
         return self._membership.me.endpoint
 
     @property
@@ -169,11 +169,11 @@ class SwimNode:
         return self._membership.views()
 
     def former(self) -> Mapping[str, MemberView]:
-        """Members that died (not left) and were forgotten: nobody looks for them unless somebody joins them."""
+        """Return the members that died and have expired from the table, so that the application can rejoin them."""
         return dict(self._membership.former)
 
     def watchers(self, name: str) -> tuple[str, ...]:
-        """The members that watch this one in the fast lane; empty for one that has none, and without a fast lane."""
+        """Return the members that monitor `name` with heartbeats. Empty if the failure detector is off."""
         return self._lane.watchers(name) if self._lane is not None else ()
 
     def diagnostics(self, now: float) -> RingDiagnostics:
@@ -181,19 +181,19 @@ class SwimNode:
         return self._lane.monitor.diagnostics(now) if self._lane is not None else RingDiagnostics()
 
     def doubts(self) -> dict[str, float]:
-        """The members that miss this node's heartbeats now, and since when."""
+        """Return the members that currently miss this node's heartbeats, each with the time of the first miss."""
         return self._lane.monitor.silent_since() if self._lane is not None else {}
 
     def without_echoes(self) -> list[str]:
-        """The watched members that get only signed heartbeats, because echoes are lost or cannot be sent."""
+        """Return the monitored members that get only signed heartbeats, because ICMP echoes do not work."""
         return list(self.diagnostics(now=0.0).without_echoes)  # This field does not depend on the time.
 
     def loss_percent(self, now: float) -> dict[str, int]:
-        """The watched members whose signed heartbeats often get lost, each with the recent share of those."""
+        """Return the percentage of lost signed heartbeats, for each monitored member with frequent loss."""
         return self.diagnostics(now).loss_percent
 
     def health_score(self) -> int:
-        """0 for a healthy node, up to one less than `awareness_max_multiplier`."""
+        """Return Lifeguard's local health score: 0 if healthy, up to `awareness_max_multiplier` - 1."""
         return self._awareness.score
 
     def queue_depth(self) -> int:
@@ -201,11 +201,11 @@ class SwimNode:
         return len(self._queue)
 
     def deadlines(self) -> int:
-        """Deadlines ahead: whatever is under way (probes, suspicions, streams, relayed pings) has one."""
+        """Return the number of pending timers. Each running probe, suspicion, stream and indirect ping has one."""
         return len(self._context.timers)
 
     def sizes(self) -> dict[str, int]:
-        """Everything that this node holds more or less of as time passes, by what it counts; the lane's only with it."""
+        """Return the size of each collection that can grow, by name, for leak checks."""
         context = self._context
         return {
             "broadcasts": len(self._queue),
@@ -225,22 +225,25 @@ class SwimNode:
         """Exchange state with these endpoints, at any time and as often as wanted.
 
         Returns:
-            One stream number for each seed, under which `ExchangeEnded` tells the outcome.
+            One stream number for each seed, under which `ExchangeEnded` reports the outcome.
         """
         numbers = self._exchanges.join([Endpoint(*seed) for seed in seeds], now)
         self._settle(now)
         return numbers
 
     def ping(self, to: tuple[str, int]) -> int:
-        """Ask by UDP whether a member is at this endpoint, known or not; the number under which `PingAnswered` tells of its answer."""
+        """Send a UDP ping to any endpoint. Return the sequence number that `PingAnswered` will report."""
         me, sequence = self._membership.me, self._context.next_sequence()
         self._pings.append(sequence)
         self._transmitter.send_alone(Endpoint(*to), encode(Ping(sequence, "", me.addr, me.port, me.name)))
         return sequence
 
     def _joined(self, now: float) -> None:
-        """What two rings know of each other spreads from more than one place. The first time all hear from this node itself: while
-        the keys change they learn by that which one it has. Not each time: when all start together they would be many to tell many."""
+        """Schedule another state exchange after a join, and notify all members directly after the first one.
+
+        During a key rotation, the direct message shows them which key this node has. It is not repeated for later
+        joins, because that would flood the ring when all members start together.
+        """
         if not self._introduced:
             self._introduced, self._sent_incarnation = True, 0
         self._dissemination.joined(now)
@@ -250,20 +253,27 @@ class SwimNode:
             self._codec.peers.met(member.endpoint, ours=is_ours(member.meta))
 
     def assume(self, states: Sequence[NodeState], *, now: float) -> None:
-        """Take members for living without telling anyone: how a simulation begins with a whole ring. Call it before
-        any other input; this node itself may be among them."""
+        """Add members as alive without events or gossip, so that a simulation can start with a formed ring.
+
+        Call it before any other input. `states` may include this node.
+        """
         self._membership.assume(states, now)
         self._sent_incarnation = self._membership.me.incarnation
 
     def leave(self, *, now: float) -> None:
-        """Say goodbye; `LeaveDone` follows when it was spread, unless the node comes back before. The node goes on
-        answering, and may `join` to tell others of its goodbye: only `come_back` makes it a member again."""
+        """Leave the ring gracefully. `LeaveDone` follows once that is gossiped, unless `come_back` is called first.
+
+        The node keeps answering, and may call `join` to inform others of its leave. Only `come_back` makes it a member
+        again.
+        """
         self._membership.leave(now)
         self._settle(now)
 
     def come_back(self, *, now: float) -> None:
-        """Be a member again after `leave`; without one nothing happens. Those that the node knows hear of it by gossip,
-        others by `join`. (Upstream cannot: hashicorp/memberlist#140.)"""
+        """Become a member again after `leave`. Do nothing if this node has not left.
+
+        Known members learn of it by gossip, and others by `join`. memberlist lacks this (hashicorp/memberlist#140).
+        """
         if not self._membership.leaving:
             return
         self._membership.come_back(now)
@@ -272,7 +282,7 @@ class SwimNode:
         self._settle(now)
 
     def set_keyring(self, keyring: Keyring) -> None:
-        """Use other keys from now on; streams under way end with those that they began with.
+        """Replace the encryption keys. Open streams keep the keys that they started with.
 
         Raises:
             UsageError: the ring is in plain text; that cannot change while members know it.
@@ -287,7 +297,7 @@ class SwimNode:
         checked_meta(meta)
 
     def set_meta(self, meta: bytes, *, now: float, urgent: bool = False) -> None:
-        """Announce another meta, delayed if the last change was less than `meta_min_interval_s` ago and it is not `urgent`.
+        """Advertise new metadata. Unless it is `urgent`, changes are at least `meta_min_interval_s` apart.
 
         Raises:
             UsageError: more than 512 bytes.
@@ -300,12 +310,12 @@ class SwimNode:
 
         Args:
             name: a member that is present.
-            payload: by UDP as much as a datagram holds, by TCP at most `max_user_bytes`.
-            reliable: by TCP.
+            payload: at most one datagram over UDP, or `max_user_bytes` over TCP.
+            reliable: whether to use TCP instead of UDP.
             now: monotonic seconds.
 
         Returns:
-            By TCP the number of the stream, under which `ExchangeEnded` tells the outcome; None by UDP.
+            By TCP the number of the stream, under which `ExchangeEnded` reports the outcome; None by UDP.
 
         Raises:
             UsageError: unknown member, too many bytes, or too many streams under way.
@@ -313,7 +323,7 @@ class SwimNode:
         return self._delegate.send(name, payload, now, reliable=reliable)
 
     def broadcast_user(self, payload: bytes, *, now: float) -> None:
-        """Gossip a message of the application to all members, as often as a message of the ring itself.
+        """Gossip an application message to all members, with as many retransmissions as a membership update.
 
         Raises:
             UsageError: more bytes than a datagram holds, or too many messages wait.
@@ -322,23 +332,23 @@ class SwimNode:
         self._settle(now)
 
     def set_local_state(self, state: bytes) -> None:
-        """What other applications get as `RemoteState` with every exchange of state; at most `max_user_bytes`.
+        """Set the bytes that peers receive as `RemoteState` in every state exchange, at most `max_user_bytes`.
 
         Raises:
-            UsageError: more bytes.
+            UsageError: the data is too large.
         """
         self._delegate.set_local_state(state)
 
     def set_ack_payload(self, payload: bytes) -> None:
-        """What others get as `PingPayload` when they probe this node; at most half a datagram.
+        """Set the bytes that peers receive as `PingPayload` when they probe this node, at most half a datagram.
 
         Raises:
-            UsageError: more bytes.
+            UsageError: the data is too large.
         """
         self._delegate.set_ack_payload(payload)
 
     def receive_datagram(self, data: bytes, *, source: Endpoint, now: float) -> None:
-        """A UDP packet came. Never raises for what it holds."""
+        """Handle a received UDP packet. Invalid content never raises."""
         decoded = self._codec.unpack(data, source)
         messages = decoded.messages
         for fault in decoded.faults:
@@ -354,7 +364,7 @@ class SwimNode:
         self._settle(now)
 
     def receive_echo(self, host: str, nonce: bytes | None) -> None:
-        """An ICMP echo reply came from this address. Without a nonce it is "port unreachable" for a datagram of the ring.
+        """Handle an ICMP echo reply from `host`, or its "port unreachable" for a ring datagram if `nonce` is None.
 
         A reply need not wake the process, unless the setting `quick` is on. But pass it in before `handle_timer`.
         """
@@ -362,15 +372,15 @@ class SwimNode:
             self._lane.monitor.echoed(host, nonce)
 
     def accept_stream(self, *, source: Endpoint, now: float) -> int | None:
-        """A peer connected by TCP; the number of the stream, or None if it must be closed at once."""
+        """Register an incoming TCP connection. Return its stream number, or None if it must be closed at once."""
         return self._exchanges.accept(source, now)
 
     def stream_progressed(self, stream: int, *, now: float) -> None:
-        """A stream that we opened is connected, or all of its data is written: each step may take `tcp_timeout_s`."""
+        """Restart an outgoing stream's timeout, after it has connected or written all its data."""
         self._exchanges.progressed(stream, now)
 
     def receive_stream(self, stream: int, data: bytes, *, now: float) -> None:
-        """Bytes came on a stream. Never raises for what they hold; numbers of ended streams are ignored."""
+        """Handle bytes received on a stream. Invalid content never raises, and closed streams are ignored."""
         self._exchanges.receive(stream, data, now)
         self._settle(now)
 
@@ -379,19 +389,19 @@ class SwimNode:
         self._exchanges.ended(stream, error, now)
 
     def wire_evidence(self, name: str, answer: WireAnswer, *, own_link_proven: bool, now: float) -> None:
-        """What came of asking a doubtful member on the wire (see `MemberDoubtful`).
+        """Pass in the result of an ARP or NDP probe that `MemberDoubtful` requested.
 
         Args:
-            name: the member that was asked.
+            name: the member that was probed.
             answer: whether a signed answer came in time.
-            own_link_proven: whether the gateway or any neighbour answered while the question was open.
+            own_link_proven: whether the gateway or any neighbour answered during the probe.
             now: monotonic seconds.
         """
         if self._lane is not None:
             self._lane.monitor.wire_evidence(name, answer, own_link_proven=own_link_proven, now=now)
 
     def give_up(self, name: str) -> None:
-        """A member that died will not come back: it is asked after no more."""
+        """Stop pinging a dead member that will not return."""
         if self._lane is not None:
             self._lane.give_up(name)
 
@@ -400,15 +410,15 @@ class SwimNode:
         return self._context.timers.next()
 
     def tick_near(self, at: float, within_s: float) -> float:
-        """The time of the heartbeat nearest to `at` (monotonic seconds). Periodic work costs least then, because the process is awake.
+        """Return the heartbeat time nearest to `at`, so that periodic work can share its wake-up.
 
-        It is `at` itself if no heartbeat is within `within_s`. One that an idle member leaves out is replaced by that member's
-        turn, up to two intervals earlier.
+        The result is `at` itself if no heartbeat is within `within_s`. If an idle member may skip that heartbeat, the
+        result is the preceding one that it sends, up to two intervals earlier. Times are monotonic seconds.
         """
         return self._lane.monitor.schedule.tick_near(at, within_s) if self._lane is not None else at
 
     def handle_timer(self, now: float) -> None:
-        """Do what is due, in the order of the deadlines; early calls do nothing."""
+        """Run all expired timers in the order of their deadlines. An early call is harmless."""
         timers = self._context.timers
         due = timers.pop(now)
         if due is not None:
@@ -420,7 +430,7 @@ class SwimNode:
         self._settle(now)
 
     def take_outputs(self) -> list[Output]:
-        """Everything to be done since the last call, in order."""
+        """Return and clear the outputs produced since the last call, in order."""
         outputs = self._context.outputs
         if not outputs:
             return []
@@ -440,7 +450,7 @@ class SwimNode:
         elif isinstance(message, Dead | Suspect):
             if self._lane is not None:
                 self._lane.refute_again(message, source)
-            # A death that is hearsay is a suspicion, as a pushed one is: the member gets its time to refute.
+            # An untrusted Dead message counts only as a suspicion, as in a state exchange, so the member can refute it.
             self._membership.suspect(Suspect(message.incarnation, message.node, message.accuser), now)
             if self._lane is not None and isinstance(message, Suspect) and message.fast:
                 self._lane.accused(message, source, now)
@@ -485,7 +495,7 @@ class SwimNode:
             self._notice(ping.source_node, to, now)
 
     def _notice(self, name: str, at: Endpoint, now: float) -> None:
-        """Who pings us without being known, or held for dead, knows us: exchange state, and so heal the difference."""
+        """Exchange state with the sender of a ping if it is unknown or considered dead, to reconcile both views."""
         member = self._membership.members.get(name)
         if (member is not None and member.state is not MemberState.DEAD) or now < self._unknown_sync_at:
             return
@@ -532,7 +542,7 @@ class SwimNode:
                 self._lane.fire(kind, at, now)
 
     def _settle(self, now: float) -> None:
-        """What every input ends with: all hear of it if this node says something else of itself, and gossip goes on."""
+        """Finish an input: notify all members if this node's incarnation has changed, and schedule gossip."""
         incarnation = self._membership.me.incarnation
         if self._lane is not None and incarnation != self._sent_incarnation and self._lane.renewed(now):
             self._sent_incarnation = incarnation
@@ -540,5 +550,5 @@ class SwimNode:
 
 
 def _looks_encrypted(data: bytes) -> bool:
-    """An encryption version, a nonce and a tag fit, and no map or array follows the first byte."""
+    """Whether a packet has the length and version byte of an encrypted one, and no msgpack map or array follows."""
     return len(data) >= overhead(2) and data[0] in (0, 1) and not 0x80 <= data[1] <= 0x9F

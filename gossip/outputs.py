@@ -1,4 +1,4 @@
-"""What a node asks of its shell and tells its application: one ordered union of frozen records."""
+"""A node's outputs: immutable I/O requests for its caller, and events for its application."""
 
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -49,8 +49,10 @@ class StreamPurpose(StrEnum):
 
 
 class SendDatagram(msgspec.Struct, frozen=True, gc=False):
-    """Send one UDP packet from the ring's own socket; a failure to send is not reported back. There are dozens a second, and a
-    frozen dataclass takes three times as long to make."""
+    """Send one UDP packet from the ring's socket. A send error is not reported back.
+
+    This is a Struct because dozens are created per second, and a frozen dataclass takes three times as long.
+    """
 
     to: Endpoint
     data: bytes
@@ -76,7 +78,7 @@ class WriteStream:
 
 @dataclass(frozen=True, slots=True)
 class CloseStream:
-    """Give a stream up at once, whatever is still under way on it (also a dial)."""
+    """Close a stream at once, even if it is still connecting or transferring data."""
 
     stream: int
 
@@ -100,7 +102,7 @@ class PingAnswered:
 
 @dataclass(frozen=True, slots=True)
 class LeaveDone:
-    """Our leave has been sent as often as it will be; the sockets may be closed."""
+    """All retransmissions of this node's graceful leave have been sent, so the sockets may be closed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,7 +129,7 @@ class MemberAlive:
 
 @dataclass(frozen=True, slots=True)
 class MemberDead:
-    """The member is taken for dead; `by` is who declared it."""
+    """The member was declared dead by the member `by`."""
 
     view: MemberView
     by: str
@@ -135,14 +137,14 @@ class MemberDead:
 
 @dataclass(frozen=True, slots=True)
 class MemberLeft:
-    """The member said goodbye."""
+    """The member has left the ring gracefully."""
 
     view: MemberView
 
 
 @dataclass(frozen=True, slots=True)
 class MemberUpdated:
-    """A living member announced another meta."""
+    """A live member has advertised new metadata."""
 
     view: MemberView
 
@@ -157,37 +159,41 @@ class SendEcho:
 
 @dataclass(frozen=True, slots=True)
 class MemberDoubtful:
-    """The member did not answer so many questions of the fast lane in a row. Who has a wire to ask it on (ARP, NDP)
-    does so, and tells `SwimNode.wire_evidence`."""
+    """The member has missed `misses` consecutive heartbeats.
+
+    An application that can probe it by ARP or NDP should do so, and pass the result to `SwimNode.wire_evidence`.
+    """
 
     view: MemberView
     misses: int
     heard_at: float | None = field(default=None, compare=False)
-    """When the member last answered or asked this node, in monotonic seconds. None unless it was watched then."""
+    """When the member last answered or pinged this node, in monotonic seconds. None unless it was monitored then."""
     delays: tuple[str, ...] = field(default=(), compare=False)
-    """Why the usual number of misses is not enough: kernelAnswers, recentSilence, lateWatcher, noWire or watcherCutOff."""
+    """Why the member is not yet accused after the usual number of missed heartbeats: kernelAnswers, recentSilence,
+    lateWatcher, noWire or watcherCutOff.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class Refuted:
-    """Somebody took this node for suspect, dead or left, and it answered with a higher incarnation."""
+    """A peer reported this node as suspect, dead or left, and this node refuted it with a higher incarnation."""
 
     incarnation: int
     accuser: str
-    """Name of the accuser; empty where a pushed state does not tell."""
+    """The accuser's name. Empty if this node refuted an Alive message about itself, which names no sender."""
     earlier_life: bool = False
-    """What was said is about a member of this name that ran here before, so an ordinary restart brings it about."""
+    """The refuted message concerned a previous process with this name, which is normal after a restart."""
 
 
 @dataclass(frozen=True, slots=True)
 class PeerRejected:
-    """Something a peer sent was refused. At most one a second for each source and reason; counters count all."""
+    """Data from a peer was rejected. It is reported at most once a second per source and reason, but always counted."""
 
     source: Endpoint
     reason: RejectReason
     detail: str
     suppressed: int = 0
-    """Rejections of the same source and reason that were only counted since the last one told."""
+    """How many rejections with the same source and reason went unreported since the previous event."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,7 +203,7 @@ class UserMessage:
     source: Endpoint
     payload: bytes
     reliable: bool
-    """Whether it came by TCP."""
+    """Whether the message arrived over TCP."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -221,7 +227,7 @@ class PingPayload:
 
 @dataclass(frozen=True, slots=True)
 class EventsLost:
-    """From the shell: its reader was too slow and this many events are missing; read `Ring.members()` afresh."""
+    """`Ring` dropped `count` events because the reader was too slow. Read `Ring.members()` to resynchronise."""
 
     count: int
 

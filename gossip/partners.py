@@ -13,8 +13,9 @@ from gossip.member import Member
 from gossip.meta import is_ours
 
 PARTNERS: Final = 16
-"""With fewer, gossip is more likely to miss a member. With more, an idle member probes each partner less than once
-a minute, so the kernel forgets its MAC in between."""
+"""How many fixed gossip and probe targets a member of a large ring has. With fewer, gossip is more likely to miss a
+member. With more, an idle member probes each less than once a minute, so the kernel forgets its MAC in between.
+"""
 
 
 class Partners:
@@ -51,7 +52,7 @@ class Partners:
         return len(self._ranked) + 1 > SMALL_RING and not self._plain
 
     def names(self) -> list[str]:
-        """The current partners."""
+        """Return the names of the members that currently receive this node's gossip."""
         return [name for _, name in self._ranked[:PARTNERS]]
 
 

@@ -1,4 +1,4 @@
-"""Probing: one member after the other is asked for a sign of life (memberlist state.go, probeNode; SWIM; Lifeguard)."""
+"""SWIM's failure detection, which probes one member after another (memberlist state.go, probeNode; Lifeguard)."""
 
 from collections.abc import Callable
 from typing import Final
@@ -18,21 +18,24 @@ _TCP_PING_SINCE: Final = 3
 """Protocol version from which members answer a ping by TCP (memberlist state.go)."""
 
 _NACK_SINCE: Final = 4
-"""Protocol version from which relays send nacks."""
+"""The protocol version from which members send a nack for a failed indirect ping."""
 
 _MOVED: Final = 0.1
 """The share of the interval by which a probe may be delayed, to run when the process is awake anyway."""
 
 _IDLE_TICKS: Final = 3
-"""While heartbeats show that all is well, only one of so many ticks sends a probe. That still measures the round trips."""
+"""While all heartbeats are answered, only one in this many ticks sends a SWIM probe. That still measures round-trip
+times.
+"""
 
 _ANY_MEMBER_EVERY: Final = 100
-"""In a large ring, the first of so many probes in a round goes to any member, and the others go to partners.
-A lower value causes more ARP broadcasts. Without such probes, most pairs of members would never test their path."""
+"""In a large ring, one in this many probes goes to a random member instead of a fixed partner. A lower value causes more
+ARP broadcasts. Without such probes, most pairs of members would never test their path.
+"""
 
 
 class _Probe:
-    """The probe under way."""
+    """The state of the running SWIM probe."""
 
     __slots__ = (
         "asked_at",
@@ -61,7 +64,7 @@ class _Probe:
 
 
 class Prober:
-    """One probe at a time, at the pace of the probe interval."""
+    """Runs one SWIM probe at a time, at most one per probe interval."""
 
     def __init__(
         self,
@@ -77,15 +80,17 @@ class Prober:
         self._awareness = awareness
         self._exchanges = exchanges
         self.tick_near: Callable[[float, float], float] = lambda at, _: at
-        """As `SwimNode.tick_near`."""
+        """Moves a deadline to a nearby heartbeat, to share its wake-up. See `SwimNode.tick_near`."""
         self.is_idle: Callable[[], bool] = lambda: False
-        """As `FastLane.is_idle`."""
+        """Returns whether all heartbeats are answered, so that fewer probes suffice. See `Monitor.is_idle`."""
         self._idle_ticks = 0
         self._partners = PartnerRounds(membership.partners, context.rng)
         self._current: _Probe | None = None
         self._index = 0
         self._moved_s = 0.0
-        """How far the next tick was moved. That must not add up to another interval."""
+        """How far the next tick was shifted to meet a heartbeat. It is subtracted again, so that shifts do not
+        accumulate.
+        """
         self._missed_tick = False
 
     def start(self, now: float) -> None:
@@ -94,12 +99,12 @@ class Prober:
         self._context.timers.set((TimerKind.PROBE_TICK, 0), now + stagger)
 
     def tick(self, due: float, now: float) -> None:
-        """An interval is over; while a slow probe runs, one tick is kept for its end."""
+        """Schedule the next tick and start a probe. If one is still running, the next starts when it ends."""
         interval = self._context.config.probe_interval_s
         due -= self._moved_s
         following = due + interval if due + interval > now else now + interval
         moved = self.tick_near(following, _MOVED * interval)
-        if moved <= now:  # An idle member's turn can be earlier by more than a short interval.
+        if moved <= now:  # An idle member's heartbeat can be more than a short probe interval earlier.
             moved = following
         self._moved_s = moved - following
         self._context.timers.set((TimerKind.PROBE_TICK, 0), moved)
@@ -110,7 +115,7 @@ class Prober:
             self._probe_next(now)
 
     def acked(self, ack: Ack, now: float) -> bool:
-        """A direct, late or relayed ack; False if it is not for the current probe."""
+        """Handle a direct, late or indirect ack. Return False if it is not for the current probe."""
         probe = self._current
         if probe is None or probe.seq != ack.seq:
             return False
@@ -132,27 +137,27 @@ class Prober:
 
     @property
     def direct(self) -> bool:
-        """Whether only the member itself can answer the probe so far: relays were not asked yet."""
+        """Whether a probe is running and has sent no indirect pings yet, so that any ack is a direct one."""
         return self._current is not None and self._current.direct
 
     def nacked(self, seq: int) -> None:
-        """A relay lives, but got no answer from the member either."""
+        """Count a nack: an intermediary is reachable, but got no ack from the probed member either."""
         if self._current is not None and self._current.seq == seq:
             self._current.nacks += 1
 
     def tcp_answered(self, seq: int) -> None:
-        """The member answered by TCP; that counts at the end of the probe."""
+        """Record an ack over TCP. It makes the probe succeed at its deadline, if no UDP ack arrives earlier."""
         if self._current is not None and self._current.seq == seq:
             self._current.tcp_answered = True
 
     def direct_timeout(self, now: float) -> None:
-        """No direct answer: ask relays, and the member itself by TCP."""
+        """Fall back to indirect pings and a TCP ping, because the direct ping has timed out."""
         probe = self._current
         if probe is None:
             return
         config, me, member = self._context.config, self._membership.me, probe.member
         probe.direct = False
-        # After a stall of this process the relays still get their time.
+        # Give the indirect pings their full time, even if this process has stalled.
         probe.end = max(probe.end, now + config.probe_interval_s - config.probe_timeout_s)
         self._context.timers.set((TimerKind.PROBE_END, 0), probe.end)
         relays = self._membership.pick(
@@ -172,7 +177,7 @@ class Prober:
             )
 
     def end(self, now: float) -> None:
-        """The time of the probe is over."""
+        """Finish the running probe at its deadline. It has failed unless the TCP ping was answered."""
         if self._current is not None:
             self._finish(self._current, alive=self._current.tcp_answered, now=now)
 
@@ -186,13 +191,14 @@ class Prober:
                 continue
             member = membership.order[self._index]
             self._index += 1
-            # Whom the fast lane found dead is still a suspect to memberlist's rules, and who finds it silent confirms it.
+            # A member declared dead by heartbeats is still a suspect under memberlist's rules, and a failed probe
+            # confirms that.
             if member is not membership.me and (member.state.present or member.suspicion is not None):
                 self._begin(self._or_partner(member), now)
                 return
 
     def _or_partner(self, member: Member) -> Member:
-        """The member to probe in this one's turn. In a large ring, a partner usually replaces one that is not suspected."""
+        """Return the probe target: `member`, or in a large ring usually a fixed partner, unless `member` is suspected."""
         membership = self._membership
         replaceable = membership.partners.in_use and member.state is MemberState.ALIVE
         if replaceable and (self._index - 1) % _ANY_MEMBER_EVERY:

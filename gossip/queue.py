@@ -1,4 +1,4 @@
-"""Messages waiting to be gossiped: fewest sendings first (memberlist queue.go)."""
+"""The queue of messages to gossip, with the least transmitted first (memberlist queue.go)."""
 
 import bisect
 import math
@@ -8,14 +8,14 @@ from typing import Final, TypeAlias
 from gossip.wire.packet import COMPOUND_MAX_PARTS
 
 _PART_OVERHEAD: Final = 2
-"""Bytes that each message costs within a compound."""
+"""The bytes of overhead for each message in a compound packet."""
 
 _SMALLEST: Final = 27
-"""Bytes of the shortest message that is ever queued (a dead with empty names)."""
+"""The size of the shortest membership message: a Dead message with empty names."""
 
 
 _Rank: TypeAlias = tuple[int, int, int]
-"""Place in the order: sendings, then longest first, then latest first."""
+"""A queued message's sort key: fewest transmissions first, then longest, then newest."""
 
 
 def retransmit_limit(multiplier: int, members: int) -> int:
@@ -24,7 +24,7 @@ def retransmit_limit(multiplier: int, members: int) -> int:
 
 
 class _Entry:
-    """A queued message; the sort key is its place in the order."""
+    """A queued message, with its count of transmissions."""
 
     __slots__ = ("data", "key", "number", "on_done", "transmits")
 
@@ -44,7 +44,7 @@ def _rank_of(item: tuple[_Rank, _Entry]) -> _Rank:
 
 
 class BroadcastQueue:
-    """At most one message for each key; a later one displaces the earlier."""
+    """The gossip queue. It holds at most one message per key, and a newer one replaces the older."""
 
     def __init__(self, multiplier: int) -> None:
         self._multiplier = multiplier
@@ -59,7 +59,7 @@ class BroadcastQueue:
         """Queue an encoded message.
 
         Args:
-            key: what it is about.
+            key: the message's subject, usually a member's name.
             data: the message with its type byte.
             on_done: called when it was sent often enough, or displaced.
         """
@@ -88,7 +88,7 @@ class BroadcastQueue:
                 break
             rank, entry = self._order[place]
             if len(entry.data) > longest:
-                # The first of this tier that fits, or the first of the next tier.
+                # Skip to the first message with the same transmission count that fits, or else to the next count.
                 place = bisect.bisect_left(
                     self._order, (rank[0], -longest, -self._number), lo=place, key=_rank_of
                 )

@@ -1,4 +1,4 @@
-"""Refused peer bytes: all counted, few told."""
+"""Counts all rejected data from peers, and reports it with a rate limit."""
 
 from collections import OrderedDict
 from typing import Final
@@ -9,16 +9,16 @@ from gossip.outputs import Output, PeerRejected
 from gossip.wire.address import Endpoint
 
 _PERIOD_S: Final = 1.0
-"""A source is told of once in this time for each reason."""
+"""Each combination of source and reason is reported at most once in this period."""
 
 _MAX_SOURCES: Final = 256
-"""Sources remembered; addresses of datagrams are free to invent, so the table is bounded."""
+"""The maximum number of tracked sources. It is bounded because UDP source addresses can be spoofed."""
 
 _MAX_BURST: Final = 32
-"""Rejections told in one period, all sources together."""
+"""The maximum number of rejections reported in one period, over all sources."""
 
 _DETAIL_MAX: Final = 200
-"""Characters of a detail, which may quote the peer."""
+"""The maximum length of a rejection's detail text, which may quote the peer's data."""
 
 
 class Rejections:
@@ -35,7 +35,7 @@ class Rejections:
         return len(self._reported)
 
     def reject(self, source: Endpoint, reason: RejectReason, detail: str, now: float) -> None:
-        """Count a refusal, and tell of it unless that source and reason were told of within the last second."""
+        """Count a rejection, and emit `PeerRejected` unless a rate limit applies."""
         self._counters.rejected[reason] += 1
         if now >= self._period_end:
             self._period_end = now + _PERIOD_S

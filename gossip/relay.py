@@ -18,7 +18,7 @@ class _Asked(NamedTuple):
 
 
 class Relay:
-    """Pings under way for others; the target need not be a member."""
+    """The indirect pings that this node runs for other members. The target need not be a member."""
 
     def __init__(self, context: Context, transmitter: Transmitter, membership: Membership) -> None:
         self._context = context
@@ -30,7 +30,7 @@ class Relay:
         return len(self._asked)
 
     def ask(self, request: IndirectPing, source: Endpoint, now: float) -> None:
-        """Ping the target; its ack goes back to who asked, and so does a nack if it was wanted and none comes."""
+        """Ping the target of an indirect ping request. The requester gets the ack, or a nack if it asked for one."""
         if not is_address(request.target):
             self._context.reject(source, RejectReason.MALFORMED, "indirect ping without an address", now)
             return
@@ -43,11 +43,11 @@ class Relay:
         self._asked[sequence] = _Asked(reply_to, request.seq, request.nack)
         self._context.timers.set((TimerKind.RELAY, sequence), now + self._context.config.probe_timeout_s)
         ping = Ping(sequence, request.node, me.addr, me.port, me.name)
-        # Alone: the target is most likely dead, and news that is sent there is not sent to somebody else.
+        # Piggyback no gossip: the target is probably dead, so it would waste the limited retransmissions.
         self._transmitter.send_alone(endpoint(request.target, request.port or me.port), encode(ping))
 
     def acked(self, sequence: int) -> bool:
-        """Pass an ack on; False if it is not for a ping of ours on behalf of somebody."""
+        """Forward an ack to the requester of an indirect ping. Return False if it matches none."""
         asked = self._asked.pop(sequence, None)
         if asked is None:
             return False
@@ -56,12 +56,12 @@ class Relay:
         return True
 
     def expired(self, sequence: int) -> None:
-        """No ack came in time."""
+        """End an indirect ping that has timed out, and send a nack if one was requested."""
         asked = self._asked.pop(sequence, None)
         if asked is not None and asked.nack:
             self._transmitter.send(asked.reply_to, encode(Nack(asked.sequence)))
 
 
 def reply_endpoint(addr: bytes, port: int, source: Endpoint) -> Endpoint:
-    """Where an answer goes: to the address given in the question, else to where the packet came from."""
+    """Return where to send a reply: the address in the request if it is valid, else the packet's source."""
     return endpoint(addr, port) if port and is_address(addr) else source

@@ -1,8 +1,7 @@
-"""Members that were given up and are said to live again, at an incarnation that they already had: forgotten ones, and those that are
-said to be elsewhere now.
+"""Verifies Alive messages with an old incarnation, about members that have expired or reappear at another address.
 
-A recorded packet would do to say so, and a dead member would win addresses for the time of a probe. Hence each is asked
-first: only an answer to a question of our own is a sign of life.
+Such a message could be a replay, and would let a dead member win addresses until a probe fails. So the member is
+pinged first, and only its ack revives it.
 """
 
 from typing import Final, NamedTuple
@@ -15,7 +14,7 @@ from gossip.wire.address import Endpoint
 from gossip.wire.messages import Alive, Ping, encode
 
 _PINGS: Final = 3
-"""How often one claim is asked about: what is said is soon said no more, so one lost packet must not decide."""
+"""How often a returning member is pinged. Gossip about it soon stops, so one lost packet must not decide."""
 
 
 class _Report(NamedTuple):
@@ -27,7 +26,7 @@ class _Report(NamedTuple):
 
 
 class Returning:
-    """The questions under way, at most one for each forgotten member."""
+    """The pending pings that verify a member's return, at most one per member."""
 
     def __init__(self, context: Context, transmitter: Transmitter, membership: Membership) -> None:
         self._context = context
@@ -40,7 +39,7 @@ class Returning:
         return len(self._reports)
 
     def ask(self, message: Alive, at: Endpoint, source: Endpoint, now: float) -> None:
-        """Ping who is said to live at this address."""
+        """Ping the member that an Alive message reports at `at`, unless it is being pinged already."""
         name = message.node
         if name in self._reports:
             return
@@ -49,7 +48,7 @@ class Returning:
         self._ping(name, _Report(sequence, message, at, source), now)
 
     def acked(self, sequence: int, now: float) -> None:
-        """An ack came; if it answers a question of ours, what was said is true."""
+        """Accept a returning member's Alive message if this ack answers the ping that verifies it."""
         name = self._names.get(sequence)
         if name is None:
             return
@@ -58,11 +57,12 @@ class Returning:
         gone = self._membership.gone(name, report.message.incarnation)
         self._membership.alive(report.message, report.source, now, proven=True)
         if gone is not None:
-            # Others hold it for gone at that number, and may say so to all: once it knows it is above that.
+            # Others may still gossip the member's death at this incarnation. Inform it, so that it refutes with a
+            # higher one.
             self._transmitter.send_alone(report.at, encode(gone))
 
     def expired(self, name: str, now: float) -> None:
-        """No answer: asked again, and after the last time it may be said anew."""
+        """Repeat an unanswered ping. After the last attempt, forget it, so that another Alive message can start over."""
         report = self._reports[name]
         if report.asked < _PINGS:
             self._ping(name, report, now)

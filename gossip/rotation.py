@@ -1,4 +1,4 @@
-"""Changing the ring's secret while members read the new one at different times: which keys count when."""
+"""Rotates the ring's keys without an outage, although members read the new secret at different times."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -7,11 +7,11 @@ from gossip.errors import ConfigError
 from gossip.wire.keyring import Keyring
 
 _MAX_KEYS: Final = 8
-"""Secrets held at once: whoever changes it in quick succession gives up the oldest."""
+"""The maximum number of secrets held at once. If the secret changes in quick succession, the oldest are dropped."""
 
 
 class _Held:
-    """The keys of a secret: when they came, and when they were followed by others."""
+    """The keys of one secret, with the times at which it was read (`came`) and replaced (`followed`)."""
 
     __slots__ = ("came", "followed", "keys")
 
@@ -22,14 +22,14 @@ class _Held:
 
 
 class Rotation:
-    """The keys of one member over time.
+    """Decides which keys a member accepts and sends with while the secret changes.
 
-    A key that is read counts at once for what others send. It encrypts for everybody after half of `overlap_s`, and
-    before that for those who were heard using it; so members may read it up to that long apart and always understand
-    each other. The key before it is accepted until `overlap_s` after it was replaced.
+    A new key decrypts at once. It encrypts for peers that have used it, and after half of `overlap_s` for all. So
+    members may read the new secret up to that long apart. The previous key is accepted for `overlap_s` after it
+    was replaced.
 
-    A secret may give several keys, one for each rule by which members derive it. They come and go together; the first of them encrypts for
-    those who were not heard using another.
+    A secret may yield several keys, one for each derivation rule. They are added and dropped together. The first
+    one encrypts, unless a peer has used another.
 
     Args:
         key: the first key, or all keys of the first secret.
@@ -41,22 +41,22 @@ class Rotation:
         if overlap_s <= 0:
             raise ConfigError(f"overlap_s: is {overlap_s}; more than 0 is allowed")
         self._overlap_s = overlap_s
-        # The first key has nothing to wait for.
+        # Backdate the initial key, which is used for sending at once.
         self._held = [_Held(_all(key), now - overlap_s)]
         self._first = self._held[0]
 
     @property
     def secrets(self) -> int:
-        """How many secrets count now."""
+        """How many secrets are currently accepted."""
         return len(self._held)
 
     @property
     def later(self) -> int:
-        """How many of them are not used for sending yet."""
+        """How many new secrets are accepted, but are not yet the default for sending."""
         return len(self._held) - 1 - self._held.index(self._first)
 
     def keyring(self) -> Keyring:
-        """The keys that count now."""
+        """Return a keyring with the currently valid keys."""
         place = self._held.index(self._first)
         earlier, later = self._held[:place], self._held[place + 1 :]
         key, *others = self._first.keys
@@ -66,11 +66,11 @@ class Rotation:
         )
 
     def read(self, key: bytes | Sequence[bytes], now: float) -> bool:
-        """The secret was read and gives this key, or these; whether that changed anything."""
+        """Record the key or keys of the secret that was just read. Return whether they have changed."""
         keys, latest = _all(key), self._held[-1]
         if keys == latest.keys:
             return False
-        # A change may be taken back; the key that still encrypts then goes on doing so.
+        # If the secret is reverted to the one that still encrypts, keep using it without a delay.
         held = self._first if keys == self._first.keys else _Held(keys, now)
         held.followed = None
         self._held = [other for other in self._held if other.keys != keys] + [held]
@@ -81,14 +81,14 @@ class Rotation:
         return True
 
     def next_deadline(self) -> float | None:
-        """Monotonic seconds at which `handle_timer` has something to do; None while no key changes its part."""
+        """Return when to call `handle_timer`, in monotonic seconds. None unless a rotation is in progress."""
         times = [held.followed + self._overlap_s for held in self._held if held.followed is not None]
         if self._held[-1] is not self._first:
             times.append(self._held[-1].came + self._overlap_s / 2)
         return min(times, default=None)
 
     def handle_timer(self, now: float) -> bool:
-        """Let the latest key encrypt, and drop keys, when it is time; whether anything changed."""
+        """Switch to the newest key and drop expired keys when they are due. Return whether anything changed."""
         changed = False
         latest = self._held[-1]
         if latest is not self._first and now >= latest.came + self._overlap_s / 2:

@@ -1,6 +1,7 @@
-"""The ring on real sockets: UDP and TCP on one port, one owner of the node, which takes turns (gossip.driver).
+"""Runs a ring member on real sockets, with UDP and TCP on one port.
 
-Everything that decides is in gossip.node; here bytes are moved and the clock is read.
+All decisions are made in gossip.node. This module moves bytes and reads the clock. Only one event loop callback
+changes the node (gossip.driver), and other tasks queue requests for it.
 """
 
 import contextlib
@@ -53,29 +54,30 @@ from gossip.wire.keyring import Keyring
 __all__ = ["JoinResult", "Ring"]
 
 _BATCH: Final = 64
-"""Datagrams taken before their answers go out.
-With a higher value, the first ping of a burst waits longer for its ack."""
+"""The maximum number of datagrams read in one loop iteration. With a higher value, other tasks wait longer during a
+burst.
+"""
 
 _BATCHES: Final = 32
-"""Batches before timers run although the socket is not empty: a flood must not stop them."""
+"""After this many batches of datagrams, timers run even if the socket is not empty, so that a flood cannot starve them."""
 
 _DATAGRAM: Final = 65_536
 _EVENTS: Final = 4096
 
 _sender_of: Final = lru_cache(maxsize=1024)(endpoint_of)
-"""Cached for datagrams only. Each stream comes from a new port, so streams would only fill the cache."""
+"""Converts a datagram's source address, with a cache. Streams bypass it, because each comes from a new port."""
 
 T = TypeVar("T")
 
 
 @dataclass(slots=True)
 class _Request(Generic[T]):
-    """Something another task wants of the node; the owner runs it and leaves the result."""
+    """A call on the node that another task has queued. The ring's loop runs it and stores the result."""
 
     action: Callable[[SwimNode, float], T]
     done: anyio.Event = field(default_factory=anyio.Event)
     result: list[T] = field(default_factory=list)
-    """Empty when the ring was closed first, or the node refused."""
+    """The call's return value. Empty if the ring was closed first, or the call raised UsageError."""
     refusal: UsageError | None = None
 
 
@@ -86,10 +88,10 @@ class EchoTransport(Protocol):
         """The descriptor that is readable while replies wait."""
 
     def send(self, host: str, nonce: bytes) -> None:
-        """Perform a `SendEcho`."""
+        """Send an ICMP echo request to `host`, with `nonce` as its payload."""
 
     def receive(self) -> Sequence[tuple[str, bytes | None]]:
-        """The arguments of `SwimNode.receive_echo` for some waiting replies."""
+        """Read some queued replies as (host, nonce). The nonce is None for "port unreachable"."""
 
     def close(self) -> None:
         """Close the socket."""
@@ -105,10 +107,10 @@ class Ring:
         keyring: keys; None for plain text.
         config: timing and limits.
         meta: at most 512 bytes to announce.
-        rng: for choice and jitter; given by tests.
-        messages: how many messages and states of other members' applications wait for this one to read them; further
-            ones are counted as lost. 0: they are ignored, as by an application that has nothing to say.
-        echoes: for heartbeats that kernels answer. The caller closes it. Without it, all heartbeats are signed pings.
+        rng: the source of random choices and jitter, for tests.
+        messages: the buffer size for messages and states from other members' applications. Further
+            ones are counted as lost. With 0, all are ignored.
+        echoes: the ICMP socket for heartbeats. The caller closes it. Without it, all heartbeats are signed pings.
 
     Raises:
         ConfigError: `bind` is a wildcard or no address and `advertise` is not given.
@@ -163,12 +165,14 @@ class Ring:
         events = anyio.create_memory_object_stream[MembershipEvent](_EVENTS)
         self._event_sender: MemoryObjectSendStream[MembershipEvent] = events[0]
         self.events: MemoryObjectReceiveStream[MembershipEvent] = events[1]
-        """What happens to members, for one reader; closed with the ring (EndOfStream or ClosedResourceError)."""
+        """The membership events, for one reader. After the ring closes, reading raises EndOfStream or
+        ClosedResourceError.
+        """
         self._wants_messages = messages > 0
         heard = anyio.create_memory_object_stream[UserEvent](messages)
         self._hand_over: MemoryObjectSendStream[UserEvent] = heard[0]
         self.messages: MemoryObjectReceiveStream[UserEvent] = heard[1]
-        """What other members' applications say, for one reader; closed with the ring."""
+        """The messages from other members' applications, for one reader. The stream closes with the ring."""
 
     async def __aenter__(self) -> Self:
         async with contextlib.AsyncExitStack() as stack:
@@ -193,7 +197,8 @@ class Ring:
             waking = []
             if self._echoes is not None:
                 self._waiting.register(self._echoes, select.POLLIN)
-                # Without the setting `quick`, a reply can wait for the next tick. That saves a wake-up.
+                # Unless `quick` detection is on, an ICMP echo reply can wait for the next heartbeat. That saves a
+                # wake-up.
                 if self._config.fast_lane is not None and self._config.fast_lane.quick:
                     waking.append(self._echoes.fileno())
             self._tasks = await stack.enter_async_context(anyio.create_task_group())
@@ -211,7 +216,7 @@ class Ring:
         self._tasks.cancel_scope.cancel()
         if error is None or isinstance(error, anyio.get_cancelled_exc_class()):
             return await self._stack.__aexit__(kind, error, trace)
-        # The body's own error reaches the caller as it is, not within the group of our tasks.
+        # Let the exception of the `async with` body propagate unchanged, and not wrapped in an ExceptionGroup.
         await self._stack.aclose()
         return None
 
@@ -222,7 +227,7 @@ class Ring:
 
     @property
     def counters(self) -> Counters:
-        """Running totals."""
+        """The node's running totals, for metrics."""
         return self._running().counters
 
     @property
@@ -237,7 +242,7 @@ class Ring:
 
     @property
     def health_score(self) -> int:
-        """0 for a healthy node, up to one less than `awareness_max_multiplier`."""
+        """Lifeguard's local health score: 0 if healthy, up to `awareness_max_multiplier` - 1."""
         return self._running().health_score()
 
     def members(self) -> Mapping[str, MemberView]:
@@ -245,11 +250,11 @@ class Ring:
         return self._running().members()
 
     def former(self) -> Mapping[str, MemberView]:
-        """Members that died and were forgotten by the ring: whom to join again after a partition."""
+        """Return the members that died and have expired from the table, to rejoin them after a partition."""
         return self._running().former()
 
     def watchers(self, name: str) -> tuple[str, ...]:
-        """The members that watch this one in the fast lane; empty for one that has none, and without a fast lane."""
+        """Return the members that monitor `name` with heartbeats. Empty if the failure detector is off."""
         return self._running().watchers(name)
 
     def diagnostics(self) -> RingDiagnostics:
@@ -257,24 +262,25 @@ class Ring:
         return self._running().diagnostics(time.monotonic())
 
     def doubts(self) -> dict[str, float]:
-        """The members that miss this node's heartbeats now, and since when."""
+        """Return the members that currently miss this node's heartbeats, each with the time of the first miss."""
         return self._running().doubts()
 
     def without_echoes(self) -> list[str]:
-        """As `SwimNode.without_echoes`."""
+        """Return the monitored members that get only signed heartbeats, because ICMP echoes do not work."""
         return self._running().without_echoes()
 
     def loss_percent(self) -> dict[str, int]:
-        """As `SwimNode.loss_percent`."""
+        """Return the percentage of lost signed heartbeats, for each monitored member with frequent loss."""
         return self._running().loss_percent(time.monotonic())
 
     def tick_near(self, at: float, within_s: float) -> float:
-        """When the ring wakes the process, next to a moment (see `SwimNode.tick_near`)."""
+        """Return a time near `at` at which a heartbeat wakes the process anyway. See `SwimNode.tick_near`."""
         return self._running().tick_near(at, within_s)
 
     def set_meta(self, meta: bytes, *, urgent: bool = False) -> None:
-        """Announce another meta; of several in quick succession the last one counts. Between two there are `meta_min_interval_s`, but
-        for an `urgent` one.
+        """Advertise new metadata. Of several calls in quick succession, the last one wins.
+
+        Unless `urgent` is set, changes are at least `meta_min_interval_s` apart.
 
         Raises:
             UsageError: more than 512 bytes, or the ring does not run.
@@ -285,7 +291,7 @@ class Ring:
         self._driver.ask()
 
     async def set_keyring(self, keyring: Keyring) -> None:
-        """Use other keys from now on.
+        """Replace the encryption keys.
 
         Raises:
             UsageError: the ring does not run, or runs in plain text.
@@ -298,7 +304,7 @@ class Ring:
         """Send a message of the application to one member: by TCP, or within one datagram that may be lost.
 
         Returns:
-            Why it did not reach the member, as far as TCP can tell; else None.
+            The error text if delivery over TCP failed, else None.
 
         Raises:
             UsageError: the member is not present, the message too large, or the ring does not run.
@@ -325,7 +331,7 @@ class Ring:
         await self._ask(lambda node, now: node.broadcast_user(payload, now=now))
 
     async def set_local_state(self, state: bytes) -> None:
-        """What other applications get with every exchange of state.
+        """Set the bytes that peers receive as `RemoteState` in every state exchange.
 
         Raises:
             UsageError: it is too large, or the ring does not run.
@@ -333,7 +339,7 @@ class Ring:
         await self._ask(lambda node, _: node.set_local_state(state))
 
     async def set_ack_payload(self, payload: bytes) -> None:
-        """What others get when they probe this member.
+        """Set the bytes that peers receive as `PingPayload` when they probe this member.
 
         Raises:
             UsageError: it is too large, or the ring does not run.
@@ -343,7 +349,7 @@ class Ring:
     async def join(self, endpoints: Sequence[tuple[str, int]]) -> JoinResult:
         """Exchange state with each endpoint, all at once; never raises for unreachable peers.
 
-        A name stands for all of its addresses, and the result has those (see `gossip.connections.resolved`). It takes at
+        A host name is resolved to all its addresses, which the result lists (see `gossip.connections.resolved`). It takes at
         most `tcp_timeout_s` to look names up, and three times that for every `max_streams` addresses.
 
         Raises:
@@ -366,7 +372,7 @@ class Ring:
         return JoinResult(tuple(join.contacted), join.failed)
 
     async def ping(self, host: str, port: int, *, times: int = 3) -> bool:
-        """Whether somebody who holds a key of the ring answers at an endpoint by UDP. Each try waits as long as a probe does.
+        """Return whether a peer with one of the ring's keys answers a UDP ping. Each try waits `probe_timeout_s`.
 
         Raises:
             UsageError: the ring does not run.
@@ -386,7 +392,7 @@ class Ring:
                 self._pings.pop(sequence, None)
 
     async def wire_evidence(self, name: str, answer: WireAnswer, *, own_link_proven: bool) -> None:
-        """What came of asking a doubtful member on the wire, as `MemberDoubtful` invites (see `SwimNode`).
+        """Pass in the result of an ARP or NDP probe that `MemberDoubtful` requested. See `SwimNode.wire_evidence`.
 
         Raises:
             UsageError: the ring does not run.
@@ -396,7 +402,7 @@ class Ring:
         )
 
     async def give_up(self, name: str) -> None:
-        """Ask no more after a member that died: it will not come back, or comes by joining.
+        """Stop pinging a dead member. It can still return by joining.
 
         Raises:
             UsageError: the ring does not run.
@@ -404,8 +410,10 @@ class Ring:
         await self._ask(lambda node, _: node.give_up(name))
 
     async def leave(self, timeout_s: float = 1.0) -> None:
-        """Say goodbye; returns when it was spread, when `come_back` calls it off, or when the time is over. The sockets
-        stay open until the exit."""
+        """Leave the ring gracefully. The sockets stay open until the context manager exits.
+
+        Return once the leave has been gossiped, `come_back` cancels it, or the timeout expires.
+        """
 
         def start_leave(node: SwimNode, now: float) -> anyio.Event:
             node.leave(now=now)
@@ -416,7 +424,7 @@ class Ring:
             await left.wait()
 
     async def come_back(self) -> None:
-        """Be a member again after `leave` (see `SwimNode.come_back`); nothing else, no `join` either, ends a goodbye.
+        """Become a member again after `leave`. No other call does that, not even `join`.
 
         Raises:
             UsageError: the ring does not run.
@@ -424,7 +432,7 @@ class Ring:
 
         def again(node: SwimNode, now: float) -> None:
             node.come_back(now=now)
-            # Whoever waits for the last goodbye need not wait on; the next one is waited for anew.
+            # Release the tasks that wait in `leave`, and give the next leave a fresh event.
             self._left.set()
             self._left = anyio.Event()
 
@@ -442,7 +450,7 @@ class Ring:
         return Endpoint(self._advertise[0], self._advertise[1] or port)
 
     def _close_memory(self) -> None:
-        """Release whoever waits for the node, and end the events."""
+        """Wake all tasks that wait for a request or a join, and close the event and message streams."""
         self._node = None
         while self._requests:
             self._requests.popleft().done.set()
@@ -456,7 +464,7 @@ class Ring:
         self.messages.close()
 
     async def _ask(self, action: Callable[[SwimNode, float], T]) -> T:
-        """Have the owner run something.
+        """Run `action` with the node and the current time in the ring's next loop iteration, and return its result.
 
         Raises:
             UsageError: the ring does not run, or the node refused.
@@ -473,13 +481,16 @@ class Ring:
         return request.result[0]
 
     def _iterate(self) -> float | None:
-        """Take what has come, answer, do what is due; the next deadline, which may have come while the socket held more."""
+        """Handle received packets, queued requests and expired timers.
+
+        Return the next deadline. It may be in the past if the socket was not drained.
+        """
         node = self._running()
         self._perform(node.take_outputs())
         emptied = self._receive(node)
         self._serve_requests(node)
         self._batches += 1
-        # What waits in the socket came before the deadline did; a late timer must not miss it.
+        # Drain the socket before running timers, so that a late timer does not count a queued ack as missing.
         if emptied or self._batches >= _BATCHES:
             self._batches = 0
             node.handle_timer(time.monotonic())
@@ -489,7 +500,7 @@ class Ring:
     def _receive(self, node: SwimNode) -> bool:
         """Take a batch of datagrams; True if the socket is empty."""
         for _ in range(_BATCH):
-            # To ask costs half as much as to be refused.
+            # `poll` costs half as much as a read that fails with EAGAIN.
             if not (ready := self._waiting.poll(0)):
                 return True
             if self._echoes is not None and (len(ready) > 1 or ready[0][0] != self._udp.fileno()):
@@ -567,7 +578,7 @@ class Ring:
             self._events_lost += 1
             self.counters.events_lost += 1
         except anyio.BrokenResourceError:
-            # Nobody reads; members() tells all.
+            # The application has closed the event stream. It can still read the state from `members()`.
             self.counters.events_lost += 1
 
     def _pass_message(self, event: UserEvent) -> None:

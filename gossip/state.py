@@ -1,7 +1,7 @@
-"""The table of members and the rules by which it changes (memberlist state.go; SWIM; Lifeguard).
+"""The member table and its state transitions (memberlist state.go; SWIM; Lifeguard).
 
-In one line: an alive beats only a lower incarnation, suspect and dead win at an equal or lower one, and only the
-member itself raises its number.
+An Alive message overrides only a lower incarnation. Suspect and Dead messages override an equal or lower one. Only the
+member itself raises its incarnation.
 """
 
 from collections import OrderedDict
@@ -33,15 +33,15 @@ from gossip.wire.address import Endpoint, endpoint, is_address, packed
 from gossip.wire.messages import UINT32_MAX, Alive, Dead, NodeState, Suspect, encode
 
 _FORMER_MAX: Final = 1024
-"""Forgotten members whose addresses are kept for a later join."""
+"""The maximum number of expired members whose address and incarnation are kept, in case they return."""
 
 
 _YOUNG_S: Final = 5.0
-"""After a start others may still speak of the member that ran here before."""
+"""For this long after a start, accusations are assumed to concern the previous process with the same name."""
 
 
 class Membership:
-    """Who is in the ring, as this node believes."""
+    """This node's view of the ring's members."""
 
     def __init__(
         self,
@@ -59,11 +59,11 @@ class Membership:
         self._awareness = awareness
         self.members: dict[str, Member] = {}
         self.order: list[Member] = []
-        """Every member in random order: probing walks it, and gossip draws from it unless partners are in use."""
+        """All members in random order. Probes iterate over it, and random gossip targets are drawn from it."""
         self.former: OrderedDict[str, MemberView] = OrderedDict()
-        """Members that died and were forgotten, the latest last."""
+        """The members that died and have expired from the table, oldest first."""
         self.partners = Partners(name)
-        """Empty without the fast lane."""
+        """The fixed gossip and probe targets in a large ring. Empty if the heartbeat failure detector is off."""
         self.last_joined: Member | None = None
         """The member that joined or returned most recently."""
         self.leaving = False
@@ -71,12 +71,16 @@ class Membership:
         self._forgotten: OrderedDict[str, int] = OrderedDict()
         """Last incarnation of members that died or left and were forgotten."""
         self.on_return: Callable[[Alive, Endpoint, Endpoint, float], None] | None = None
-        """Told of a member that is forgotten, or was elsewhere when it left or died, and is said to live at an incarnation that it already
-        had: what was said, where it is said to be, and who said so."""
+        """Called for a possibly replayed Alive message: one with an old incarnation, about a member that has expired, or
+        that died or left at another address. The arguments are the message, the member's new endpoint, the sender and
+        the time.
+        """
         self.on_change: Callable[[Member, float], None] | None = None
-        """Told of each member, with the time, that came to life, died, left, or has another meta or address."""
+        """Called with the member and the time when a member becomes alive, dies, leaves, or changes its metadata or
+        address.
+        """
         self.on_met: Callable[[Member], None] | None = None
-        """Told of each member that came to life, or has another meta or address: it may run another program."""
+        """Called when a member joins, returns, or changes its metadata or address, since it may run another program now."""
         self.on_refuted: Callable[[float], None] | None = None
         """Called with the time of each refutation by this node."""
         self._meta_since = now - context.config.meta_min_interval_s
@@ -90,7 +94,7 @@ class Membership:
         self._announce_self(name)
 
     def sizes(self) -> dict[str, int]:
-        """What is held of members, by what it counts."""
+        """Return the size of each collection of members, for leak checks."""
         return {
             "members": len(self.order),
             "former members": len(self.former),
@@ -99,12 +103,12 @@ class Membership:
         }
 
     def alive(self, message: Alive, source: Endpoint, now: float, *, proven: bool = False) -> None:
-        """A member is said to be alive; `proven` when it has answered us since."""
+        """Apply an Alive message. `proven`: the member has since answered a ping, so the message is no replay."""
         name = message.node
         if name == self.me.name and self.leaving:
             return
         vsn = message.vsn
-        # Upstream stores shorter ones as zeros, and every exchange of state then fails wherever such a member is known.
+        # memberlist stores a short version field as zeros, which breaks every state exchange that includes the member.
         if len(vsn) != 6 or not vsn[0] or not vsn[1] or vsn[0] > vsn[1]:
             self._context.reject(
                 source, RejectReason.INCOMPATIBLE, f"{name}: versions {vsn.hex() or 'none'}", now
@@ -147,7 +151,7 @@ class Membership:
             self.on_return(message, endpoint(message.addr, port), source, now)
 
     def suspect(self, message: Suspect, now: float) -> None:
-        """A member is said not to answer."""
+        """Apply a Suspect message: start or confirm a suspicion, or refute it if it concerns this node."""
         member = self.members.get(message.node)
         if member is None or message.incarnation < member.incarnation:
             return
@@ -174,11 +178,11 @@ class Membership:
         self._context.timers.set((TimerKind.SUSPICION, member.name), member.suspicion.deadline)
 
     def dead(self, message: Dead, now: float) -> None:
-        """A member is said to be dead, or by itself to have left.
+        """Apply a Dead message. One whose accuser is the member itself is a graceful leave.
 
-        A verdict of the fast lane is not gossiped: a plain member, perhaps one that nobody knows yet, would take over without
-        asking. The ordinary suspicion goes on underneath, though, and what it ends in is gossiped: without it plain members
-        would have to find the death by themselves.
+        A declaration by the heartbeat failure detector is not gossiped, because a plain memberlist member, perhaps a
+        still unknown one, would take over addresses without probing them. An ordinary suspicion runs in parallel, and
+        its outcome is gossiped, so that plain members need not detect the death themselves.
         """
         member = self.members.get(message.node)
         if member is None or message.incarnation < member.incarnation:
@@ -186,7 +190,8 @@ class Membership:
         left = message.accuser == message.node
         fast = message.fast and not left
         if not member.state.present:
-            # What it lived at since, unheard here, is over as well: a recording of that must not wake it.
+            # Adopt the newer incarnation, so that a replayed Alive message that this node missed cannot revive the
+            # member.
             member.incarnation = message.incarnation
             if member.suspicion is not None and not fast:
                 self._stop_suspicion(member)
@@ -220,7 +225,7 @@ class Membership:
             self._context.emit(MemberDead(member.view(), message.accuser))
 
     def merge(self, states: Sequence[NodeState], source: Endpoint, now: float) -> str | None:
-        """Take in a pushed table; None, or why the whole of it was refused."""
+        """Merge a peer's member table from a state exchange. Return None, or the reason for rejecting all of it."""
         fault = self._version_fault(states)
         if fault is not None:
             self._context.reject(source, RejectReason.INCOMPATIBLE, fault, now)
@@ -230,18 +235,21 @@ class Membership:
             if kind == MemberState.LEFT:
                 self.dead(Dead(state.incarnation, state.name, state.name), now)
                 continue
-            # Those who know an unknown suspect will ask for our opinion.
+            # Add an unknown suspect too, because other members will ask this node to confirm the suspicion.
             if kind == MemberState.ALIVE or (kind == MemberState.SUSPECT and state.name not in self.members):
                 living = Alive(state.incarnation, state.name, state.addr, state.port, state.meta, state.vsn)
                 self.alive(living, source, now)
             if kind != MemberState.ALIVE:
-                # A pushed death is only hearsay: the member gets its time to refute.
+                # A death in a peer's table counts only as a suspicion, so that the member has time to refute it.
                 self.suspect(Suspect(state.incarnation, state.name, self.me.name), now)
         return None
 
     def gone(self, name: str, incarnation: int) -> Dead | None:
-        """What to say to who holds a member for present at this incarnation: its goodbye, or that it is dead, which includes those that
-        are forgotten. None where it may be there, or nobody by that name was ever here."""
+        """Return the Dead message that corrects a peer that considers `name` alive at `incarnation`.
+
+        It reports a graceful leave or a death. Expired members count as dead. Return None if the member may be alive,
+        or is unknown.
+        """
         member = self.members.get(name)
         if member is not None and member.state.present:
             return None
@@ -252,7 +260,7 @@ class Membership:
         return Dead(last, name, name) if left else Dead(last, name, self.me.name, fast=True)
 
     def assume(self, states: Sequence[NodeState], now: float) -> None:
-        """Insert members that are unknown here as alive, with no event and no word to others."""
+        """Insert unknown members as alive, without events or gossip."""
         for state in states:
             if state.name in self.members:
                 continue
@@ -264,24 +272,24 @@ class Membership:
             self._changed(member, now)
 
     def suspicion_expired(self, name: str, now: float) -> None:
-        """The time to refute is over."""
+        """Declare a suspect dead if its time to refute has run out."""
         member = self.members.get(name)
         if member is None or member.suspicion is None or now < member.suspicion.deadline:
             return
         self.dead(Dead(member.incarnation, name, self.me.name), now)
 
     def set_meta(self, meta: bytes, now: float, *, urgent: bool = False) -> None:
-        """Announce another meta, now or as soon as the least interval between two is over; for an `urgent` one that counts as over."""
+        """Advertise new metadata, `meta_min_interval_s` after the last change at the earliest, or at once if `urgent`."""
         self._meta_wanted = checked_meta(meta)
         if urgent:
             self._meta_since = float("-inf")
         self.meta_due(now)
 
     def meta_due(self, now: float) -> None:
-        """Announce the wanted meta if it is time."""
+        """Advertise the pending metadata if the rate limit allows it, or else set a timer."""
         wanted = self._meta_wanted
         if self.leaving:
-            return  # `come_back` announces it.
+            return  # `come_back` advertises the pending metadata.
         if wanted is None or wanted == self.me.meta:
             self._meta_wanted = None
             return
@@ -296,7 +304,7 @@ class Membership:
         self._announce_self(self.me.name)
 
     def leave(self, now: float) -> None:
-        """Say goodbye. `LeaveDone` follows at once where nobody else is alive."""
+        """Start a graceful leave. `LeaveDone` follows at once if no other member is alive."""
         if self.leaving:
             return
         self.leaving = self._leave_pending = True
@@ -305,13 +313,13 @@ class Membership:
             self._leave_sent()
 
     def _leave_sent(self) -> None:
-        # Told once: nobody was there to hear it, or it went through the queue, out of which a return of our own pushes it unspread.
+        # Emit LeaveDone only once, and not when `come_back` displaces the leave message from the gossip queue.
         if self._leave_pending:
             self._leave_pending = False
             self._context.emit(LeaveDone())
 
     def come_back(self, now: float) -> None:
-        """Be alive again after a goodbye, above its incarnation and with the meta that was wanted last."""
+        """Become alive again after a graceful leave, with a higher incarnation and any pending metadata."""
         me = self.me
         self.leaving = self._leave_pending = False
         me.state = MemberState.ALIVE
@@ -340,7 +348,7 @@ class Membership:
                     self.former.popitem(last=False)
 
     def pick(self, count: int, wanted: Callable[[Member], bool]) -> list[Member]:
-        """Up to `count` distinct random members that are wanted; may find fewer than there are in a large ring."""
+        """Return up to `count` distinct random members that satisfy `wanted`. In a large ring it may miss some."""
         order, rng = self.order, self._context.rng
         total = len(order)
         if total < 3 * count:
@@ -462,7 +470,7 @@ class Membership:
 
     def _refute(self, incarnation: int, accuser: str, now: float) -> None:
         me = self.me
-        # Only this node raises its number, and nobody has anything against it so soon.
+        # An incarnation above this node's own, or an accusation right after its start, concerns a previous process.
         earlier_life = incarnation > me.incarnation or now - me.since < _YOUNG_S
         me.incarnation = min(max(me.incarnation, incarnation) + 1, UINT32_MAX)
         self._awareness.apply(1)
@@ -474,7 +482,7 @@ class Membership:
             self.on_refuted(now)
 
     def own_alive(self) -> bytes:
-        """What this node says of itself, as a message."""
+        """Return this node's encoded Alive message."""
         me = self.me
         return encode(Alive(me.incarnation, me.name, me.addr, me.port, me.meta, me.versions.encode()))
 
@@ -482,8 +490,8 @@ class Membership:
         self._queue.put(key, self.own_alive())
 
     def _version_fault(self, states: Sequence[NodeState]) -> str | None:
-        """Whether all tables together could agree on versions (memberlist state.go, verifyProtocol)."""
-        # Of hundreds of members nearly all say the same.
+        """Return why `states` has protocol versions that conflict, or None (memberlist's verifyProtocol)."""
+        # Deduplicate first, because nearly all members have the same versions.
         kinds: dict[tuple[int, bytes], str] = {(state.state, state.vsn): state.name for state in states}
         for member in self.order:
             kinds.setdefault((member.state, member.versions.encode()), member.name)
@@ -499,7 +507,7 @@ class Membership:
 
 
 def checked_meta(meta: bytes) -> bytes:
-    """The same bytes.
+    """Return `meta` unchanged, after checking its size.
 
     Raises:
         UsageError: more than 512 bytes.

@@ -12,7 +12,7 @@ def minimum_timeout(config: SwimConfig, members: int) -> float:
 
 
 def confirmed_timeout(confirmations: int, needed: int, minimum_s: float, maximum_s: float) -> float:
-    """Seconds from the start of the suspicion until death, after so many confirmations by others.
+    """Return the seconds from the start of a suspicion until death, given the confirmations by other members.
 
     It falls from `maximum_s` with none to `minimum_s` with `needed`, by the logarithm, in whole milliseconds.
     """
@@ -41,7 +41,7 @@ class Suspicion:
         """Monotonic seconds at which the member is declared dead."""
 
     def confirm(self, accuser: str) -> bool:
-        """Count another accuser; True if it was one more that counts, so that the word should be passed on."""
+        """Count an accuser. Return True if it is a new and needed confirmation, which should be gossiped."""
         if self._confirmations >= self._needed or accuser in self._accusers:
             return False
         self._accusers.add(accuser)

@@ -1,4 +1,4 @@
-"""Deadlines of a core behind the one that its shell sees."""
+"""Multiplexes a node's timers, so that its caller needs only the earliest deadline."""
 
 import heapq
 from enum import IntEnum
@@ -27,11 +27,11 @@ class TimerKind(IntEnum):
 
 
 TimerKey: TypeAlias = tuple[TimerKind, str | int]
-"""Kind, and which of its kind: a member's name, a sequence number, a stream number, or 0."""
+"""Identifies a timer by its kind, and by a member's name, a sequence number, a stream number or 0."""
 
 
 class _Entry:
-    """A deadline in the heap; without a key when it was moved or cancelled."""
+    """A timer's heap entry. Its key becomes None when the timer is rescheduled or cancelled."""
 
     __slots__ = ("key",)
 
@@ -40,7 +40,7 @@ class _Entry:
 
 
 class Timers:
-    """One deadline a key. Of equal ones, the first set comes first."""
+    """A set of timers with one deadline per key. Equal deadlines fire in the order in which they were set."""
 
     def __init__(self) -> None:
         self._heap: list[tuple[float, int, _Entry]] = []
@@ -80,7 +80,7 @@ class Timers:
         return None
 
     def pop(self, now: float) -> tuple[TimerKey, float] | None:
-        """The earliest key that is due with its deadline, None if none is."""
+        """Remove the earliest expired timer, and return its key and deadline. None if none has expired."""
         at = self.next()
         if at is None or at > now:
             return None

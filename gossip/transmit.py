@@ -1,4 +1,4 @@
-"""Sending datagrams: a message with what the gossip queue can add to it."""
+"""Sends datagrams, and piggybacks queued gossip on them."""
 
 from typing import Final
 
@@ -27,7 +27,7 @@ class Transmitter:
         self._membership = membership
 
     def send(self, to: Endpoint, message: bytes) -> None:
-        """One message with queued broadcasts behind it, as pings, acks and their like travel."""
+        """Send a message, such as a ping or an ack, with queued gossip piggybacked."""
         parts = [message]
         if len(self._queue):
             free = self._codec.budget - len(message) - COMPOUND_OVERHEAD
@@ -35,16 +35,19 @@ class Transmitter:
         self._emit(to, parts, self._namesake(to))
 
     def send_alone(self, to: Endpoint, message: bytes) -> None:
-        """One message with nothing behind it: what goes to the same few members at a quick pace would take all the
-        queued broadcasts with it, and they would never reach the others."""
+        """Send a message without piggybacked gossip.
+
+        Frequent packets to the same few members would use up all retransmissions, so the others would never get the
+        gossip.
+        """
         self._emit(to, [message], self._namesake(to))
 
     def send_together(self, to: Member, parts: list[bytes]) -> None:
-        """Just these messages in one packet to a member."""
+        """Send exactly these messages to a member in one packet, without piggybacked gossip."""
         self._emit(to.endpoint, parts, to)
 
     def gossip(self, to: Member) -> bool:
-        """A packet of queued broadcasts; False if none is left."""
+        """Send a packet of queued gossip. Return False if there was nothing to send."""
         parts = self._queue.take(self._codec.budget, len(self._membership.order))
         if not parts:
             return False
@@ -52,8 +55,11 @@ class Transmitter:
         return True
 
     def _namesake(self, to: Endpoint) -> Member | None:
-        """Pings, acks and their like travel without CRC, except to a member whose name is the text of its IP address:
-        upstream looks the receiver up by that text (memberlist net.go, rawSendMsgPacket)."""
+        """Return the member whose name equals the destination's IP address, or None.
+
+        Pings and acks carry a CRC only for such a member, because memberlist looks up the receiver that way (net.go,
+        rawSendMsgPacket).
+        """
         return self._membership.members.get(to.host)
 
     def _emit(self, to: Endpoint, parts: list[bytes], receiver: Member | None) -> None:

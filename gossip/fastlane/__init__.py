@@ -1,1 +1,1 @@
-"""The fast lane: a dead member is found in about half a second, at any size of the ring."""
+"""The heartbeat failure detector, which finds a dead member in about half a second at any ring size."""

@@ -1,4 +1,4 @@
-"""Members in the order of their names' hashes. All members derive from it who watches whom."""
+"""Members in the circular order of their name hashes, from which all of them derive who monitors whom."""
 
 import bisect
 import hashlib
@@ -18,12 +18,12 @@ def _place(name: str) -> _Place:
 
 
 def is_later(name: str, other: str) -> bool:
-    """Whether a name comes after another, counted from the first hash and not round the circle."""
+    """Whether the hash of `name` sorts after that of `other`, without wrapping around."""
     return _place(name) > _place(other)
 
 
 def in_order_after(name: str, others: Iterable[str]) -> list[str]:
-    """Sort names as they follow `name` round the circle."""
+    """Sort `others` by hash, starting after `name` and wrapping around."""
     return sorted(others, key=lambda other: (not is_later(other, name), _place(other)))
 
 
@@ -59,22 +59,22 @@ class Circle:
             del self._order[bisect.bisect_left(self._order, _place(name))]
 
     def after(self, name: str) -> Iterator[str]:
-        """Every other name once, the next one first; `name` itself need not be in the circle."""
+        """Iterate over all other names in hash order, starting after `name`, which need not be in the circle."""
         return self._walk(bisect.bisect_right(self._order, _place(name)), 1, name)
 
     def watchers(self, name: str) -> tuple[str, ...]:
-        """The watchers of a name, the nearest first. Empty if it is not in the circle."""
+        """Return the members that monitor `name`, nearest first. Empty if `name` is not in the circle."""
         return tuple(islice(self.after(name), WATCHERS)) if name in self else ()
 
     def next_after(self, name: str, count: int) -> frozenset[str]:
-        """The next `count` names. Every ping needs them, so they are cached until the circle changes."""
+        """Return the `count` names after `name`. The result is cached, because every received ping needs it."""
         known = self._neighbours.get((name, count))
         if known is None:
             known = self._neighbours[name, count] = frozenset(islice(self.after(name), count))
         return known
 
     def before(self, name: str) -> Iterator[str]:
-        """Every other name once, the one just before first."""
+        """Iterate over all other names in reverse hash order, starting just before `name`."""
         return self._walk(bisect.bisect_left(self._order, _place(name)) - 1, -1, name)
 
     def _walk(self, start: int, step: int, name: str) -> Iterator[str]:

@@ -10,17 +10,19 @@ from gossip.timers import TimerKind
 from gossip.transmit import Transmitter
 
 _BATCH: Final = 64
-"""The datagrams that are composed at once. The node's other work comes between two batches."""
+"""The number of datagrams sent in one batch. The node handles its other work between batches."""
 
 _PAUSE_S: Final = 0.005
-"""A margin: the pause between two batches."""
+"""The pause between two batches of datagrams, as a margin for the node's other work."""
 
 _AGAIN: Final = (0, 1, 4, 10)
-"""A margin: the paces after which a message is sent. Gossip does not repeat it, and a loss burst may take several."""
+"""The heartbeat intervals after which each copy of a message is sent. The repeats are a margin: gossip does not
+retransmit a failure declaration, and a loss burst may drop several copies.
+"""
 
 
 class Direct:
-    """Sends each message at once, and three more times within ten paces of `pace_s` seconds."""
+    """Sends each message at once, and three more times within ten heartbeat intervals."""
 
     def __init__(self, context: Context, transmitter: Transmitter, interval_s: float) -> None:
         self._context = context

@@ -1,27 +1,37 @@
-"""ICMP echoes as heartbeats. A member's kernel answers them, so they wake no process there, and pass through a stall.
+"""ICMP echoes as heartbeats. The member's kernel answers them without waking its process, even during a stall.
 
-An echo is not signed. So a missed one only starts the signed probes, and an answered one only delays a verdict.
+An echo is not signed. So a missed one only starts the signed probes, and an answered one only delays an accusation.
 """
 
 from typing import Final
 
 NONCE_BYTES: Final = 8
 _LOSS_WEIGHT: Final = 3
-"""A lost echo adds this to the score, and an answered one takes 1 off. So the score rises if over a quarter are lost."""
+"""A lost ICMP echo adds this to the loss score, and an answered one subtracts 1. So the score rises if over a quarter are
+lost.
+"""
 _FILTERED_SCORE: Final = 10 * _LOSS_WEIGHT
-"""A margin. Ten lost echoes in a row reach it, but 5 % of packet loss hardly ever does."""
+"""The loss score at which a firewall is assumed to drop ICMP echoes. It has a margin: ten consecutive lost echoes reach
+it, but 5 % of packet loss hardly ever does.
+"""
 _PAUSE_S: Final = 60.0
-"""A margin: how long a member gets no echoes then. They would fill a firewall's log, or use up its rate limit."""
+"""How long no ICMP echoes are sent to a member that seems to filter them. They would fill a firewall's log, or use up its
+rate limit.
+"""
 _GAP_WEIGHT: Final = 30
-"""Each gap in the answers to signed heartbeats adds this to a second score, and every other pace takes 1 off."""
+"""Each run of unanswered signed heartbeats adds this to the gap score, which detects general packet loss. Any other
+heartbeat interval subtracts 1.
+"""
 _LOSSY_SCORE: Final = _GAP_WEIGHT + 1
-"""Two gaps in a short time reach it. Packet loss then explains the lost echoes, but a single stall does not."""
+"""The gap score from which lost echoes are attributed to packet loss instead of a firewall. Two runs of unanswered signed
+heartbeats in a short time reach it, but a single stall does not.
+"""
 _MOST_GAP_SCORE: Final = 10 * _GAP_WEIGHT
-"""With a higher value, packet loss that has ended hides a filter for longer."""
+"""The cap on the packet loss score. With a higher value, past loss hides an ICMP filter for longer."""
 
 
 class Echoes:
-    """The echoes to one watched member. Times are monotonic seconds."""
+    """Tracks the ICMP echoes to one monitored member, and detects filtering. Times are monotonic seconds."""
 
     __slots__ = (
         "_gap_score",
@@ -41,9 +51,9 @@ class Echoes:
         self.answered = False
         """Whether the latest echo was answered."""
         self.misses = 0
-        """Consecutive paces without a reply."""
+        """Consecutive heartbeat intervals without an echo reply."""
         self.works = False
-        """Whether an echo was answered, and no filter has shown since. Otherwise a miss means nothing."""
+        """Whether an echo was answered, and no ICMP filter was detected since. Otherwise a lost echo means nothing."""
         self.filtered = False
         """Whether echoes get lost although signed heartbeats are answered."""
         self._score = 1
@@ -57,12 +67,12 @@ class Echoes:
         return not self._score
 
     def send(self, nonce: bytes, now: float) -> bool:
-        """Whether to send an echo now."""
+        """Record a new echo and return True, or return False while echoes are paused because of a filter."""
         self.pending, self.answered = nonce if now >= self._paused_until else b"", False
         return bool(self.pending)
 
     def receive(self, nonce: bytes) -> bool:
-        """Whether this reply answers the latest echo."""
+        """Record an echo reply, and return whether it matches the latest echo."""
         if not self.pending or nonce != self.pending:
             return False
         self.pending, self.misses = b"", 0
@@ -72,8 +82,11 @@ class Echoes:
         return True
 
     def count(self, now: float, *, signed_answered: bool) -> None:
-        """A pace is over. A silence of both kinds counts as one loss, because it shows no filter."""
-        # While echoes are reliable, most paces have no signed heartbeat.
+        """Update the loss scores at the end of a heartbeat interval.
+
+        A silence in which signed pings fail too counts as a single lost echo, because it does not indicate a filter.
+        """
+        # While echoes are reliable, most intervals have no signed ping, so a missing ack is no sign of loss.
         was_in_gap, self._in_gap = self._in_gap, not (signed_answered or self.reliable)
         change = _GAP_WEIGHT if self._in_gap and not was_in_gap else -1
         self._gap_score = min(max(0, self._gap_score + change), _MOST_GAP_SCORE)

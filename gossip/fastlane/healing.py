@@ -16,16 +16,16 @@ from gossip.wire.messages import Ping, encode
 
 _OFTEN_S: Final = 0.25
 _OFTEN_FOR_S: Final = 600.0
-"""Margins: a dead member is pinged at the first interval for this long, and then at the second."""
+"""A dead member is pinged every _OFTEN_S for this long, and then every _SELDOM_S. All three are margins."""
 _SELDOM_S: Final = 2.0
 _SELDOM_FOR_S: Final = 86_400.0
-"""A margin. A member that returns after a day must join by itself."""
+"""How long a dead member is pinged, with a wide margin. One that returns after a day must rejoin by itself."""
 
 _MAX: Final = 256
 """The most dead members that are pinged. The oldest are dropped first."""
 
 _SYNC_PAUSE_S: Final = 1.0
-"""A margin: the least time between two state exchanges with one member."""
+"""The minimum time between two state exchanges with one returning member. A safety margin."""
 
 
 class _Dead:
@@ -85,7 +85,7 @@ class Healing:
         return None if dead is None else (dead.at, dead.meta)
 
     def taken(self, endpoint: Endpoint, by: str) -> None:
-        """A live member has this address now. Stop sending it the pings for other names."""
+        """Stop pinging other dead members at `endpoint`, because the live member `by` now uses it."""
         for name in [name for name, dead in self._dead.items() if dead.endpoint == endpoint and name != by]:
             del self._dead[name]
 
@@ -104,7 +104,7 @@ class Healing:
         self.begin(now)
 
     def acked(self, name: str, now: float) -> None:
-        """The member is alive. Exchange state, so that each side learns of its own death and refutes it."""
+        """Exchange state with a dead member that has answered, so that each side can refute its own death."""
         dead = self._dead.get(name)
         if dead is None or now - dead.synced_at < _SYNC_PAUSE_S:
             return

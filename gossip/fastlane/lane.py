@@ -1,10 +1,11 @@
-"""The heartbeat failure detector. It finds a dead member in about half a second, at any size of ring.
+"""The heartbeat failure detector's entry point: membership changes, accusations and refutations.
 
-Each member is watched by the next three vipring members, in the order of their names' hashes. Before a watcher accuses
-a member, it looks for other causes of the silence. When two watchers agree, they notify all members directly.
+Each member is monitored by the next three vipring members, in the order of their name hashes. A monitor sends
+heartbeats (monitor.py), and rules out other causes of a silence before it accuses the member (accusation.py). When two
+monitors agree, they notify all members directly (quorum.py).
 
-While all is well, most heartbeats are ICMP echoes (docs/decisions/067-echoes.md).
-memberlist's probes go on underneath. Members without vipring's meta are not watched, and decide by their own timers.
+In a healthy ring, most heartbeats are ICMP echoes (docs/decisions/067-echoes.md). memberlist's probes keep running.
+Members that do not run vipring are not monitored, and detect failures by memberlist's timers.
 """
 
 from collections.abc import Callable
@@ -32,9 +33,9 @@ from gossip.wire.messages import Dead, Suspect, encode
 
 
 class FastLane:
-    """One node's part: it watches members, accuses them, and declares them dead.
+    """One node's heartbeat failure detector: it monitors members, accuses them, and declares them dead.
 
-    `entropy` gives the echoes' nonces. Without it, all heartbeats are signed pings.
+    `entropy` supplies the nonces of ICMP echoes. Without it, all heartbeats are signed pings.
     """
 
     def __init__(
@@ -95,7 +96,7 @@ class FastLane:
     # Input from the node
 
     def changed(self, member: Member, now: float) -> None:
-        """A member joined, left, or has another state, meta or address."""
+        """Handle a member that joined, died, left, or changed its state, metadata or address."""
         name = member.name
         if member is self._me:
             return
@@ -129,13 +130,13 @@ class FastLane:
             self.monitor.schedule.start(now)
 
     def come_back(self, now: float) -> None:
-        """This node is a member again after a leave. Probes from before that prove nothing."""
+        """Restart monitoring when this node rejoins after a graceful leave. Earlier probe results are stale."""
         self.monitor.reset()
         self._begin(now)
         self._healing.begin(now)
 
     def fire(self, kind: TimerKind, due: float, now: float) -> None:
-        """One of the detector's deadlines has come."""
+        """Handle one of the failure detector's timers, whose deadline was `due`."""
         if kind is TimerKind.DIRECT:
             self._direct.due(now)
         elif self._membership.leaving:
@@ -146,7 +147,7 @@ class FastLane:
             self.monitor.fire(kind, due, now)
 
     def acked(self, sequence: int, now: float) -> bool:
-        """An ack has arrived. False if it answers no probe of the detector."""
+        """Handle an ack. Return False if it answers none of the failure detector's pings."""
         probe = self._probes.answer(sequence)
         if probe is None:
             return False
@@ -158,7 +159,7 @@ class FastLane:
         return True
 
     def tcp_answered(self, sequence: int) -> bool:
-        """A ping was answered over TCP. False if it is no probe of the detector."""
+        """Handle an ack over TCP. Return False if it answers none of the failure detector's pings."""
         probe = self._probes.answer(sequence)
         if probe is None:
             return False
@@ -166,21 +167,21 @@ class FastLane:
         return True
 
     def watchers(self, name: str) -> tuple[str, ...]:
-        """As `Circle.watchers`."""
+        """Return the members that monitor `name`, nearest first. Empty unless it is a live vipring member."""
         return self._circle.watchers(name)
 
     def watched_by(self, name: str) -> bool:
-        """Whether this member is a watcher of this node."""
+        """Whether the member `name` monitors this node."""
         return name in self._circle.next_after(self._me.name, WATCHERS)
 
     def accused(self, message: Suspect, source: Endpoint, now: float) -> None:
-        """Another watcher asks for agreement. That counts only if it comes directly from a vipring member."""
+        """Handle another monitor's request to confirm a failure, if it came directly from a vipring member."""
         accuser = self._sender(message.accuser, source)
         if accuser is None or message.node == self._me.name:
             return
         gone = self._membership.gone(message.node, message.incarnation)
         if gone is not None:
-            # The accuser would wait for our agreement.
+            # Reply that the member is already dead or has left. Otherwise the accuser would wait for a confirmation.
             self._transmitter.send_together(accuser, [encode(gone)])
             return
         member = self._membership.members.get(message.node)
@@ -195,10 +196,11 @@ class FastLane:
             self._transmitter.send_together(accuser, [self._membership.own_alive()])
 
     def trusts(self, declaration: Dead, now: float) -> bool:
-        """Whether to accept a death, and not take it as a mere suspicion.
+        """Whether to accept a Dead message, instead of downgrading it to a suspicion.
 
-        A node that was isolated found everyone silent, and still reports that when it is back. So a fast verdict counts only
-        from a live member. memberlist's verdict on a vipring member counts only if that is suspected and silent here too.
+        A node that was isolated found all others silent, and still reports that after it reconnects. So a declaration
+        by the heartbeat failure detector counts only from a live member. One by memberlist's timers counts for a
+        vipring member only if this node also suspects it, and has had no recent contact with it.
         """
         if declaration.node in (self._me.name, declaration.accuser):
             return True
@@ -210,10 +212,11 @@ class FastLane:
         return suspected and not self._quorum.is_fresh(declaration.node, now)
 
     def renewed(self, now: float) -> bool:
-        """This node has a higher incarnation: it has joined, refuted an accusation, or changed its meta.
+        """Send this node's Alive message directly to all members, after a join, refutation or metadata change.
 
-        If the ring has other vipring members, all members are notified directly. Gossip may miss one, which would learn it only
-        half a minute later. Returns False if that must wait. It happens at most once a pace, so accusations cannot cause a flood.
+        Gossip alone may miss a member for half a minute. Return False without sending if the ring has no other vipring
+        member, this node is leaving, or it has sent within the last heartbeat interval. The rate limit keeps
+        accusations from causing a flood.
         """
         early = now - self._renewed_at < self._config.pace_s
         if len(self._circle) == 1 or self._membership.leaving or early:
@@ -225,7 +228,7 @@ class FastLane:
         return True
 
     def give_up(self, name: str) -> None:
-        """A dead member will not come back."""
+        """Stop pinging a dead member that will not return."""
         self._healing.remove(name)
 
     # Members
@@ -238,20 +241,21 @@ class FastLane:
         return member
 
     def _pings_dead(self, name: str) -> bool:
-        """Whether this node is one of the three that keep pinging this dead member.
+        """Whether this node is one of the three that keep pinging the dead member `name`.
 
-        They are the next vipring members. A node that knows no other vipring member counts all members.
+        They are the vipring members that follow it in hash order. A node that knows no other vipring member chooses
+        among all members.
         """
         circle = self._circle if len(self._circle) > 1 else self._plain
         return self._me.name in islice(circle.after(name), WATCHERS)
 
     def _returned(self, member: Member, now: float) -> None:
-        """A member that was declared dead is alive. Unless it has restarted, the verdict was wrong."""
+        """Stop pinging a dead member that is alive again, and record a false positive unless it has restarted."""
         dead = self._healing.remove(member.name)
         if dead is None:
             return
         before, after = Meta.decode(dead[1]), Meta.decode(member.meta)
-        # If it was no vipring member when it died, it is another program now.
+        # A member that did not run vipring when it died must have restarted, since it does now.
         restarted = before is None or (after is not None and before.instance != after.instance)
         if not restarted:
             self._context.counters.false_deaths += 1

@@ -1,10 +1,10 @@
-"""When this node's own link last worked. A watcher that cannot show that must accuse nobody."""
+"""Tracks when this node's own link last worked. A monitor whose link may be down must not accuse anyone."""
 
 _NEVER = float("-inf")
 
 
 class LinkProof:
-    """The latest signed answers of two different members, and the latest reply on the wire. Times are monotonic seconds."""
+    """The monotonic times of the latest acks from two different members, and of the latest ARP or NDP reply."""
 
     __slots__ = ("_last", "_other", "_wire_at", "has_wire")
 
@@ -15,7 +15,7 @@ class LinkProof:
         """Whether the application has ever reported the result of an ARP or NDP probe."""
 
     def answered(self, name: str, now: float) -> None:
-        """A member has answered this node directly."""
+        """Record a member's direct ack, which shows that this node's link works."""
         if self._last[0] != name:
             self._other = self._last
         self._last = name, now
@@ -27,5 +27,5 @@ class LinkProof:
             self._wire_at = now
 
     def latest(self, *, but: str) -> float:
-        """When someone other than this member last answered."""
+        """Return when any host except the member `but` last answered this node."""
         return max((self._other if self._last[0] == but else self._last)[1], self._wire_at)

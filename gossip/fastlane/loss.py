@@ -1,4 +1,4 @@
-"""Measures the packet loss between this node and a watched member, for /status. No verdict depends on it."""
+"""Measures the packet loss to a monitored member, for /status. Failure detection does not depend on it."""
 
 from collections import deque
 from itertools import groupby
@@ -7,16 +7,16 @@ from typing import Final
 from gossip.fastlane.probes import LIFETIME_S
 
 WINDOW_S: Final = 30.0
-"""With a higher value, loss is reported for longer after it has ended. A lower one misses a low rate of loss."""
+"""The period over which loss is measured. A longer one reports past loss for longer, and a shorter one misses low rates."""
 _OUTAGE: Final = 8
-"""So many lost pings in a row are an outage, and do not count."""
+"""This many consecutive lost pings count as an outage, and not as packet loss."""
 _LEAST_GAPS: Final = 5
-"""Fewer separate losses are no lasting fault."""
+"""Packet loss is reported only after this many separate runs of lost pings."""
 _LEAST_PERCENT: Final = 5
 
 
 class PacketLoss:
-    """The signed pings to one member. A late answer counts, so a stall is no loss. Times are monotonic seconds."""
+    """Measures the loss of signed pings to one member. A late ack counts, so a stall is not reported as loss."""
 
     __slots__ = ("_sent", "_unanswered")
 
@@ -25,18 +25,18 @@ class PacketLoss:
         self._unanswered: set[int] = set()
 
     def sent(self, sequence: int, now: float) -> None:
-        """A ping has gone out."""
+        """Record that a ping was sent, and drop those older than the measurement window."""
         self._sent.append((now, sequence))
         self._unanswered.add(sequence)
         while self._sent[0][0] < now - WINDOW_S:
             self._unanswered.discard(self._sent.popleft()[1])
 
     def answered(self, sequence: int) -> None:
-        """The member has answered a ping."""
+        """Record the ack to a ping."""
         self._unanswered.discard(sequence)
 
     def percent(self, now: float) -> int:
-        """The share of the recent pings that were lost in either direction. It is 0 unless that shows a fault."""
+        """Return the percentage of recent pings that got no ack, or 0 if the loss is too rare to report."""
         lost = [each in self._unanswered for at, each in self._sent if LIFETIME_S <= now - at <= WINDOW_S]
         gaps = [length for _, run in groupby(lost) if 0 < (length := sum(run)) < _OUTAGE]
         percent = 100 * sum(gaps) // len(lost) if len(gaps) >= _LEAST_GAPS else 0

@@ -20,14 +20,19 @@ from gossip.state import Membership
 from gossip.timers import TimerKind
 
 _BEYOND: Final = 2
-"""Further members to watch at each of a member's first two misses. So half a rack that dies is found at once."""
+"""How many extra members to start monitoring at each of a member's first two missed heartbeats. This detects the failure
+of half a rack at once, although those members' own monitors died with them.
+"""
 
 _PROBED_MISSES: Final = 5 * MISSES_MAX
-"""Derived: the misses up to which relays and the wire are asked. It exceeds the most that a verdict can need."""
+"""Indirect pings and ARP or NDP probes stop after this many missed heartbeats. Derived: it exceeds the most that an
+accusation can need.
+"""
 
 _EXTRA_MAX: Final = 32
-"""The most members that are watched at once, beside this node's own three.
-With fewer, the death of a rack is found later. Each costs a probe in every pace."""
+"""The maximum number of members monitored in addition to the regular three. With fewer, a rack failure is detected later.
+Each costs one probe per heartbeat interval.
+"""
 
 
 class Monitor:
@@ -69,7 +74,7 @@ class Monitor:
         return len(self._watches)
 
     def is_idle(self) -> bool:
-        """Whether every known member is alive and has several watchers, and none of this node's recent heartbeats was lost."""
+        """Whether all known members are alive and have several monitors, and no recent heartbeat was lost."""
         watched = len(self._circle) == len(self._membership.members) and len(self._targets) > 1
         return watched and all(each.echoes.reliable and not each.silent for each in self._watches.values())
 
@@ -86,7 +91,7 @@ class Monitor:
         )
 
     def silent_since(self) -> dict[str, float]:
-        """The watched members that have missed an answer since their last one, and since when."""
+        """Return the time of the first missed heartbeat for each monitored member that is currently silent."""
         return {
             name: each.first_miss_at for name, each in self._watches.items() if each.first_miss_at is not None
         }
@@ -123,7 +128,7 @@ class Monitor:
             self._retry(due, now)
 
     def _tick(self, due: float, now: float) -> None:
-        """A pace is over. Count the misses, and send the next heartbeats."""
+        """End a heartbeat interval: count the missed heartbeats, and send the next ones."""
         if self._membership.leaving:
             return
         interval, skipped = self._config.pace_s, self.schedule.rhythm.skipped
@@ -131,7 +136,7 @@ class Monitor:
         self._choose()
         if self._entropy is not None:
             self._nonce = self._entropy(NONCE_BYTES)
-        # In a doubt all get signed pings, because only their answers prove this node's link.
+        # While any member is silent, all get signed pings, because only their acks show that this node's link works.
         any_silent = any(watch.unanswered or watch.silent for watch in self._watches.values())
         signed_target = self._nearest if self.schedule.begin_tick(now, monitors=len(self._targets)) else ""
         members = self._membership.members
@@ -151,12 +156,12 @@ class Monitor:
                 self._quorum.judge(watch, now)
         if self._config.quick and self._awaits_echo():
             self._context.timers.set((TimerKind.QUICK_RETRY, 0), now + QUICK_RETRY_S)
-        # A verdict in this tick may have ended the last watch. The next tick chooses others.
+        # Even if this tick declared the last monitored member dead, another tick must select new ones.
         if self._watches or not self._chosen:
             self.schedule.end_tick(now)
 
     def _skip_if_idle(self) -> None:
-        """Wait for the next turn if all is well."""
+        """Skip the ticks that other monitors cover, if all monitored members answer and timers are punctual."""
         if (
             self._chosen
             and self.schedule.slots.spare_ticks
@@ -168,7 +173,7 @@ class Monitor:
     # Replies and requests from other members
 
     def echoed(self, host: str, nonce: bytes | None) -> None:
-        """As `SwimNode.receive_echo`."""
+        """Handle an ICMP echo reply from `host`, or its "port unreachable" if `nonce` is None."""
         members = self._membership.members
         for watch in self._watches.values():
             if members[watch.name].endpoint.host == host:
@@ -181,7 +186,10 @@ class Monitor:
         self._skip_if_idle()
 
     def alerted(self, name: str, now: float) -> None:
-        """Another member asks this node to ping that one. An echo cannot show a hang, so this counts like a missed one."""
+        """Treat an indirect ping request for the member `name` as a missed heartbeat.
+
+        This node may have sent the member only ICMP echoes, which cannot reveal a hung process.
+        """
         watch = self._watches.get(name)
         if watch is not None and self.schedule.slots.spare_ticks:
             watch.missed_elsewhere(now - self._config.pace_s)
@@ -192,7 +200,8 @@ class Monitor:
             watch.missed(now, proven=False, skipped=self.schedule.slots.spare_ticks > 0)
             self._send_heartbeat(watch, now)
         elif now - watch.sent_at < self._config.pace_s / 4:
-            # Watchers tick together, so the request can overtake the echo's reply. That reply must not hide the hang.
+            # Monitors tick together, so the indirect ping request can arrive before the echo reply. Send a signed ping,
+            # so that the kernel's reply cannot hide a hung process.
             self._send_heartbeat(watch, now)
 
     def acked(self, name: str, sequence: int, now: float, *, direct: bool) -> None:
@@ -207,9 +216,10 @@ class Monitor:
             self._reached_indirectly(watch)
 
     def probed(self, name: str, now: float, *, direct: bool) -> None:
-        """A ping was answered, such as one of memberlist's probes.
+        """Record that a member has answered a ping, including one of memberlist's regular probes.
 
-        A direct answer counts like that to a heartbeat. A relayed one only resets the misses, and proves no link.
+        A direct ack counts as an answered heartbeat. An indirect ack only resets the count of missed heartbeats, and
+        does not verify this node's link.
         """
         if direct:
             self._answered(name, now)
@@ -231,19 +241,19 @@ class Monitor:
         self._skip_if_idle()
 
     def pinged(self, name: str, now: float) -> None:
-        """A watcher of this node has sent a heartbeat."""
+        """Handle a signed ping from one of this node's monitors, and align this node's ticks with it."""
         self._heard(name, now)
-        # Only later members are followed. Members that followed each other in a circle might never tick together.
+        # Align only with members later in hash order. A cycle of members that follow each other might never converge.
         follow = is_later(name, self._me.name)
         nearest = name in self._circle.next_after(self._me.name, 1)
         if (due := self.schedule.pinged(now, nearest=nearest, follow=follow)) is None:
             return
-        # A heartbeat has its whole pace to be answered. The answer may wait in the socket, behind this ping.
+        # Do not tick early while a heartbeat is unanswered: its ack may be queued in the socket behind this ping.
         if not any(watch.unanswered for watch in self._watches.values()):
             self._tick(due, now)
 
     def _heard(self, name: str, now: float) -> None:
-        """A member has answered or pinged this node."""
+        """Record the time at which a member answered or pinged this node."""
         if name in self._circle:
             self._quorum.heard.pop(name, None)
             self._quorum.heard[name] = now
@@ -255,7 +265,7 @@ class Monitor:
             self._quorum.agreed(watch, accuser, now)
 
     def wire_evidence(self, name: str, answer: WireAnswer, *, own_link_proven: bool, now: float) -> None:
-        """The application has probed a member by ARP or NDP."""
+        """Apply the result of the application's ARP or NDP probe of a silent member."""
         self._quorum.link.probed(now, proven=own_link_proven)
         watch = self._watches.get(name)
         if watch is None or not watch.silent:
@@ -269,13 +279,13 @@ class Monitor:
     # Selecting and probing the monitored members
 
     def _choose(self) -> None:
-        """Watch the three members before this node. Stop watching any other that has answered."""
+        """Monitor the three members that precede this node in hash order, and drop others that have answered."""
         if self._chosen:
             return
         self._chosen = True
         before = list(islice(self._circle.before(self._me.name), WATCHERS))
         self._targets, self._nearest = frozenset(before), next(iter(before), "")
-        # Not in the set's order, which differs from run to run. A simulation must replay from its seed.
+        # Iterate over the list, because a set's order differs between runs, and simulations must be reproducible.
         for name in before:
             self._watches.setdefault(name, Watch(name))
         for name in [name for name, watch in self._watches.items() if not watch.unanswered]:
@@ -283,7 +293,7 @@ class Monitor:
                 del self._watches[name]
 
     def _watch(self, name: str, now: float) -> Watch | None:
-        """The watch of a member. A new one begins at once, unless there are too many."""
+        """Return a member's monitoring state, and start monitoring it if necessary. None if too many are monitored."""
         watch = self._watches.get(name)
         if watch is None and len(self._watches) < WATCHERS + _EXTRA_MAX:
             watch = self._watches[name] = Watch(name)
@@ -310,7 +320,7 @@ class Monitor:
             self._reach_beyond(now)
         self._pinger.through_any(member, self._watches, now)
         if watch.silent_intervals <= 2 and self._entropy is not None:
-            # The other watchers may send it only echoes. A request to ping it alerts them.
+            # The other monitors may be sending the member only ICMP echoes. An indirect ping request alerts them.
             for name in self._circle.watchers(watch.name):
                 if name != self._me.name:
                     self._pinger.through(self._membership.members[name], member, now)
@@ -319,8 +329,8 @@ class Monitor:
         self._report(watch, member, now)
 
     def _report(self, watch: Watch, member: Member, now: float) -> None:
-        """Have the application probe the member on the wire."""
-        # Before a watch begins, a member is heard only now and then. That does not date its silence.
+        """Emit `MemberDoubtful`, so that the application probes the silent member by ARP or NDP."""
+        # Contact with an unmonitored member is sporadic, so it does not show when the silence began.
         if (heard_at := watch.heard_at) is not None:
             heard_at = max(heard_at, self._quorum.heard.get(watch.name, heard_at))
         delays = self._quorum.delays(watch, now)
@@ -330,7 +340,7 @@ class Monitor:
         return any(watch.is_worth_a_retry for watch in self._watches.values())
 
     def _retry(self, due: float, now: float) -> None:
-        """With the setting `quick`, probe again by every way whose echo is still unanswered."""
+        """With the setting `quick`, probe each member again whose ICMP echo is still unanswered."""
         members = self._membership.members
         for watch in [each for each in self._watches.values() if each.is_worth_a_retry]:
             member = members[watch.name]
@@ -349,7 +359,7 @@ class Monitor:
             self._context.timers.set((TimerKind.QUICK_RETRY, 0), now + QUICK_RETRY_S)
 
     def _reach_beyond(self, now: float) -> None:
-        """Begin to watch the next members before those that are watched already."""
+        """Start monitoring further predecessors in hash order, whose own monitors may have died too."""
         begun = 0
         for name in self._circle.before(self._me.name):
             if name not in self._watches:

@@ -16,7 +16,7 @@ _RELAYS: Final = 2
 
 
 class Pinger:
-    """Records each ping in `probes`. Times are monotonic seconds."""
+    """Sends signed pings, and records each in `probes` to match its ack. Times are monotonic seconds."""
 
     def __init__(
         self, transmitter: Transmitter, membership: Membership, exchanges: Exchanges, probes: PendingProbes
@@ -28,11 +28,11 @@ class Pinger:
         self._me = membership.me
 
     def direct(self, watch: Watch, member: Member, now: float) -> None:
-        """Ping a watched member."""
+        """Send a UDP ping to a monitored member."""
         ping = self._ping(member, Way.DIRECT, now)
         watch.loss.sent(ping.seq, now)
         if watch.accused or member.state is MemberState.SUSPECT:
-            # The accusation goes with the ping, so that the member can refute it at once. Its gossip may have been lost in a cut.
+            # Attach the accusation, so that the member can refute it at once. A partition may have dropped its gossip.
             accusation = Suspect(member.incarnation, member.name, self._me.name)
             self._transmitter.send_together(member, [encode(ping), encode(accusation)])
         else:
@@ -44,7 +44,7 @@ class Pinger:
         self._exchanges.open(StreamPurpose.PING, member.endpoint, now, timeout_s=timeout_s, ping=ping)
 
     def through_any(self, member: Member, watches: Mapping[str, Watch], now: float) -> None:
-        """Ask two members that are not in doubt to ping this one."""
+        """Send indirect ping requests for `member` to two random live members that are not missing heartbeats."""
         relays = self._membership.pick(
             _RELAYS,
             lambda other: (
@@ -57,7 +57,8 @@ class Pinger:
         for relay in relays:
             self.through(relay, member, now)
             if relay.name not in watches:
-                # If all watched members are silent, only this answer can prove this node's link in time.
+                # Ping the intermediary too. If all monitored members are silent, only its ack can verify this node's
+                # link in time.
                 self._transmitter.send_alone(relay.endpoint, encode(self._ping(relay, Way.DIRECT, now)))
 
     def through(self, relay: Member, member: Member, now: float) -> None:

@@ -8,7 +8,7 @@ import msgspec
 from gossip.context import Context
 
 LIFETIME_S: Final = 3.0
-"""A margin: how long an answer is accepted. It exceeds the 2 s that a silence may last."""
+"""How long the ack to a ping is accepted. It has a margin over the longest tolerated silence of 2 s."""
 
 
 class Way(Enum):
@@ -18,7 +18,7 @@ class Way(Enum):
     BY_RELAY = auto()
     BY_TCP = auto()
     HEAL = auto()
-    """The member is considered dead."""
+    """A ping to a member that is considered dead, to detect the end of a partition."""
 
 
 class _Probe(msgspec.Struct, frozen=True, gc=False):
@@ -38,7 +38,7 @@ class PendingProbes:
         return len(self._open)
 
     def ask(self, name: str, way: Way, now: float) -> int:
-        """The sequence number for a ping to a member."""
+        """Register a new ping to a member, and return its sequence number. Expired pings are dropped."""
         while self._open:
             oldest = next(iter(self._open))
             if now - self._open[oldest].at < LIFETIME_S:
@@ -49,6 +49,6 @@ class PendingProbes:
         return sequence
 
     def answer(self, sequence: int) -> tuple[str, Way] | None:
-        """The member that was pinged with this number, and how. None if no such ping is pending. An answer counts once."""
+        """Remove the pending ping with this sequence number. Return its target and how it was sent, or None."""
         probe = self._open.pop(sequence, None)
         return None if probe is None else (probe.name, probe.way)

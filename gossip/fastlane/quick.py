@@ -3,38 +3,39 @@
 from typing import Final
 
 _MOST: Final = 10
-"""The most quick retries in one silence. The usual heartbeats go on after them.
-With fewer than the misses that a verdict needs, the retries could never decide."""
+"""The maximum number of quick retries in one silence. Regular heartbeats continue afterwards. If it were below the
+setting `misses`, the retries could never lead to an accusation.
+"""
 
 
 class QuickRetries:
-    """The retries to one member during one silence."""
+    """Counts the 20 ms retries of an unanswered ICMP echo to one member, during one silence."""
 
     __slots__ = ("_sent", "misses", "with_link")
 
     def __init__(self) -> None:
         self._sent = 0
         self.misses = 0
-        """How many echoes in a row they have found unanswered."""
+        """How many consecutive retries have found the ICMP echo still unanswered."""
         self.with_link = 0
-        """How many of them in a row were sent after this node's link was proven."""
+        """How many consecutive retries were sent while this node's own link was known to work."""
 
     @property
     def begun(self) -> bool:
-        """Whether any was sent."""
+        """Whether any retry was sent."""
         return self._sent > 0
 
     @property
     def exhausted(self) -> bool:
-        """Whether no more may be sent."""
+        """Whether the limit of retries for this silence is reached."""
         return self._sent >= _MOST
 
     def sent(self, *, punctual: bool, proven: bool) -> None:
-        """Another has gone out. A late timer shows a stall, which may have held back the echo, so it counts no miss."""
+        """Count a retry. A late one counts no miss, because this process stalled and may have delayed the echo."""
         self._sent += 1
         self.misses += punctual
         self.with_link = self.with_link + 1 if proven else 0
 
     def reached(self) -> None:
-        """The member's kernel has answered, or someone else has reached the member."""
+        """Reset the counts, because the member's kernel has answered or another kind of probe has reached it."""
         self.misses = self.with_link = 0

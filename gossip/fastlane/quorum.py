@@ -1,4 +1,4 @@
-"""When a watcher accuses a silent member, and when enough watchers agree that it is dead."""
+"""Accuses silent members, and declares one dead when a quorum of its monitors agrees."""
 
 from itertools import takewhile
 from typing import Final
@@ -18,16 +18,21 @@ from gossip.transmit import Transmitter
 from gossip.wire.messages import Dead, Suspect, encode
 
 _FRESH_INTERVALS: Final = 3
-"""A sign of life counts for this many paces: to be asked for agreement, and to prove this node's link.
-With more, a node whose link has just failed may accuse others. With fewer, a lost packet shrinks the jury."""
+"""For this many heartbeat intervals, contact with a member makes it a voter, and a reply verifies this node's link. With
+more, a node whose link has just failed may accuse others. With fewer, one lost packet removes a voter.
+"""
 
 _ACCUSATION_INTERVALS: Final = 5
-"""Another watcher's accusation counts for this many paces. That watcher repeats it every pace.
-With fewer, lost packets delay the agreement. With more, an outdated accusation can complete a verdict."""
+"""Another monitor's accusation stays valid for this many heartbeat intervals. It is repeated in each interval. With
+fewer, lost packets delay the quorum. With more, an outdated accusation can complete it.
+"""
 
 
 class Quorum:
-    """The detector records signs of life in `heard` and `link`. Times are monotonic seconds."""
+    """Applies the accusation rule, collects other monitors' accusations, and declares members dead.
+
+    `Monitor` records contacts with other hosts in `heard` and `link`. Times are monotonic seconds.
+    """
 
     def __init__(
         self,
@@ -42,7 +47,7 @@ class Quorum:
         healing: Healing,
     ) -> None:
         self.heard: Final[dict[str, float]] = {}
-        """When each vipring member last answered or pinged this node, the latest last."""
+        """When each vipring member last answered or pinged this node, ordered from oldest to newest."""
         self.link: Final = LinkProof()
         self._config = config
         self._context = context
@@ -89,7 +94,7 @@ class Quorum:
         )
 
     def agreed(self, watch: Watch, accuser: str, now: float) -> None:
-        """Another watcher accuses the member too."""
+        """Record another monitor's accusation, and declare the member dead if that completes the quorum."""
         watch.accused_by(accuser, now)
         # This node's accusation may be old, and its link may have failed since. The next tick checks again.
         if watch.accused and self.link_proven(watch, now):
@@ -114,21 +119,21 @@ class Quorum:
         self._conclude(watch, voters, now)
 
     def link_proven(self, watch: Watch, now: float) -> bool:
-        """Whether this node's link was proven recently, and after the doubt began."""
+        """Whether this node's own link is known to have worked recently, and after the member fell silent."""
         assert watch.first_miss_at is not None
         return self.proven_since(
             watch, max(watch.first_miss_at, now - _FRESH_INTERVALS * self._config.pace_s)
         )
 
     def proven_since(self, watch: Watch, since: float) -> bool:
-        """Whether someone other than the watched member has answered since then. True too if nobody exists who could."""
+        """Whether any host except the monitored member has answered at or after `since`. True if none exists."""
         alone = not self.link.has_wire and not self._has_third(watch.name)
         return alone or self.link.latest(but=watch.name) >= since
 
     def _has_third(self, name: str) -> bool:
-        """Whether the ring has a member beside this node and that one.
+        """Whether the ring has a member other than this node and `name`.
 
-        A dead one counts too: a node that finds one member after another silent has reason to doubt its own link.
+        Dead members count too: if one member after another falls silent, this node's own link may be the cause.
         """
         return len(self._healing) > 0 or any(
             member.state.present and member.name != name and member is not self._me
@@ -136,13 +141,13 @@ class Quorum:
         )
 
     def _voters(self, name: str, now: float) -> list[Member]:
-        """The members to ask for agreement: the next ones after this member that were heard recently."""
+        """Return up to three members to confirm the failure of `name`: the next in hash order with recent contact."""
         fresh = takewhile(lambda other: self.is_fresh(other, now), reversed(self.heard))
         voters = in_order_after(name, set(fresh) - {name, self._me.name})[:WATCHERS]
         return [self._membership.members[other] for other in voters]
 
     def is_fresh(self, name: str, now: float) -> bool:
-        """Whether a member was heard recently."""
+        """Whether a member has answered or pinged this node within the last three heartbeat intervals."""
         return now - self.heard.get(name, float("-inf")) <= _FRESH_INTERVALS * self._config.pace_s
 
     def _conclude(self, watch: Watch, voters: list[Member], now: float) -> None:
@@ -152,8 +157,8 @@ class Quorum:
         member = self._membership.members[watch.name]
         self._context.counters.verdicts += 1
         declaration = Dead(member.incarnation, member.name, self._me.name, fast=True)
-        # The dead member is notified too, so that it can refute a wrong verdict.
-        # Its watchers decide at the same moment, so each begins at another place in the circle.
+        # The dead member is notified too, so that it can refute a false positive. Its monitors decide at the same
+        # moment, so each starts at a different offset in the list of recipients.
         recipients = self.others()
         watchers = self._circle.watchers(watch.name)
         if self._me.name in watchers:

@@ -1,7 +1,7 @@
-"""When a member's ticks come: once a pace, and together with those of its watchers.
+"""Times a member's ticks: one per heartbeat interval, aligned with those of its monitors.
 
-Waking a process costs more than handling a heartbeat. Members that tick together get all pings and acks of a pace in
-a few wake-ups (docs/decisions/007-woken-together.md).
+Waking a process costs more than handling a heartbeat. Members that tick together handle all pings and acks of an
+interval in a few wake-ups (docs/decisions/007-woken-together.md).
 """
 
 import math
@@ -9,19 +9,25 @@ import random
 from typing import Final
 
 _PULL: Final = 0.2
-"""A margin. The next tick moves by this share of the distance to a followed member's ping."""
+"""The gain of the phase alignment: the next tick moves by this fraction of its offset from a monitor's ping."""
 
 _JITTER: Final = 0.005
-"""A margin: the most jitter, as a share of a pace. It keeps a tick from always meeting another periodic event."""
+"""The maximum jitter, as a fraction of the heartbeat interval. It keeps ticks from always coinciding with another
+periodic event.
+"""
 
 _MOST_SHIFT: Final = 0.1
-"""A margin: the most that pings move a deadline, as a share of a pace. So no peer's pings can hurry or delay this node."""
+"""The maximum shift of a tick by received pings, as a fraction of the heartbeat interval. It bounds how much a peer can
+speed up or delay this node.
+"""
 
 _EARLY: Final = 0.05
-"""A margin: how early a tick may come if the process is awake anyway, as a share of a pace."""
+"""How early a tick may run if the process is awake anyway, as a fraction of the heartbeat interval."""
 
 _MOST_WAIT: Final = 0.6
-"""The longest postponement of a tick, as a share of a pace. Derived: it exceeds the half pace that a late tick takes from the next."""
+"""The longest postponement of a tick, as a fraction of the heartbeat interval. Derived: a late tick shortens the next
+interval by up to half, and this must make up for it.
+"""
 
 
 class Rhythm:
@@ -43,13 +49,13 @@ class Rhythm:
         return self._due
 
     def rest(self, ticks: int) -> float:
-        """Leave out so many ticks after the latest one. Returns the next deadline."""
+        """Skip `ticks` ticks after the latest one, and return the next deadline."""
         self._due += (ticks - self.skipped) * self._interval_s
         self.skipped = ticks
         return self._due
 
     def wake(self, now: float) -> float:
-        """Undo `rest` for the ticks that are still ahead. Returns the next deadline."""
+        """Reinstate the skipped ticks that are still in the future, and return the next deadline."""
         ahead = max(0, int((self._due - now) / self._interval_s))
         return self.rest(max(0, self.skipped - ahead))
 
@@ -63,7 +69,7 @@ class Rhythm:
         return self._due
 
     def postpone(self, until: float, now: float) -> bool:
-        """Move the tick that is due, and the following ones with it. False if the wait would be negligible or too long."""
+        """Delay the due tick to `until`, and later ticks with it. False if the delay is negligible or too long."""
         if not _JITTER < (until - now) / self._interval_s <= _MOST_WAIT:
             return False
         self._due = until
@@ -77,7 +83,10 @@ class Rhythm:
         return tick if abs(tick - at) <= within_s else at
 
     def met(self, now: float) -> float | None:
-        """A followed member's ping has arrived. Returns the deadline if that is near enough to tick now."""
+        """Shift later ticks towards a monitor's ping that has just arrived.
+
+        Return the next deadline if it is close enough to run that tick now, else None.
+        """
         since, until = now - self._ticked_at, self._due - now
         if until <= 0.0:
             return None

@@ -64,6 +64,6 @@ class Schedule:
         return due if due is not None and _TICK in self._timers else None
 
     def tick_near(self, at: float, within_s: float) -> float:
-        """As `SwimNode.tick_near`."""
+        """Return a time near `at` at which a heartbeat wakes the process anyway. See `SwimNode.tick_near`."""
         tick = self.rhythm.nearest(at, within_s)
         return at if tick == at else self.slots.awake_at(tick)

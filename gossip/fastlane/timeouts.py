@@ -1,4 +1,4 @@
-"""Adaptive timeouts, from a member's earlier silences and this node's own scheduling delay."""
+"""The inputs of the adaptive timeout: each member's earlier silences, and this node's own scheduling delay."""
 
 from collections import deque
 from typing import Final
@@ -11,18 +11,19 @@ With a lower value, a member that stalls rarely is declared dead each time. With
 found late for longer."""
 
 _LONGEST: Final = 10
-"""The most paces that one silence counts. Derived: twice this is the most misses that a member is granted."""
+"""The cap on a remembered silence, in heartbeat intervals. Derived: it is half of MISSES_MAX."""
 
 _EARLY: Final = 0.1
-"""A silence ends at a tick, which may come early by this share of a pace. That pace still counts."""
+"""The tolerance when a silence is rounded down to whole heartbeat intervals, because a tick may fire early."""
 
 _MEMBERS_MAX: Final = 256
-"""Beyond so many members with silences, those whose silences have expired are dropped."""
+"""Once this many members have a history of silences, the expired histories are dropped."""
 
 _SCORE_MAX: Final = 3
 _PUNCTUAL_TICKS: Final = 10
-"""So many punctual ticks lower the score by one.
-With fewer, an overloaded node accuses others too soon. With more, one late tick slows its verdicts for longer."""
+"""This many punctual heartbeat ticks lower the lateness score by one. With fewer, an overloaded node accuses others too
+soon. With more, one late tick slows its failure detection for longer.
+"""
 
 
 class Silences:
@@ -31,22 +32,22 @@ class Silences:
     __slots__ = ("_ended",)
 
     def __init__(self) -> None:
-        # Each entry is shorter than the one before it: an older and shorter one can never again be the longest.
+        # A sliding-window maximum of (end time, length). A silence is dropped once a later one is at least as long.
         self._ended: deque[tuple[float, int]] = deque()
 
     def ended(self, intervals: int, now: float) -> None:
-        """A silence of so many paces has ended with a sign of life."""
+        """Record that the member answered again after a silence of `intervals` heartbeat intervals."""
         intervals = min(intervals, _LONGEST)
         while self._ended and self._ended[-1][1] <= intervals:
             self._ended.pop()
         self._ended.append((now, intervals))
 
     def refuted(self, now: float) -> None:
-        """The member was wrongly declared dead. That counts as the longest silence."""
+        """Record that the member was wrongly declared dead, which counts as a silence of the maximum length."""
         self.ended(_LONGEST, now)
 
     def longest(self, now: float) -> int:
-        """The paces of the longest silence in the last 10 minutes, or 0."""
+        """Return the longest silence of the last 10 minutes in heartbeat intervals, or 0."""
         while self._ended and now - self._ended[0][0] > _MEMORY_S:
             self._ended.popleft()
         return self._ended[0][1] if self._ended else 0
@@ -63,9 +64,9 @@ class Lateness:
         self._punctual = 0
 
     def tick(self, lag_s: float, skipped: int = 0) -> bool:
-        """Record a tick's delay. True if it is too late for its misses to count.
+        """Record a tick's delay. Return True if the tick is too late to count missed heartbeats.
 
-        It also stands for the `skipped` ticks before it, whose delays are unknown.
+        The `skipped` ticks before it are assumed to have had the same delay.
         """
         if lag_s >= self._limit_s:
             self._score = min(_SCORE_MAX, self._score + 1 + skipped)
@@ -79,18 +80,18 @@ class Lateness:
 
     @property
     def factor(self) -> int:
-        """The factor for the misses that a verdict needs: 1 while ticks are punctual, and up to 4."""
+        """The multiplier for the missed heartbeats that an accusation needs: 1 while ticks are punctual, up to 4."""
         return 1 + self._score
 
 
 class Timeouts:
-    """How long each member may be silent before this node accuses it."""
+    """The history that extends a member's failure timeout: its earlier silences, and this node's own lateness."""
 
     def __init__(self, config: FastLaneConfig) -> None:
         self.lateness: Final = Lateness(config.pace_s)
         self._config = config
         self._silences: dict[str, tuple[Silences, Silences]] = {}
-        """For each member, the silences of its machine, and those of its process alone."""
+        """For each member, the recent silences of its whole machine, and the stalls in which its kernel still answered."""
 
     def __len__(self) -> int:
         return len(self._silences)
@@ -100,7 +101,7 @@ class Timeouts:
         self._of(name, now)[stalled].ended(max(1, int(seconds / self._config.pace_s + _EARLY)), now)
 
     def refuted(self, name: str, now: float) -> None:
-        """A member was wrongly declared dead."""
+        """Give a member the longest timeout, because it was wrongly declared dead."""
         self._of(name, now)[0].refuted(now)
 
     def longest(self, name: str, now: float) -> tuple[int, int]:

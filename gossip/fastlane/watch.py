@@ -1,4 +1,4 @@
-"""What a watcher knows of one member since its last sign of life."""
+"""A monitor's state for one monitored member: its latest heartbeat, and its current silence."""
 
 from enum import StrEnum
 from typing import Final
@@ -14,15 +14,15 @@ class WireAnswer(StrEnum):
     """The result of an ARP or NDP probe of a member."""
 
     ANSWERED = "answered"
-    """A signed reply came. The member's responder runs, even if its ring does not answer."""
+    """A signed reply arrived. The member's ARP or NDP responder runs, even if its ring process does not answer."""
     SILENT = "silent"
-    """No reply came."""
+    """The ARP or NDP probe got no reply."""
     NO_WIRE = "no-wire"
-    """It cannot be probed: the nodes share no segment, or no signed reply ever came from there."""
+    """The member cannot be probed: it shares no layer 2 segment with this node, or has never sent a signed reply."""
 
 
 class Watch:
-    """One watched member. Times are monotonic seconds."""
+    """The heartbeat state of one monitored member. Times are monotonic seconds."""
 
     def __init__(self, name: str) -> None:
         self.name: Final = name
@@ -44,42 +44,42 @@ class Watch:
         self._wire = WireAnswer.NO_WIRE
         self._stalled = self._port_closed = self._accused = self._held_back = False
         self._accusers: dict[str, float] = {}
-        """The other watchers that accuse the member, each with the time of its latest accusation."""
+        """The other monitors that accuse the member, each with the time of its latest accusation."""
         self._quick = QuickRetries()
 
     # Input
 
     def asked(self, now: float, *, signed: bool) -> None:
-        """A heartbeat goes out. Unless it is `signed`, it is only an echo."""
+        """Record that a heartbeat was sent. Unless it is `signed`, it is only an ICMP echo."""
         self._sent_at, self._echo_only = now, not signed
 
     def interval_ended(self, now: float) -> None:
-        """The time for the latest heartbeat's echo is over."""
+        """Update the ICMP echo statistics at the end of a heartbeat interval."""
         self.echoes.count(now, signed_answered=not (self._echo_only or self.unanswered))
 
     def skipped(self, heartbeats: int) -> None:
-        """This node has left out so many heartbeats."""
+        """Record how many heartbeats this node has skipped while the ring was idle."""
         self._skipped = heartbeats
 
     def missed_elsewhere(self, at: float) -> None:
-        """The member was silent at a time at which this node did not ask. If the silence lasts, it counts from then."""
+        """Record when another monitor's heartbeat went unanswered. If the silence lasts, it is measured from `at`."""
         if self._missed_elsewhere_at is None:
             self._missed_elsewhere_at = at
 
     def answered(self, now: float) -> float | None:
-        """The member has answered. Returns the seconds of the silence that this ends, or None."""
+        """Record a direct ack. Return the duration in seconds of the silence that it ends, or None."""
         silence = None if self._first_miss_at is None else now - self._silent_since
         self._heard_at = now
         self._end_silence()
         return silence
 
     def echoed(self, nonce: bytes) -> None:
-        """The member's kernel has sent an echo reply. That ends no doubt."""
+        """Record an ICMP echo reply. It does not end a silence, because it comes from the kernel and is unsigned."""
         if self.echoes.receive(nonce):
             self._clear_skipped()
             self._quick.reached()
             if self._echo_only:
-                # The shell may read a reply long after its arrival.
+                # Use the send time, because the reply may be read from the socket long after its arrival.
                 self._heard_at = self._sent_at
 
     def refused(self) -> None:
@@ -87,16 +87,17 @@ class Watch:
         self._port_closed |= self.unanswered
 
     def begin_silence(self, now: float) -> bool:
-        """Begin the doubt. False if it has begun already."""
+        """Mark the member as silent. Return False if it already was."""
         if self._first_miss_at is not None:
             return False
         self._first_miss_at, self._silent_since = now, self._missed_elsewhere_at or self._sent_at
         return True
 
     def missed(self, now: float, *, proven: bool, skipped: bool = False) -> None:
-        """The latest heartbeat got no answer in time. `proven`: someone else answered meanwhile.
+        """Count a missed heartbeat.
 
-        `rested`: it was another watcher's, during this node's rest. That uses up no patience for a stall.
+        `proven`: another host answered meanwhile, so this node's link works. `skipped`: another monitor sent the
+        heartbeat while this node skipped its own. That does not use up the extra time for a stalled process.
         """
         self.begin_silence(now)
         self._stalled = self.echoes.answered
@@ -105,33 +106,33 @@ class Watch:
         self._misses_with_link += proven or self._misses == 1
 
     def retried(self, *, punctual: bool, proven: bool) -> None:
-        """A quick retry has gone out, with a signed ping. `proven`: this node's link works."""
+        """Record a quick retry, which includes a signed ping. `proven`: this node's link is known to work."""
         self._echo_only = False
         self._quick.sent(punctual=punctual, proven=proven)
 
     def probed(self, answer: WireAnswer) -> None:
-        """An ARP or NDP probe of the member has ended."""
+        """Record the result of an ARP or NDP probe of the member."""
         self._wire = answer
 
     def reached_indirectly(self) -> None:
-        """Someone else has reached the member. The count begins again, but the doubt stays."""
+        """Reset the missed heartbeats after a reply to an indirect, TCP, ARP or NDP probe. `silent` stays true."""
         self._misses = self._misses_with_link = 0
         self._clear_skipped()
         self._accused = False
         self._quick.reached()
 
     def accuse(self) -> bool:
-        """Begin this node's accusation. False if it has begun already."""
+        """Mark the member as accused by this node. Return False if it already was."""
         first, self._accused = not self._accused, True
         return first
 
     def hold_back(self) -> bool:
-        """An accusation waits, because this node's link is not proven. False if one has in this doubt already."""
+        """Record that an accusation waits because this node's link may be down. True the first time in a silence."""
         first, self._held_back = not self._held_back, True
         return first
 
     def accused_by(self, monitor: str, now: float) -> None:
-        """Another watcher accuses the member."""
+        """Record another monitor's accusation of the member."""
         self._accusers[monitor] = now
 
     # Heartbeats
@@ -143,7 +144,7 @@ class Watch:
 
     @property
     def heard_at(self) -> float | None:
-        """When the latest answer came. None before the first."""
+        """When the member last answered a heartbeat. None if it never has."""
         return self._heard_at if self._heard_at > _NEVER else None
 
     @property
@@ -158,7 +159,7 @@ class Watch:
 
     @property
     def is_healthy(self) -> bool:
-        """Whether the latest heartbeat was answered in every way, and no recent one was lost."""
+        """Whether the latest ICMP echo and any signed ping were answered, and no recent echo was lost."""
         return self.echoes.answered and self.echoes.reliable and not (self.unanswered or self.silent)
 
     @property
@@ -167,27 +168,27 @@ class Watch:
         awaited = bool(self.echoes.pending) and self.echoes.works and self.unanswered
         return awaited and not self._quick.exhausted
 
-    # The doubt
+    # The member's current silence
 
     @property
     def silent(self) -> bool:
-        """Whether an answer was missed since the last sign of life."""
+        """Whether the member has missed a heartbeat since its last direct ack."""
         return self._first_miss_at is not None
 
     @property
     def first_miss_at(self) -> float | None:
-        """When the first answer since the last sign of life was missed."""
+        """The time of the first missed heartbeat since the member's last direct ack, or None."""
         return self._first_miss_at
 
     @property
     def misses(self) -> int:
-        """Consecutive missed answers. The count begins again when someone else has reached the member."""
+        """The number of consecutive missed heartbeats. A reply to an indirect, TCP, ARP or NDP probe resets it."""
         return self._misses
 
     def next_miss_at(self, interval_s: float) -> float:
-        """When the next miss should count. If the first heartbeat went out late, the misses still take a pace each.
+        """Return when the next missed heartbeat should count, so that each gets a full interval even after a late tick.
 
-        Infinite for a doubt without misses, such as after a relayed answer, so that it does not hurry another member's count.
+        It is infinite for a silent member whose count was reset, so that it does not speed up another member's count.
         """
         if self._first_miss_at is None:
             return self._sent_at + interval_s
@@ -195,30 +196,30 @@ class Watch:
 
     @property
     def unseen_misses(self) -> int:
-        """The misses that this node's rest before the silence has hidden.
+        """The number of heartbeats that this node skipped just before the member fell silent.
 
-        They count only once another watcher accuses the member, which has seen them.
+        They count as missed only once another monitor accuses the member. Until then the result is 0.
         """
         return self._skipped if self._accusers else 0
 
     @property
     def silent_intervals(self) -> int:
-        """The misses since the doubt began. Unlike `misses`, it goes on when someone else has reached the member."""
+        """The missed heartbeats in the current silence. Unlike `misses`, only a direct ack resets it."""
         return self._silent_intervals
 
     @property
     def quick(self) -> QuickRetries:
-        """The quick retries since the doubt began."""
+        """The state of the quick retries during the member's current silence."""
         return self._quick
 
     @property
     def wire(self) -> WireAnswer:
-        """The latest result of an ARP or NDP probe since the doubt began."""
+        """The latest result of an ARP or NDP probe during the member's current silence."""
         return self._wire
 
     @property
     def stalled(self) -> bool:
-        """Whether the kernel answered during the latest miss."""
+        """Whether the member's kernel answered the ICMP echo of the latest missed heartbeat."""
         return self._stalled
 
     @property
@@ -233,7 +234,7 @@ class Watch:
 
     @property
     def held_back(self) -> bool:
-        """Whether an accusation has waited because this node's link was not proven."""
+        """Whether an accusation was delayed in this silence because this node's own link might be down."""
         return self._held_back
 
     @property
@@ -242,5 +243,5 @@ class Watch:
         return self._misses_with_link
 
     def accusers_since(self, since: float) -> int:
-        """How many other watchers have accused the member since then."""
+        """Return how many other monitors have accused the member at or after `since`."""
         return sum(at >= since for at in self._accusers.values())

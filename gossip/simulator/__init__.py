@@ -1,4 +1,4 @@
-"""Whole rings in virtual time: production nodes, a network and hosts that fail on purpose, checks all the way."""
+"""Simulates whole rings in virtual time, with the production node code, injected faults and invariant checks."""
 
 from gossip.simulator.happening import Happening
 from gossip.simulator.network import Bursts, Latency, Network

@@ -1,4 +1,4 @@
-"""Many runs of one setting, and the figures they add up to."""
+"""Aggregates the statistics of many simulation runs with the same settings."""
 
 import math
 from collections.abc import Sequence
@@ -11,7 +11,7 @@ _YEAR_S = 365.25 * 86_400.0
 
 
 class Spread(msgspec.Struct, frozen=True):
-    """Seconds: how many were measured, and percentiles by nearest rank (None where there is no value)."""
+    """A distribution of durations in seconds: count, mean and nearest-rank percentiles, which are None without samples."""
 
     n: int
     mean: float | None
@@ -22,7 +22,7 @@ class Spread(msgspec.Struct, frozen=True):
 
     @classmethod
     def of(cls, values: Sequence[float]) -> "Spread":
-        """The spread of these values."""
+        """Compute the statistics of `values`."""
         if not values:
             return cls(0, None, None, None, None, None)
         ordered = sorted(values)
@@ -36,26 +36,26 @@ class Spread(msgspec.Struct, frozen=True):
 
 
 class Figures(msgspec.Struct, frozen=True, kw_only=True):
-    """What `vipring simulate --json` writes of the runs."""
+    """The statistics of all runs, as `vipring simulate --json` prints them."""
 
     runs: int
     first_dead_s: Spread
-    """From a crash to the first verdict."""
+    """The time from a crash until the first member declares the victim dead."""
     all_know_s: Spread
-    """From a crash until every running member holds the victim for dead."""
+    """The time from a crash until every running member considers the victim dead."""
     false_deaths: int
     """Living, reachable members declared dead."""
     member_years: float
-    """Simulated time of all members together, quiet and faulty."""
+    """The total simulated running time of all members, with and without faults."""
     packets_per_member_s: float
-    """Datagrams sent."""
+    """The datagrams sent per member and second."""
     bytes_per_member_s: float
     sim_seconds_per_s: float
     """Simulated seconds per second of processor time."""
 
 
 class Campaign:
-    """Adds up outcomes."""
+    """Collects the outcomes of simulation runs with the same settings."""
 
     def __init__(self, setting: Setting) -> None:
         self.setting = setting
@@ -66,12 +66,12 @@ class Campaign:
         self.outcomes.append(outcome)
 
     def broken(self) -> Outcome | None:
-        """The first run that broke a rule, the shortest schedule first."""
+        """Return the run with the fewest faults among those that violated an invariant, or None."""
         broken = [outcome for outcome in self.outcomes if outcome.violations]
         return min(broken, key=lambda outcome: len(outcome.schedule)) if broken else None
 
     def figures(self, cpu_time_s: float) -> Figures:
-        """The figures so far, for which the processor was busy this long."""
+        """Return the statistics of the runs so far. `cpu_time_s` is the CPU time that they took."""
         outcomes = self.outcomes
         member_s = math.fsum(outcome.member_s for outcome in outcomes)
         simulated_s = math.fsum(outcome.simulated_s for outcome in outcomes)

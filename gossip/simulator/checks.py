@@ -1,4 +1,4 @@
-"""What must hold in every run, and who was wrongly taken for dead."""
+"""Checks the invariants of a simulation run, and counts members that were wrongly declared dead."""
 
 from dataclasses import dataclass
 from typing import Final
@@ -22,46 +22,48 @@ _CRC_SIZE: Final = 5
 """Bytes that a CRC adds to a datagram of the greatest size."""
 
 _SAMPLE_S: Final = 10.0
-"""From one look at what the nodes hold to the next."""
+"""The simulated time between two leak checks of the nodes' collections."""
 
 _SHARE: Final = 4
-"""Each look is at one in so many nodes, in turn: at all of them it would slow the simulation down by 5 %."""
+"""Each leak check covers one in this many nodes, round robin. Checking all would slow the simulation by 5 %."""
 
 _SAMPLED_MAX: Final = 16
-"""Nodes looked at each time, at most."""
+"""The maximum number of nodes in one leak check."""
 
 
 @dataclass(frozen=True, slots=True)
 class Bounds:
-    """How long things may take in a ring, in seconds; loss and stalls come on top."""
+    """Upper bounds for a ring's recovery times in seconds, excluding delays from packet loss and stalls."""
 
     refutation_s: float
-    """From a wrong verdict until it is taken back: the verdict spreads, the victim hears of it or pings one that
-    believes it, and its refutation spreads."""
+    """The time to revoke a false death: the declaration spreads, the victim receives it or pings a member that has, and
+    the refutation spreads.
+    """
     forgetting_s: float
-    """Until a dead member is forgotten, and its name may come back at another address."""
+    """The time until a dead member expires, so that its name may return at another address."""
     suspicion_s: float
-    """The longest that a suspicion lasts, from the first probe that it needs."""
+    """The maximum duration of a suspicion, including the failed probe that starts it."""
     convergence_s: float
-    """From the last fault until all views are right: a wait for the probe (exceeded once in 100,000), an unconfirmed
-    suspicion, a late rejoin and a regular exchange of state."""
+    """The time from the last fault until all views are correct. It allows for the wait for a probe (exceeded once in
+    100,000), an unconfirmed suspicion, its refutation, and a late rejoin or a regular state exchange.
+    """
 
     @classmethod
     def of(cls, config: SwimConfig, members: int, rejoin_s: float, *, moves: bool = False) -> "Bounds":
-        """The bounds for a ring of this size whose applications look for missing members this often.
+        """Compute the bounds for a ring whose applications rejoin missing members every `rejoin_s` seconds.
 
         Args:
-            config: of all members.
+            config: the settings of all members.
             members: size of the ring.
-            rejoin_s: 0 for applications that never look.
+            rejoin_s: 0 for applications that never rejoin.
             moves: whether members come back at other addresses.
         """
         interval = config.probe_interval_s
-        # A message has reached everybody after as many rounds of gossip as it is sent.
+        # Assume that a message reaches all members within about as many gossip rounds as it has retransmissions.
         spread = config.gossip_interval_s * (retransmit_limit(config.retransmit_mult, members) + 2)
         suspicion = config.suspicion_max_timeout_mult * minimum_timeout(config, members) + 2 * interval
         refutation = 2 * spread + 2 * interval
-        # Memberlist forgets at the end of a round of probes (state.go, resetNodes).
+        # memberlist removes dead members only at the end of a probe round (state.go, resetNodes).
         forgetting = config.gossip_to_the_dead_time_s + 2 * members * interval
         rejoin = 3 * rejoin_s + config.tcp_timeout_s if rejoin_s else config.push_pull_interval_s
         convergence = 12 * interval + suspicion + refutation + rejoin + (forgetting if moves else 0.0)
@@ -70,16 +72,16 @@ class Bounds:
 
 @dataclass(frozen=True, slots=True)
 class Violation:
-    """Something that must never be."""
+    """A violation of the invariant `rule` during a run."""
 
     rule: str
     at: float
-    """Simulated seconds since the ring stood."""
+    """Simulated seconds since the end of the warm-up."""
     detail: str
 
 
 class Checks:
-    """Listens to a simulation from the moment its ring stands."""
+    """Checks the invariants on a simulation's events, starting after the warm-up."""
 
     def __init__(self, simulation: Simulation, bounds: Bounds, faults_end_at: float) -> None:
         self._simulation = simulation
@@ -173,7 +175,8 @@ class Checks:
         key = (observer, self._simulation.host(observer).life, subject)
         before, gone_at = self._incarnations.get(key, (0, None))
         kept_s = self._simulation.config.gossip_to_the_dead_time_s
-        # A dead member that was forgotten, or came back at another address, counts anew (memberlist state.go, aliveNode).
+        # The incarnation may restart for a dead member that has expired or changed its address (memberlist's
+        # aliveNode).
         anew = gone_at is not None and (now - gone_at >= kept_s or self._simulation.host(subject).moved)
         if incarnation < before and not anew:
             self._violate("incarnation", f"{observer} saw {subject} fall from {before} to {incarnation}")

@@ -1,4 +1,4 @@
-"""What the simulated streams and the simulated segment need of the simulation that owns them."""
+"""The interface through which the simulated TCP, ICMP and ARP components use the simulation."""
 
 from collections.abc import Callable
 from typing import Protocol
@@ -19,13 +19,13 @@ class Environment(Protocol):
         """Run an action after this many simulated seconds."""
 
     def schedule(self, at: float, action: Callable[[], None]) -> None:
-        """Run an action at this value of `now`."""
+        """Run an action at the absolute simulated time `at`."""
 
     def delay(self) -> float:
         """The latency of one packet."""
 
     def loses(self, near: Link, far: Link) -> bool:
-        """Whether one packet between these ports is lost."""
+        """Decide at random whether a packet between these two links is lost."""
 
     def host_at(self, endpoint: Endpoint) -> Host | None:
         """The host with this address."""
@@ -42,4 +42,4 @@ class Environment(Protocol):
     def deliver_probe_result(
         self, host: Host, life: int, name: str, answer: WireAnswer, proven: bool
     ) -> None:
-        """Deliver the result of a probe on the segment."""
+        """Pass the result of an ARP or NDP probe to a host's node."""

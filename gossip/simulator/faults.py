@@ -1,7 +1,7 @@
-"""What goes wrong in a run: kinds of faults, plans of them, and how a plan is drawn out for a ring.
+"""The simulator's kinds of faults, plans of faults, and their expansion into a schedule.
 
-A plan may name members by number, share or name; drawing replaces these by names, so that every run has a schedule
-that can be told, repeated and shortened.
+A plan selects members by count, percentage or name. `draw` resolves all of these to names, so that each run's schedule
+can be printed, replayed and minimised.
 """
 
 import random
@@ -17,10 +17,10 @@ Choice: TypeAlias = (
     | Annotated[str, msgspec.Meta(pattern="^(100|[1-9]?[0-9])%$")]
     | tuple[str, ...]
 )
-"""Members of a fault: that many at random, a share of all at random (`"25%"`), or names."""
+"""The members that a fault affects: a count or a percentage (`"25%"`) chosen at random, or a list of names."""
 
 LEAVE_S: Final = 1.0
-"""From a member's goodbye to the end of its process."""
+"""The time from a member's graceful leave to the end of its process."""
 
 
 class Fault(
@@ -31,10 +31,10 @@ class Fault(
     omit_defaults=True,
     tag_field="kind",
 ):
-    """Base of all faults; the field `kind` of a file tells which."""
+    """The base class of all faults. In a plan file, the field `kind` selects the subclass."""
 
     at_s: Seconds = 0.0
-    """Seconds after the ring stands."""
+    """When the fault starts, in seconds after the warm-up."""
     members: Choice = 1
 
 
@@ -45,11 +45,11 @@ class LastingFault(Fault, frozen=True):
 
 
 class Crash(Fault, frozen=True, tag="crash"):
-    """Power off, for good: what detection is measured by."""
+    """A permanent power loss. Detection times are measured for this fault."""
 
 
 class Leave(Fault, frozen=True, tag="leave"):
-    """A goodbye; the process ends a second later."""
+    """A graceful leave. The process ends a second later."""
 
 
 class Restart(Fault, frozen=True, tag="restart"):
@@ -57,41 +57,41 @@ class Restart(Fault, frozen=True, tag="restart"):
 
     down_s: Seconds = 1.0
     apart_s: Seconds = 0.0
-    """From one member to the next; 0 for all at once."""
+    """The delay between the restarts of consecutive members. 0 restarts all at once."""
     move: bool = False
-    """Whether each comes back at another address."""
+    """Whether each member restarts with a new address."""
 
 
 class Partition(LastingFault, frozen=True, tag="partition"):
-    """These members on one side, all others on the other. One at a time: the end of any heals all."""
+    """Separates `members` from all others. Partitions cannot overlap: the end of one heals all."""
 
     members: Choice = "50%"
 
 
 class Lose(LastingFault, frozen=True, tag="lose"):
-    """The links of these members lose datagrams; at share 1 streams fail too."""
+    """The members' links drop the fraction `share` of datagrams. At 1, TCP streams fail too."""
 
     share: Share = 0.05
     direction: Literal["both", "in", "out"] = "both"
 
 
 class Disturb(LastingFault, frozen=True, tag="disturb"):
-    """The whole network behaves otherwise for a time: latency, loss, bursts, copies, overtaking."""
+    """Temporarily changes the whole network's latency, loss, loss bursts, duplication and reordering."""
 
     members: Choice = "100%"
     network: Network = Network()
 
 
 class Stall(LastingFault, frozen=True, tag="stall"):
-    """The process does nothing; what arrives waits in its sockets."""
+    """Pauses the members' processes. Arriving packets queue in their sockets."""
 
     for_s: Seconds = 0.9
     freezes: Literal["loop", "all"] = "loop"
-    """The ring's event loop only, or the process that answers on the wire too."""
+    """What is paused: only the ring's event loop, or the ARP or NDP responder too."""
 
 
 class Starve(LastingFault, frozen=True, tag="starve"):
-    """Each datagram costs the process this many times its usual time."""
+    """CPU starvation: each datagram takes the process `factor` times as long as usual."""
 
     factor: Annotated[float, msgspec.Meta(ge=1.0, le=10_000.0)] = 100.0
 
@@ -103,35 +103,35 @@ class Drift(LastingFault, frozen=True, tag="drift"):
 
 
 AnyFault: TypeAlias = Crash | Leave | Restart | Partition | Lose | Disturb | Stall | Starve | Drift
-"""Every kind that a file may hold."""
+"""Any fault that a plan file may contain."""
 KINDS: Final = tuple(str(kind.__struct_config__.tag) for kind in get_args(AnyFault))
-"""Their names."""
+"""The valid values of a fault's field `kind`."""
 
 
 class Plan(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
-    """A network and what goes wrong in it."""
+    """A simulation scenario: the network's properties, and the faults to inject."""
 
     about: str = ""
-    """One line for people."""
+    """A one-line description of the plan."""
     network: Network = Network()
     faults: tuple[AnyFault, ...] = ()
     random_faults: Annotated[int, msgspec.Meta(ge=0, le=1000)] = 0
-    """So many more are drawn anew for each run, of every kind but leave and crash for good."""
+    """How many extra random faults are drawn for each run. They include every kind except Leave and Crash."""
     within_s: Seconds = 60.0
-    """The random ones begin in this time."""
+    """The random faults start within this many seconds."""
     at_least_s: Seconds = 0.0
-    """Simulated seconds that a run lasts after the ring stands, also when all is settled before."""
+    """The minimum simulated duration of a run after the warm-up, even if the ring converges earlier."""
 
 
 def draw(plan: Plan, names: Sequence[str], rng: random.Random) -> tuple[AnyFault, ...]:
-    """The plan as a schedule for these members: every fault with names, in the order of time."""
+    """Expand a plan into a list of faults that is sorted by time, and names each fault's members."""
     faults = [*plan.faults, *(_random_fault(plan.within_s, rng) for _ in range(plan.random_faults))]
     here = list(names)
     drawn: list[AnyFault] = []
     for fault in sorted(faults, key=lambda fault: fault.at_s):
         chosen = _choose(fault.members, here, len(names), rng)
         if isinstance(fault, Crash | Leave):
-            # Somebody must be left to tell.
+            # At least one member must survive to observe the fault.
             chosen = chosen[: len(here) - 1]
             here = [name for name in here if name not in chosen]
         if chosen:
@@ -140,7 +140,7 @@ def draw(plan: Plan, names: Sequence[str], rng: random.Random) -> tuple[AnyFault
 
 
 def ends_s(fault: AnyFault) -> float:
-    """When a drawn fault is over, seconds after the ring stands."""
+    """Return when a scheduled fault ends, in seconds after the warm-up."""
     match fault:
         case LastingFault():
             return fault.at_s + fault.for_s
@@ -153,7 +153,7 @@ def ends_s(fault: AnyFault) -> float:
 
 
 def named(fault: AnyFault) -> tuple[str, ...]:
-    """The members of a drawn fault."""
+    """Return the names of a fault's members, which `draw` must have resolved."""
     assert isinstance(fault.members, tuple), "the plan was not drawn"
     return fault.members
 

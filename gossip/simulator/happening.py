@@ -1,4 +1,4 @@
-"""What members tell, as a transcript shows it."""
+"""The events that simulated members emit, and their text in a transcript."""
 
 from dataclasses import dataclass
 
@@ -29,14 +29,14 @@ from gossip.outputs import (
 
 @dataclass(frozen=True, slots=True)
 class Happening:
-    """One output worth telling: when (simulated seconds since the start), at which member, what."""
+    """An event that a member emitted, with its time in simulated seconds since the start."""
 
     at: float
     member: str
     what: Output
 
     def line(self) -> str:
-        """The happening as one line of a transcript."""
+        """Format the event as one line of a transcript."""
         return f"{self.at:.6f} {self.member} {describe(self.what)}"
 
 

@@ -1,4 +1,4 @@
-"""One simulated machine: its clock, its processor, its port, and the node while it runs."""
+"""One simulated machine: its clock, CPU and network link, and its ring node while that runs."""
 
 from collections import deque
 from collections.abc import Callable
@@ -24,7 +24,7 @@ class FarEnd:
         self.life = host.life
         self.number = number
         self.arrives = 0.0
-        """When the latest of the bytes on their way will be there: an end never overtakes them."""
+        """When the last data in flight arrives. The stream's close is never delivered earlier."""
 
 
 class Host:
@@ -61,33 +61,33 @@ class Host:
         self.link = Link()
         self.node: SwimNode | None = None
         self.powered = False
-        """Whether its kernel runs. That answers ICMP, even if the process is gone or stalls."""
+        """Whether the host's kernel runs. It answers ICMP even if the ring's process has ended or stalls."""
         self.icmp_loss = 0.0
-        """The share of ICMP packets that its firewall drops."""
+        """The fraction of incoming ICMP packets that the host's firewall drops."""
         self.life = 0
-        """Counts the starts, so that what was meant for an earlier life misses."""
+        """Counts the process's starts, so that events for an earlier process can be discarded."""
         self.meta = b""
         self.plain = False
-        """Whether a member of memberlist runs here, without our meta and fast lane."""
+        """Whether the host runs plain memberlist, without vipring's metadata and heartbeats."""
         self.silent_until = 0.0
-        """Until when the process that answers on the wire stalls."""
+        """The time until which the host's ARP or NDP responder is paused."""
         self.moved = False
-        """Whether it was last started at another address than before."""
+        """Whether the member's latest start changed its address."""
         self.changed_at = now
-        """When it was last started, cut off or connected."""
+        """When the member was last started, or its connectivity last changed."""
         self.wake_at = NEVER
         self.free_at = 0.0
-        """When the process has done what it is at."""
+        """The time until which the process is busy."""
         self.slowness = 1.0
-        """Factor on the cost of each datagram."""
+        """The multiplier for the CPU time that each datagram costs."""
         self.inbox: deque[Callable[[], None]] = deque()
-        """What waits in the sockets."""
+        """The inputs that are queued in the sockets while the process is busy."""
         self.working = False
-        """Whether the simulation will come back to the inbox."""
+        """Whether an event is already scheduled to process `inbox`."""
         self.far_ends: dict[int, FarEnd] = {}
-        """By our number of the stream."""
+        """The remote end of each open stream, by the local stream number."""
         self.absent: set[str] = set()
-        """Names that this member does not hold for living."""
+        """The members that this member does not consider alive."""
         self._local = self._since = now
         self._rate = 1.0
 
@@ -96,7 +96,7 @@ class Host:
         return now if self._rate == 1.0 and self._local == self._since else self._shown(now)
 
     def moment(self, local: float) -> float:
-        """When the machine's clock will show this."""
+        """Convert a time of the machine's own clock to true simulated time."""
         if self._rate == 1.0 and self._local == self._since:
             return local
         return self._since + (local - self._local) / self._rate

@@ -8,19 +8,19 @@ from gossip.simulator.host import Host
 
 
 class Icmp:
-    """ICMP packets pass the same ports as datagrams, and the hosts' firewalls too."""
+    """Simulates ICMP packets, which suffer the same link loss as datagrams, and may be dropped by host firewalls."""
 
     def __init__(self, simulation: Environment, rng: random.Random) -> None:
         self._simulation = simulation
         self._rng = rng
 
     def echo(self, host: Host, target: Host | None, nonce: bytes) -> None:
-        """Send an echo request. Its fate is settled now, which saves an event."""
+        """Send an echo request. Whether it is answered is decided at once, which saves a simulation event."""
         if target is not None and self._passes(host, target):
             self._answer(host, target, nonce, self._simulation.delay())
 
     def refuse(self, host: Host, target: Host) -> None:
-        """A datagram of `host` has reached `target`, whose process is gone."""
+        """Send "port unreachable" to `host`, whose datagram has reached `target` after its process ended."""
         self._answer(host, target, None, 0.0)
 
     def _answer(self, host: Host, target: Host, nonce: bytes | None, after_s: float) -> None:

@@ -1,4 +1,4 @@
-"""Doing the faults of a schedule to a simulation."""
+"""Injects scheduled faults into a simulation."""
 
 import random
 from collections.abc import Sequence
@@ -22,11 +22,11 @@ from gossip.simulator.network import Network
 from gossip.simulator.simulation import Simulation
 
 _JOIN_PEERS: Final = 3
-"""Members that a starting one asks."""
+"""How many random members a restarted member tries to join."""
 
 
 def inflict(fault: AnyFault, names: Sequence[str], simulation: Simulation, rng: random.Random) -> None:
-    """Do it to these running members now, and see to its end."""
+    """Apply a fault to the running members `names` now, and schedule its end."""
     match fault:
         case Crash():
             for name in names:

@@ -1,4 +1,4 @@
-"""How packets fare between hosts: delay, loss, bursts of loss, copies, overtaking."""
+"""The simulated network's model of delay, loss, loss bursts, duplication and reordering."""
 
 import random
 from collections.abc import Callable
@@ -14,12 +14,13 @@ Seconds = Annotated[float, msgspec.Meta(ge=0.0, le=86_400.0)]
 
 
 class Latency(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
-    """Delay of one way: `least_s` and a random part on top."""
+    """The one-way delay: `least_s` plus a random part."""
 
     least_s: Seconds = 0.0003
     spread_s: Seconds = 0.0004
-    """What `shape` scales: the whole width of the uniform part, the mean of the exponential one, the median of the
-    lognormal one (whose sigma is 1, so that one packet in 100 takes ten times as long)."""
+    """The scale of the delay's random part: its width if uniform, its mean if exponential, or its median if lognormal.
+    The lognormal sigma is 1, so one packet in 100 takes ten times as long.
+    """
     shape: Literal["uniform", "exponential", "lognormal"] = "uniform"
 
     def sampler(self, rng: random.Random) -> Callable[[], float]:
@@ -37,18 +38,18 @@ class Latency(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
 
 
 class Bursts(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
-    """Times in which a member's link loses much (Gilbert's model): good and bad spells of random length in turn."""
+    """Loss bursts on a member's link (Gilbert model): good and bad periods of random length alternate."""
 
     every_s: Annotated[float, msgspec.Meta(gt=0.0, le=86_400.0)] = 60.0
-    """Mean length of a good spell."""
+    """The mean time between two loss bursts."""
     last_s: Annotated[float, msgspec.Meta(gt=0.0, le=86_400.0)] = 0.5
-    """Mean length of a bad one."""
+    """The mean duration of a loss burst."""
     loss: Share = 1.0
-    """Share of the datagrams lost in a bad spell, in each direction."""
+    """The fraction of datagrams lost during a burst, in each direction."""
 
 
 class Network(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
-    """How packets fare. Streams are as slow and as cut as datagrams, but lose nothing."""
+    """The network's delay and loss. Delay and partitions also affect streams, but random loss does not."""
 
     latency: Latency = Latency()
     loss: Share = 0.0
@@ -68,7 +69,7 @@ class Link:
 
     def __init__(self) -> None:
         self.side = 0
-        """Part of the network that the port is connected to."""
+        """The number of the network partition that this link belongs to."""
         self.loss_in = 0.0
         """Share of the arriving datagrams that vanish; at 1 no stream works either."""
         self.loss_out = 0.0
@@ -76,7 +77,7 @@ class Link:
         self._switches_at = 0.0
 
     def loses(self, bursts: Bursts, rng: random.Random, now: float) -> bool:
-        """Whether a datagram passing now falls victim to a bad spell."""
+        """Whether a datagram that passes at `now` is lost in a loss burst."""
         while self._switches_at <= now:
             begun = not self._switches_at
             start = now if begun else self._switches_at

@@ -1,4 +1,4 @@
-"""Named plans, and plans from files."""
+"""The simulator's built-in fault plans, and the parsing of plan files."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -83,7 +83,7 @@ PLANS: Final[Mapping[str, Plan]] = {
     ),
     "storm": Plan(about="eight faults at random within a minute", random_faults=8),
 }
-"""By name, each good for rings of every size."""
+"""The built-in fault plans by name. Each works for any ring size."""
 
 
 def plan_from(tree: object) -> Plan:

@@ -1,4 +1,4 @@
-"""From a schedule that breaks a rule to the shortest that still does."""
+"""Minimises a fault schedule that violates an invariant."""
 
 from collections.abc import Callable
 
@@ -15,13 +15,13 @@ def shrink(
     runs: int = 60,
     tried: Callable[[int], None] = lambda _: None,
 ) -> Outcome:
-    """Drop faults, many at a time at first, then members of faults, as long as the same rule is broken.
+    """Remove faults, and then members of faults, as long as the run still violates the same invariant.
 
     Args:
-        setting: of the campaign.
-        outcome: of a run that broke a rule.
+        setting: the settings of the run.
+        outcome: the result of a run that violated an invariant.
         runs: at most this many runs are tried.
-        tried: told the number of runs so far.
+        tried: called with the number of runs so far.
     """
     rule = outcome.violations[0].rule
     best, left = outcome, runs

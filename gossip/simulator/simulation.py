@@ -1,6 +1,6 @@
-"""The heap of events: hosts act, packets travel, time jumps from one event to the next.
+"""The discrete-event simulation of a ring's hosts and network.
 
-Everything follows from the seed; the transcript of a run is the same text each time.
+The seed determines everything, so a run always has the same transcript.
 """
 
 import heapq
@@ -39,16 +39,16 @@ from gossip.wire.messages import NodeState
 PORT: Final = 7946
 
 _REJOIN_PEERS: Final = 3
-"""Missing members that an application dials at once."""
+"""How many missing members a simulated application tries to rejoin at once."""
 
 _NEIGHBOURS: Final = 3
-"""Neighbours that prove a port by answering on the wire; a gateway that always answers is not counted on."""
+"""How many random neighbours are probed by ARP or NDP to verify a host's own link, since there may be no gateway."""
 
 _HAIR_S: Final = 1e-6
 
 
 class Simulation:
-    """N members, one virtual clock, one seeded generator.
+    """A simulated ring, with one virtual clock and one seeded random generator.
 
     Args:
         seed: the same seed gives the same run.
@@ -56,9 +56,9 @@ class Simulation:
         network: delays and losses; may be replaced while it runs.
         keyring: keys of the ring; None runs faster.
         cpu_s: what each datagram, in or out, costs the process that handles it.
-        rejoin_s: how often each member's application dials members that it misses; 0 for never.
-        wire: whether applications can ask on the wire for members that the fast lane doubts.
-        gateway: whether a router answers on the wire; without it only other members prove a port.
+        rejoin_s: how often each member's application tries to rejoin missing members; 0 for never.
+        wire: whether applications can probe silent members by ARP or NDP.
+        gateway: whether a router answers ARP or NDP. Without it, only other members can verify a host's link.
         echoes: whether the members can send ICMP echoes as heartbeats.
     """
 
@@ -84,7 +84,7 @@ class Simulation:
         self._icmp = Icmp(self, self._rng) if echoes else None
         self._cpu_s = cpu_s
         self._rejoin_s = rejoin_s
-        # An odd start shows code that mixes clocks.
+        # A random start time exposes code that confuses absolute and elapsed time.
         self.start: Final = 1000.0 + self._rng.random() * 1e6
         self.now = self.start
         self.network = network or Network()
@@ -98,7 +98,7 @@ class Simulation:
         self._member_s = 0.0
         self.happenings: list[Happening] = []
         self.listeners: list[Callable[[Happening], None]] = []
-        """Called with each happening as it happens."""
+        """Callbacks that receive each event as soon as a member emits it."""
         self.datagrams = 0
         self.datagram_bytes = 0
         self.largest_datagram = 0
@@ -107,7 +107,7 @@ class Simulation:
 
     @property
     def network(self) -> Network:
-        """How packets fare at present."""
+        """The network's current delay and loss settings."""
         return self._network
 
     @network.setter
@@ -123,7 +123,7 @@ class Simulation:
 
     @property
     def member_seconds(self) -> float:
-        """Simulated seconds times members that ran."""
+        """The total simulated running time of all members, in seconds."""
         return self._member_s + self._running * (self.now - self._counted_at)
 
     def host(self, name: str) -> Host:
@@ -149,8 +149,10 @@ class Simulation:
         return list(self._hosts)
 
     def form(self, names: Sequence[str], *, plain: int = 0) -> None:
-        """Start a ring whose members know each other already, as after a long time; the last `plain` of them are
-        members of memberlist, without our meta and without a fast lane."""
+        """Start a ring whose members already know each other.
+
+        The last `plain` members behave like plain memberlist, without vipring's metadata and heartbeats.
+        """
         hosts = [self._new_host(name) for name in names]
         for host in hosts[len(hosts) - plain :]:
             host.plain = True
@@ -169,8 +171,10 @@ class Simulation:
     def launch(
         self, name: str, *, join: Iterable[str] = (), meta: bytes | None = None, move: bool = False
     ) -> None:
-        """Start a member, also again after a crash (at another address with `move`), and let it join others. With
-        `meta` None it is our own where the ring has a fast lane, else empty."""
+        """Start or restart a member, and let it join the members in `join`. With `move`, it gets a new address.
+
+        `meta` defaults to vipring's metadata if the member uses heartbeats, and is otherwise empty.
+        """
         host = self._hosts.get(name)
         if host is None:
             host = self._new_host(name)
@@ -194,19 +198,19 @@ class Simulation:
         self.settle(host)
 
     def leave(self, name: str) -> None:
-        """Let a member say goodbye; it runs on until it is crashed."""
+        """Let a member leave gracefully. Its process keeps running until `crash` or `kill`."""
         host = self._hosts[name]
         self.node(name).leave(now=host.clock(self.now))
         self.settle(host)
 
     def come_back(self, name: str) -> None:
-        """Let a member that said goodbye be one again."""
+        """Let a member rejoin after a graceful leave."""
         host = self._hosts[name]
         self.node(name).come_back(now=host.clock(self.now))
         self.settle(host)
 
     def set_meta(self, name: str, meta: bytes) -> None:
-        """Let a member announce another meta."""
+        """Let a member advertise new metadata."""
         host = self._hosts[name]
         self.node(name).set_meta(meta, now=host.clock(self.now))
         self.settle(host)
@@ -225,7 +229,7 @@ class Simulation:
         host.inbox.clear()
 
     def partition(self, *groups: Iterable[str]) -> None:
-        """Cut the network; who is in no group is alone with the other such."""
+        """Partition the network into `groups`. All unlisted members form one further group."""
         sides = dict.fromkeys(self._hosts, 0)
         for side, group in enumerate(groups, 1):
             sides.update(dict.fromkeys(group, side))
@@ -240,7 +244,7 @@ class Simulation:
         self.partition()
 
     def set_loss(self, name: str, *, loss_in: float | None = None, loss_out: float | None = None) -> None:
-        """Let a member's link lose this share of what arrives or leaves; None changes nothing."""
+        """Set the fraction of incoming and outgoing packets that a member's link drops. None keeps the current value."""
         host = self._hosts[name]
         if loss_in is not None:
             host.link.loss_in = loss_in
@@ -261,15 +265,17 @@ class Simulation:
         return one.node is not None and two.node is not None and one.link.carries_streams_to(two.link)
 
     def stall(self, name: str, seconds: float, *, whole: bool = False) -> None:
-        """Keep a process from doing anything: what arrives waits in its sockets, then comes before any timer. With
-        `whole` the process that answers on the wire stalls too."""
+        """Pause a member's process. Packets queue in its sockets, and are handled before any timer when it resumes.
+
+        With `whole`, its ARP or NDP responder pauses too.
+        """
         host = self._hosts[name]
         if whole:
             host.silent_until = max(host.silent_until, self.now + seconds)
         host.free_at = max(host.free_at, self.now + seconds)
 
     def loses(self, near: Link, far: Link) -> bool:
-        """Whether a packet from one port to another falls victim to chance now."""
+        """Decide at random whether a packet from the link `near` to the link `far` is lost."""
         network, draw = self._network, self._rng.random
         if network.loss and draw() < network.loss:
             return True
@@ -283,7 +289,7 @@ class Simulation:
     def deliver_probe_result(
         self, host: Host, life: int, name: str, answer: WireAnswer, proven: bool
     ) -> None:
-        """The application of a host has asked on the wire."""
+        """Pass the result of an ARP or NDP probe to a host's node, unless it has stopped or restarted since."""
 
         def tell() -> None:
             if host.node is not None and host.life == life:
@@ -302,28 +308,28 @@ class Simulation:
         self._run(self.now + seconds, lambda: False)
 
     def run_until(self, reached: Callable[[], bool], *, within_s: float) -> bool:
-        """Let time pass until `reached` holds (asked after each happening); False if it does not in that time."""
+        """Run until `reached()` is true, checking after each member event. Return False after `within_s` otherwise."""
         return self._run(self.now + within_s, reached)
 
     def views(self) -> Mapping[str, frozenset[str]]:
-        """Whom each running member takes for living."""
+        """Return, for each running member, the members that it considers alive."""
         return {
             name: frozenset(other for other, view in self.node(name).members().items() if view.state.present)
             for name in self.running()
         }
 
     def agreed(self, names: Iterable[str]) -> bool:
-        """Whether each running member takes exactly these for living."""
+        """Whether every running member considers exactly `names` alive."""
         wanted = frozenset(names)
         return all(view == wanted for view in self.views().values())
 
     def converged(self) -> bool:
-        """Whether each running member takes exactly those that run for living; cheap, by what they told."""
+        """Whether every running member considers exactly the running members alive. It uses their events, which is cheap."""
         gone = {name for name, host in self._hosts.items() if host.node is None}
         return all(host.absent == gone for host in self._hosts.values() if host.node is not None)
 
     def transcript(self) -> list[str]:
-        """All happenings as text; times count from the start."""
+        """Return one line for each member event, with times relative to the start."""
         return [happening.line() for happening in self.happenings]
 
     def _run(self, end: float, reached: Callable[[], bool]) -> bool:
@@ -338,7 +344,7 @@ class Simulation:
         return reached()
 
     def schedule(self, at: float, action: Callable[[], None]) -> None:
-        """Do something at this moment of `now`; of equal moments, the first scheduled comes first."""
+        """Run `action` at the absolute simulated time `at`. Equal times run in the order of scheduling."""
         self._number += 1
         heapq.heappush(self._events, (at, self._number, action))
 
@@ -398,7 +404,7 @@ class Simulation:
         )
 
     def settle(self, host: Host) -> None:
-        """Perform what a node wants after an input, and arm its one deadline."""
+        """Perform a node's outputs after an input, and schedule its next deadline."""
         node = host.node
         if node is None:
             return
@@ -419,7 +425,8 @@ class Simulation:
         if deadline is None:
             host.wake_at = NEVER
         elif deadline != host.wake_at:
-            # Also where it was moved back, as with every probe that is answered: the alarm set before comes to nothing.
+            # Reschedule even if the deadline moved later, as after every answered probe. The earlier alarm is then
+            # ignored.
             host.wake_at = deadline
             self.schedule(
                 max(host.moment(deadline), self.now), partial(self._alarm, host, host.life, deadline)
@@ -442,7 +449,7 @@ class Simulation:
             listener(happening)
 
     def _alarm(self, host: Host, life: int, at: float) -> None:
-        """A deadline of a node, by its own clock; of no account if it was moved since."""
+        """Wake a node for the deadline `at` of its own clock, unless that deadline has changed since."""
         if host.node is None or host.life != life or host.wake_at != at:
             return
         host.wake_at = NEVER
@@ -456,12 +463,12 @@ class Simulation:
         assert node is not None
         deadline, shown = node.next_deadline(), host.clock(self.now)
         if deadline is not None and deadline <= at < shown + _HAIR_S:
-            # By way of true time and back, the clock may show a hair less than it was waited for.
+            # Converting between the host's clock and true time may round to slightly before the deadline.
             node.handle_timer(max(at, shown))
         self.settle(host)
 
     def arrive(self, host: Host, job: Callable[[], None]) -> None:
-        """Something is in a socket of a host: the process takes it up when it is free."""
+        """Run `job` as an input of a host's process: now if the process is idle, or else once it is free."""
         if host.inbox or host.free_at > self.now:
             host.inbox.append(job)
             self._come_back(host)
@@ -469,7 +476,7 @@ class Simulation:
             job()
 
     def charge(self, host: Host) -> None:
-        """Let the process of a host be busy with one packet."""
+        """Keep a host's process busy for the CPU time of one packet."""
         if self._cpu_s:
             host.free_at = max(host.free_at, self.now) + self._cpu_s * host.slowness
 
@@ -478,7 +485,7 @@ class Simulation:
         return self._by_endpoint.get(endpoint)
 
     def delay(self) -> float:
-        """How long a packet is on its way now."""
+        """Draw a random one-way delay for a packet."""
         return self._delay()
 
     def _come_back(self, host: Host) -> None:
@@ -510,7 +517,7 @@ class Simulation:
         if target is None:
             return
         if self._calm and not host.link.loss_out and not target.link.loss_in:
-            # Nearly all of them: nothing but the delay is left to chance.
+            # Fast path for a lossless network, where only the delay is random.
             self.schedule(leaves + self._delay(), partial(self._deliver, host, target, data))
             return
         if self.loses(host.link, target.link):

@@ -1,4 +1,4 @@
-"""How much a node may hold, so that what grows without end is seen while it grows."""
+"""Upper bounds for the sizes of a node's collections, so that simulations detect leaks early."""
 
 from collections.abc import Mapping
 
@@ -6,35 +6,35 @@ from gossip.config import SwimConfig
 from gossip.fastconfig import FastLaneConfig
 
 _TIMED = ("suspicions", "streams in", "streams out", "relayed pings", "claims")
-"""What has one deadline each."""
+"""The collections in which every entry has one timer."""
 
 _TICKS = 6
-"""Deadlines of the node itself: of its probes, gossip, exchanges, expansions and meta, and of the probe under way."""
+"""A node's fixed timers: probe interval, gossip, state exchange, decompression, metadata, and the running probe."""
 
 _LANE_TICKS = 4
-"""Deadlines of the lane: of its heartbeats, of quick retries, of direct messages and of the dead."""
+"""The failure detector's timers: heartbeats, quick retries, direct messages, and pings to dead members."""
 
 _WATCHES_MAX = 35
-"""Members watched at once: three, and 32 beyond them when many fall silent."""
+"""The maximum number of monitored members: three, plus 32 when many fall silent."""
 
 _HEALED_MAX = 256
-"""Dead members asked after at once."""
+"""The maximum number of dead members that a node keeps pinging."""
 
 _ANSWERS_TAKEN_S = 3.0
-"""How long a question of the lane stays open."""
+"""How long a ping of the heartbeat failure detector stays pending."""
 
 
 def allowed(config: SwimConfig, names: int, sizes: Mapping[str, int]) -> dict[str, int]:
-    """The most of everything that `SwimNode.sizes` counts, in a simulated ring that ever had so many names.
+    """Return the upper bound for each entry of `SwimNode.sizes`.
 
     Args:
-        config: of the node.
-        names: of all members that ever were.
-        sizes: what the node holds, for that which follows from something else.
+        config: the node's settings.
+        names: how many members the ring has ever had.
+        sizes: the node's current sizes, since some bounds depend on other entries.
     """
     others = max(1, names - 1)
     timed = {what: sizes[what] for what in _TIMED}
-    # Whatever has no deadline stays for good.
+    # An entry without a timer would never be removed, so there must be at least as many timers as entries.
     spare = sizes["deadlines"] - sum(timed.values())
     limits = {
         "suspicions": others,
@@ -46,7 +46,7 @@ def allowed(config: SwimConfig, names: int, sizes: Mapping[str, int]) -> dict[st
     bounds = {what: max(0, min(limits[what], timed[what] + spare)) for what in _TIMED}
     bounds |= {
         "deadlines": sum(timed.values()) + _TICKS + (_LANE_TICKS if config.fast_lane is not None else 0),
-        # One for each member, and our own refutation.
+        # One queued message about each member, plus this node's own refutation.
         "broadcasts": names + 1,
         "user broadcasts": 0,
         "outputs": 0,
@@ -64,8 +64,8 @@ def allowed(config: SwimConfig, names: int, sizes: Mapping[str, int]) -> dict[st
 
 def _of_lane(lane: FastLaneConfig, others: int) -> dict[str, int]:
     watches, healed = min(_WATCHES_MAX, others), min(_HEALED_MAX, others)
-    # Who was late asks twice in a pace; each question by its own way and by two relays, which may be asked for themselves as
-    # well; the dead are asked four times a second.
+    # A late node may tick twice per interval. Each tick sends up to five pings per member: one direct, two indirect,
+    # and one to each of the two intermediaries. Dead members are pinged four times a second.
     rounds = 2 * round(_ANSWERS_TAKEN_S / lane.pace_s + 1)
     return {
         "watches": watches,
@@ -73,6 +73,6 @@ def _of_lane(lane: FastLaneConfig, others: int) -> dict[str, int]:
         "silences": min(256, others),
         "members heard": others,
         "members asked after": healed,
-        # A verdict or a refutation is told four times, within ten paces of it.
+        # Each failure declaration or refutation is sent four times within ten heartbeat intervals.
         "direct messages": 4 * (others + 2),
     }

@@ -1,4 +1,4 @@
-"""TCP between hosts: connections, bytes and ends, as slow and as cut as datagrams, but never lossy."""
+"""Simulated TCP connections. Delay and partitions affect them like datagrams, but random loss does not."""
 
 from functools import partial
 
@@ -15,7 +15,7 @@ class Streams:
         self._simulation = simulation
 
     def open(self, host: Host, output: OpenStream) -> None:
-        """Dial; a host that is off or cut off never answers."""
+        """Open a connection and send the request. A host that is down or partitioned never answers."""
         simulation = self._simulation
         target = simulation.host_at(output.to)
         if target is None:
@@ -33,11 +33,11 @@ class Streams:
                 self.write(host, number, output.data, close=False)
             simulation.settle(target)
 
-        # The handshake takes a way and back before data can follow.
+        # The TCP handshake takes one round trip before data can follow.
         simulation.at(simulation.delay() + simulation.delay(), partial(simulation.arrive, target, connected))
 
     def write(self, host: Host, number: int, data: bytes, *, close: bool) -> None:
-        """Send bytes, and an end behind them with `close`."""
+        """Send bytes on a stream, and close it afterwards if `close` is set."""
         simulation = self._simulation
         far = host.far_ends.get(number)
         if far is None:
@@ -58,7 +58,7 @@ class Streams:
             self.close(host, number)
 
     def close(self, host: Host, number: int) -> None:
-        """Send an end."""
+        """Close a stream. The peer is notified after any data in flight."""
         simulation = self._simulation
         far = host.far_ends.pop(number, None)
         if far is None:

@@ -1,4 +1,4 @@
-"""One run: a ring that stands, a schedule of faults, and what came of it."""
+"""One simulation run: form a ring, inject a schedule of faults, and collect the outcome."""
 
 import random
 from dataclasses import dataclass, field
@@ -14,26 +14,26 @@ from gossip.simulator.inflict import inflict
 from gossip.simulator.simulation import Simulation
 
 WARM_UP_PROBES: Final = 3
-"""Probe intervals before anything goes wrong: by then no member is where it started."""
+"""The probe intervals before the first fault, so that all members have left their initial state."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Setting:
-    """What all runs of a campaign have in common."""
+    """The settings that all runs of a simulation series share."""
 
     members: int
     plan: Plan
     plain: int = 0
-    """Members, the last by number, that are memberlist's: without our meta and fast lane."""
+    """How many of the last members behave like plain memberlist, without vipring's metadata and heartbeats."""
     wire: bool = True
-    """Whether members that the fast lane doubts can be asked on the wire."""
+    """Whether a member that misses heartbeats can be probed by ARP or NDP."""
     config: SwimConfig = field(default_factory=SwimConfig.lan)
     cpu_s: float = 150e-6
     """Cost of each datagram to the process that sends or receives it."""
     rejoin_s: float = 5.0
-    """How often applications look for members that they miss, as speakers do; 0 for never."""
+    """How often each application tries to rejoin missing members, as speakers do. 0 means never."""
     at_least_s: float = 0.0
-    """The same as the plan's; the greater of the two counts."""
+    """The minimum simulated duration of a run. The larger of this and `Plan.at_least_s` applies."""
 
     @property
     def names(self) -> list[str]:
@@ -41,32 +41,32 @@ class Setting:
         return [f"n{number}" for number in range(1, self.members + 1)]
 
     def schedule(self, seed: int) -> tuple[AnyFault, ...]:
-        """What goes wrong in the run of this seed."""
+        """Return the faults of the run with this seed."""
         return draw(self.plan, self.names, random.Random(f"faults {seed}"))  # noqa: S311 - repeatable
 
 
 @dataclass(frozen=True, slots=True)
 class Told:
-    """A change in what one member believes of another, for pictures."""
+    """A change in one member's view of another, for drawing timelines."""
 
     at: float
-    """Simulated seconds since the ring stood."""
+    """Simulated seconds since the end of the warm-up."""
     observer: str
     subject: str
     state: str
-    """alive, suspect or dead."""
+    """The subject's new state: alive, suspect or dead."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Outcome:
-    """What came of one run."""
+    """The measurements and invariant violations of one run."""
 
     seed: int
     schedule: tuple[AnyFault, ...]
     first_dead_s: list[float]
-    """For each member that crashed, in no order: from its crash to the first verdict."""
+    """For each crashed member, in any order: the time from its crash until it was first declared dead."""
     all_know_s: list[float]
-    """The same until every running member held it for dead."""
+    """For each crashed member: the time from its crash until every running member considered it dead."""
     false_deaths: int
     member_s: float
     simulated_s: float
@@ -77,7 +77,7 @@ class Outcome:
 
 
 class _Detection:
-    """Who knows of a crash, by what members tell."""
+    """Measures how long members take to detect each crash, from the events that they emit."""
 
     def __init__(self, simulation: Simulation) -> None:
         self._simulation = simulation
@@ -95,7 +95,7 @@ class _Detection:
         running = set(self._simulation.running())
         for name in names:
             self._crashed_at[name] = self._simulation.now
-            # Who took it for dead before it crashed has nothing to find out.
+            # Do not wait for members that already considered the victim dead before its crash.
             self._waiting[name] = {
                 other for other in running if name not in self._simulation.host(other).absent
             }
@@ -135,7 +135,7 @@ def formed(setting: Setting, seed: int) -> Simulation:
 
 
 def run(setting: Setting, seed: int, schedule: tuple[AnyFault, ...] | None = None) -> Outcome:
-    """Let a ring stand, let the schedule (None: the one of the seed) happen, wait until all views are right."""
+    """Form a ring, inject the faults, and run until all views converge. `schedule` defaults to that of the seed."""
     plan, config = setting.plan, setting.config
     faults = setting.schedule(seed) if schedule is None else schedule
     simulation = formed(setting, seed)

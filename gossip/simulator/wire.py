@@ -1,7 +1,7 @@
-"""The wire below the ring: questions (ARP, NDP) about doubtful members, and who answers them.
+"""Simulated ARP and NDP probes of members that miss heartbeats.
 
-Answers come from a process of its own on each host, so a busy or stalled ring does not silence them. Frames are lost
-like datagrams: they pass the same ports.
+A separate responder process on each host answers them, even while the ring's process is busy or stalled. The frames
+use the same links as datagrams, and suffer the same loss.
 """
 
 import random
@@ -16,16 +16,16 @@ from gossip.simulator.network import Link
 
 QUESTIONS: Final = 2
 APART_S: Final = 0.03
-"""Between two questions; after the same time again the window is over."""
+"""The time between two ARP or NDP requests, and the wait for a reply after the last one."""
 
 
 class Wire:
-    """Asks on behalf of the members' applications.
+    """Performs ARP or NDP probes on behalf of the simulated members' applications.
 
     Args:
-        simulation: whose hosts are asked.
-        rng: for the time of an answer.
-        gateway: whether a router in the main part of the network answers too, and so proves an asker's own port.
+        simulation: the simulation whose hosts are probed.
+        rng: the source of the replies' jitter.
+        gateway: whether a router in the main part of the network answers too, which verifies the sender's link.
     """
 
     def __init__(self, simulation: Environment, rng: random.Random, *, gateway: bool) -> None:
@@ -34,7 +34,7 @@ class Wire:
         self._gateway = Link() if gateway else None
 
     def ask(self, host: Host, target: Host, neighbours: Sequence[Host]) -> None:
-        """Let a host ask for another, and any of its neighbours to prove its own port."""
+        """Let `host` probe `target`, and also `neighbours` and the gateway to verify its own link."""
         simulation = self._simulation
         proven = any(self._answered(host, other) is not None for other in neighbours)
         proven = proven or self._gateway_answers(host)

@@ -1,1 +1,1 @@
-"""The ring's bytes: messages, datagrams and streams, their layers and keys."""
+"""memberlist's wire format: the encoding, compression and encryption of messages, datagrams and streams."""

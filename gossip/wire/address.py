@@ -32,12 +32,12 @@ def display(addr: bytes) -> str:
 
 @lru_cache(maxsize=16384)
 def endpoint(addr: bytes, port: int) -> Endpoint:
-    """Where a member is that announces these 4 or 16 address bytes and this port."""
+    """Convert an advertised address of 4 or 16 bytes and a port to an Endpoint."""
     return Endpoint(display(addr), port)
 
 
 def is_address(addr: bytes) -> bool:
-    """Whether these bytes can be an IP address, in either of its forms."""
+    """Whether `addr` has the length of an IPv4 or IPv6 address."""
     return len(addr) in (4, 16)
 
 

@@ -1,4 +1,4 @@
-"""Keys of an encrypted ring: how MetalLB makes one from the secret, and the list that encrypts and decrypts."""
+"""The keys of an encrypted ring: MetalLB's key derivation, and the keyring that encrypts and decrypts."""
 
 import hashlib
 from collections.abc import Sequence
@@ -18,8 +18,8 @@ TAG_SIZE: Final = 16
 def derive_key(secret: bytes, size: Literal[16, 32] = 32) -> bytes:
     """The ring key of a `memberlist` secret, by MetalLB's rule (metallb internal/speakerlist).
 
-    The digest of nothing is appended to the secret and the first `size` bytes are taken, so a long secret is its own
-    key. The text counts as it is: no base64 decoding, no trimming.
+    The SHA-256 digest of the empty string is appended to the secret and the first `size` bytes are taken, so a long secret is its own
+    key. The secret is used verbatim: no base64 decoding, no trimming.
 
     Args:
         secret: the content of key `secretkey`.
@@ -34,7 +34,10 @@ def derive_key(secret: bytes, size: Literal[16, 32] = 32) -> bytes:
 
 
 class ForeignKey(bytes):
-    """A key that is held only for other programs. Earlier releases of vipring lack it, so our members do not use it among themselves."""
+    """A key that is held only to communicate with other programs, such as newer MetalLB releases.
+
+    vipring members do not use it among themselves, because earlier vipring releases lack it.
+    """
 
     __slots__ = ()
 
@@ -45,11 +48,11 @@ def hashed_key(secret: bytes) -> ForeignKey:
 
 
 class Opened(msgspec.Struct, frozen=True, gc=False):
-    """A message that authenticated."""
+    """A message that was decrypted and authenticated."""
 
     plaintext: bytes
     key: bytes
-    """The key that opened it."""
+    """The key that decrypted the message."""
 
 
 class Keyring:
@@ -57,8 +60,8 @@ class Keyring:
 
     Args:
         keys: 16, 24 or 32 bytes each.
-        incoming: further keys, of which others may hold one alone: another key of the same secret, or that of a later
-            secret. They decrypt, and who used one is answered in it.
+        incoming: further keys, each of which may be a peer's only one: another key of the same secret, or that of a later
+            secret. They decrypt, and also encrypt the replies to a peer that used them.
 
     Raises:
         ConfigError: no key, or one of another length.
@@ -73,11 +76,11 @@ class Keyring:
         self.incoming: Final = frozenset(incoming) - frozenset(keys)
         sizes = {len(key): key for key in (*reversed(incoming), keys[0])}
         self.sizes: Final = (keys[0], *(key for key in sizes.values() if key is not keys[0]))
-        """The keys of which somebody who was not heard may hold one alone: the first one, and one of each other size."""
+        """The keys to try for a peer whose key is unknown: the primary key, and one of each other length."""
         self.foreign: Final = tuple(key for key in incoming if isinstance(key, ForeignKey))
         self._ciphers: Final = {key: AESGCM(key) for key in (*keys, *incoming)}
         self.keys: Final = tuple(self._ciphers)
-        """Every key, the one that encrypts first."""
+        """All keys, starting with the primary one, which encrypts by default."""
 
     def encrypt(self, plaintext: bytes, nonce: bytes, associated: bytes, key: bytes | None = None) -> bytes:
         """Ciphertext and 16-byte tag; `nonce` must never repeat (12 bytes).
@@ -92,8 +95,10 @@ class Keyring:
         return cipher.encrypt(nonce, plaintext, associated or None)
 
     def answering(self, key: bytes) -> bytes:
-        """The key for somebody who was heard with this one: the same, or where that only decrypts by now, another one of its size,
-        since that may be the only size that the other holds."""
+        """Return the key for replies to a peer that used `key`.
+
+        A retired key is replaced by a current one of the same length, because the peer may support only that length.
+        """
         if key in self.incoming:
             return key
         return next((other for other in self.sizes if len(other) == len(key)), self.keys[0])

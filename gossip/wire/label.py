@@ -1,5 +1,4 @@
-"""The label at the head of datagrams and streams, by which rings that share a network know their own (memberlist
-label.go)."""
+"""The label that prefixes datagrams and streams, to separate rings on one network (memberlist label.go)."""
 
 from typing import Final, NamedTuple
 
@@ -7,15 +6,15 @@ from gossip.errors import DecodeError, RejectReason
 from gossip.wire.messages import MessageType
 
 _HEAD: Final = 2
-"""Bytes before the text: magic and length."""
+"""The size of a label's header: one type byte and one length byte."""
 
 
 class Labelled(NamedTuple):
-    """A label taken off."""
+    """A label parsed from the start of a datagram or stream."""
 
     text: bytes
     size: int
-    """Bytes of the header; 0 where there is none."""
+    """The size of the label including its header, or 0 if there is no label."""
 
 
 _MARK: Final = bytes((MessageType.HAS_LABEL,))
@@ -23,7 +22,7 @@ _UNLABELLED: Final = Labelled(b"", 0)
 
 
 def header(label: bytes) -> bytes:
-    """What goes in front; nothing for an empty label."""
+    """Return the encoded label to prepend to outgoing data. It is empty for an empty label."""
     return bytes((MessageType.HAS_LABEL, len(label))) + label if label else b""
 
 
@@ -44,7 +43,7 @@ def take_label(data: bytes | bytearray) -> Labelled | None:
 
 
 def check_label(found: bytes, wanted: bytes) -> None:
-    """Refuse what belongs to another ring.
+    """Reject data whose label differs from this ring's.
 
     Raises:
         DecodeError: LABELLED.

@@ -74,7 +74,7 @@ def decompress(data: bytes, *, limit: int) -> bytes:
 
     Args:
         data: the encoded form.
-        limit: most bytes to give back.
+        limit: the maximum size of the output.
 
     Raises:
         DecodeError: an invalid code (MALFORMED), no end code (TRUNCATED), or more than `limit` bytes (TOO_LARGE).
@@ -87,15 +87,15 @@ def decompress(data: bytes, *, limit: int) -> bytes:
 
 
 def truncated() -> DecodeError:
-    """What to say when the data is over before its end code."""
+    """Return the error for LZW data that ends before its end code."""
     return DecodeError(RejectReason.TRUNCATED, "LZW data has no end code")
 
 
 class Decoder:
-    """Decodes piece by piece: the cost of a call is in proportion to its piece.
+    """An incremental LZW decoder. The cost of each call is proportional to its input.
 
     Args:
-        limit: most bytes to give back, all pieces together.
+        limit: the maximum total size of the output.
     """
 
     def __init__(self, limit: int) -> None:

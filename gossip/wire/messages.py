@@ -18,7 +18,7 @@ from gossip.config import META_MAX_SIZE
 from gossip.errors import DecodeError, RejectReason
 
 NAME_MAX_SIZE: Final = 512
-"""Bytes of a member's name. Upstream has no limit; Kubernetes stops at 253, serf at 128."""
+"""The maximum size of a member's name in bytes. memberlist has no limit, Kubernetes allows 253, and serf 128."""
 
 UINT32_MAX: Final = 0xFFFFFFFF
 
@@ -50,18 +50,18 @@ class Struct(msgspec.Struct, frozen=True, gc=False):
 
 
 class Ping(Struct, frozen=True):
-    """Are you there? Answered to `source_addr`:`source_port` where both are given, else to the packet's source."""
+    """A liveness probe. The ack goes to `source_addr`:`source_port` if both are set, else to the packet's source."""
 
     seq: int
     node: str = ""
-    """Name of the member meant; others drop the ping."""
+    """The name of the intended recipient. Any other member drops the ping."""
     source_addr: bytes = b""
     source_port: int = 0
     source_node: str = ""
 
 
 class IndirectPing(Struct, frozen=True):
-    """Ping somebody for me; `source_*` is who asks."""
+    """A request to ping another member on the sender's behalf. The `source_*` fields identify the requester."""
 
     seq: int
     target: bytes
@@ -69,7 +69,7 @@ class IndirectPing(Struct, frozen=True):
     port: int
     node: str
     nack: bool = False
-    """Whether the relay shall tell when it got no answer either."""
+    """Whether the requester wants a Nack if the target does not answer."""
     source_addr: bytes = b""
     source_port: int = 0
     source_node: str = ""
@@ -83,24 +83,25 @@ class Ack(Struct, frozen=True):
 
 
 class Nack(Struct, frozen=True):
-    """A relay got no answer in time."""
+    """The reply to an indirect ping request whose target did not answer in time."""
 
     seq: int
 
 
 class Suspect(Struct, frozen=True):
-    """`accuser` found no life in `node` at this incarnation."""
+    """`accuser` suspects that `node` has failed at this incarnation."""
 
     incarnation: int
     node: str
     accuser: str
     fast: bool = False
-    """The accuser tried it itself in the fast lane, and asks the receiver, one of ours, to agree. Gossip and exchanges of state carry
-    the same words without it: that is hearsay, perhaps of long ago. Memberlist has no such field."""
+    """Set if the accuser's own heartbeats have failed, and it asks the receiving vipring member to confirm that. Gossip
+    and state exchanges omit the flag, because they are second-hand and may be stale. memberlist has no such field.
+    """
 
 
 class Alive(Struct, frozen=True):
-    """A member is, or came back, at this address."""
+    """Advertises that a member is alive at this address and incarnation."""
 
     incarnation: int
     node: str
@@ -117,7 +118,9 @@ class Dead(Struct, frozen=True):
     node: str
     accuser: str
     fast: bool = False
-    """A verdict of the fast lane, told to members of ours alone. Memberlist has no such field."""
+    """Set on a declaration by the heartbeat failure detector, which is meant for vipring members. memberlist has no such
+    field.
+    """
 
 
 class PushPullHeader(Struct, frozen=True):
@@ -237,7 +240,7 @@ class _Field(NamedTuple):
     attribute: str
     kind: _Kind
     omit: bool = False
-    """Left out on the wire when zero."""
+    """Whether the field is omitted from the encoding when it has its zero value."""
 
 
 class _Layout:
@@ -345,12 +348,12 @@ CLASS_NAMES: Final[Mapping[int, str]] = {
     int(MessageType.USER): User.__name__,
     **{int(kind): struct.__name__ for kind, struct in _PACKET_MESSAGES.items()},
 }
-"""What the classes of messages in datagrams are called, by the first byte."""
+"""The class name of each datagram message, by its type byte."""
 
 _PING: Final = int(MessageType.PING)
 _ACK: Final = int(MessageType.ACK)
 _SHORT_TEXT: Final = 0xA0
-"""How a text of no bytes begins in msgpack; one more for each byte up to 31."""
+"""The msgpack type byte of an empty fixstr. A string's length, up to 31, is added to it."""
 
 _pack: Final[Callable[[object], bytes]] = msgpack.Packer(use_bin_type=False, autoreset=True).pack
 
@@ -393,7 +396,7 @@ def _whole(message: Struct) -> bytes:
 
 
 _ACK_HEAD: Final = _whole(Ack(0))[:-1]
-"""All of an ack without a payload but its number, which comes last."""
+"""The constant prefix of an encoded ack without a payload. Only the sequence number follows it."""
 
 
 _SEQ_KEY: Final = _pack("SeqNo")
@@ -401,7 +404,7 @@ _SEQ_KEY: Final = _pack("SeqNo")
 
 @lru_cache(maxsize=8192)
 def _of_sender(addr: bytes, port: int, name: str) -> tuple[bytes, bytes]:
-    """What stands before the name of the member meant, and behind the number: the same in all pings of one sender."""
+    """Return the constant parts of one sender's encoded pings: before the target's name, and after the sequence number."""
     whole = _whole(Ping(0, "", addr, port, name))
     head = len(b"\x00\x85") + len(_pack("Node"))
     return whole[:head], whole[head + len(_pack("")) + len(_SEQ_KEY) + len(_pack(0)) :]
@@ -446,11 +449,11 @@ def from_object(body: object, struct: type[T]) -> T:
 
 _Number = Annotated[int, msgspec.Meta(ge=0, le=UINT32_MAX)]
 _Name = Annotated[str, msgspec.Meta(max_length=NAME_MAX_SIZE // 4)]
-"""No character takes more than four bytes."""
+"""A member's name, limited in characters so that it fits NAME_MAX_SIZE even at four UTF-8 bytes each."""
 
 
 class _PingBody(Struct, frozen=True, forbid_unknown_fields=True, rename=_LAYOUTS[Ping].wire_of):
-    """The map of a ping as members send it."""
+    """The msgpack body of a ping in its common form, for the fast decoder."""
 
     seq: _Number
     node: _Name
@@ -460,7 +463,7 @@ class _PingBody(Struct, frozen=True, forbid_unknown_fields=True, rename=_LAYOUTS
 
 
 class _AckBody(Struct, frozen=True, forbid_unknown_fields=True, rename=_LAYOUTS[Ack].wire_of):
-    """The map of an ack without a payload."""
+    """The msgpack body of an ack without a payload, for the fast decoder."""
 
     seq: _Number
     payload: None
@@ -471,8 +474,10 @@ _read_ack: Final = msgspec.msgpack.Decoder(_AckBody).decode
 
 
 def _usual(kind: int, body: bytes) -> Ping | Ack | None:
-    """A ping or an ack in the form in which nearly all of them come, read in a quarter of the time; None for any other, which need
-    not be wrong."""
+    """Decode a ping or an ack in its common form, four times as fast as the general decoder.
+
+    Return None for any other message, which may still be valid.
+    """
     try:
         if kind == _ACK:
             return Ack(_read_ack(body).seq)

@@ -25,36 +25,38 @@ from gossip.wire.peerkeys import PeerKeys
 from gossip.wire.sealing import overhead, seal, unseal
 
 COMPOUND_OVERHEAD: Final = 2
-"""Bytes of a compound's head, and of each part's length."""
+"""The size of a compound message's header, and also of each part's length field."""
 
 COMPOUND_MAX_PARTS: Final = 127
-"""Members before 0.2.4 compute the length table in 8 bits and crash on more; newer ones take 255."""
+"""The maximum number of parts in a compound message. memberlist before 0.2.4 computes the length table in 8 bits, and
+crashes on more. Newer releases accept 255.
+"""
 
 _DATAGRAM_MAX: Final = 65_536
-"""What a datagram may expand to, all of its compressed parts together."""
+"""The maximum total decompressed size of a datagram."""
 
 _MAX_DEPTH: Final = 4
-"""Nested wrappers: real packets have a compound within compression."""
+"""The maximum nesting of compound and compressed messages. Real packets have at most a compound inside compression."""
 
 _MAX_MESSAGES: Final = 1024
-"""Messages taken from one datagram; more are only possible by nesting compounds."""
+"""The maximum number of messages read from one datagram. Only nested compounds can exceed it."""
 
 _COMPRESS: Final = int(MessageType.COMPRESS)
 _COMPOUND: Final = int(MessageType.COMPOUND)
 
 _BARE: Final = frozenset((int(MessageType.PING), int(MessageType.ACK)))
-"""Nearly all that a ring at rest sends; these need no unwrapping where it has neither label nor keys."""
+"""The message types of nearly all idle traffic. They need no unwrapping in a ring without label or keys."""
 
 
 def compound(parts: Sequence[bytes]) -> bytes:
-    """One message out of 1 to 127 non-empty messages of at most 65,535 bytes each."""
+    """Combine 1 to 127 non-empty messages, of at most 65,535 bytes each, into a compound message."""
     assert 0 < len(parts) <= COMPOUND_MAX_PARTS
     head = struct.pack(f">BB{len(parts)}H", _COMPOUND, len(parts), *map(len, parts))
     return head + b"".join(parts)
 
 
 def compress(message: bytes) -> bytes:
-    """The message wrapped in the compression type, also where that is longer."""
+    """Return the message as a Compressed message, even if that is longer."""
     return encode(Compressed(0, lzw.compress(message)))
 
 
@@ -82,12 +84,15 @@ def compressed(wrapper: Compressed) -> bytes:
 
 
 def with_crc(message: bytes) -> bytes:
-    """The message behind its CRC-32 (IEEE, network order)."""
+    """Prefix the message with the CRC type byte and its CRC-32 (IEEE, network order)."""
     return b"\x0c" + zlib.crc32(message).to_bytes(4, "big") + message
 
 
 class Decoded(msgspec.Struct, frozen=True):
-    """What a datagram held: the good messages in order, and the faults of the others, which refer back to it by their tracebacks."""
+    """A datagram's valid messages in order, and the errors of its invalid ones.
+
+    Garbage collection stays enabled for it, because the errors' tracebacks can form reference cycles.
+    """
 
     messages: list[PacketMessage]
     faults: list[DecodeError]
@@ -109,15 +114,15 @@ class PacketCodec:
         self._demands_seal = config.gossip_verify_incoming
         sealed = overhead(self._protocol) if keyring is not None and self._seals else 0
         self.budget: Final = config.udp_buffer_size - COMPOUND_OVERHEAD - sealed - len(self._header)
-        """Bytes for the parts of one datagram, 2 for each part's length included."""
+        """The space for messages in one datagram, including 2 bytes for the length of each."""
 
     def pack(self, parts: Sequence[bytes], *, crc: bool) -> bytes:
-        """One datagram out of encoded messages, in our first key; a single one travels bare."""
+        """Build one datagram from encoded messages, with the primary key. A single message gets no compound wrapper."""
         data = self._wrapped(parts, crc=crc)
         return self._sealed(data, None) if self.peers is not None and self._seals else self._header + data
 
     def pack_for(self, to: Endpoint, parts: Sequence[bytes], *, crc: bool) -> Sequence[bytes]:
-        """The same for a peer, once in each key of which it may hold only one."""
+        """Build the datagram for a peer. If the peer's key is unknown, return one copy for each candidate key."""
         data = self._wrapped(parts, crc=crc)
         if self.peers is None or not self._seals:
             return (self._header + data,)
@@ -183,7 +188,7 @@ class PacketCodec:
 
 
 class _Unpacking:
-    """One datagram being taken apart, with what it may still cost."""
+    """Unpacks one datagram, within limits on its decompressed size and its number of messages."""
 
     def __init__(self) -> None:
         self.messages: list[PacketMessage] = []

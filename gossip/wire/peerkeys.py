@@ -1,9 +1,9 @@
-"""Which key each peer understands, of those that a member holds.
+"""Tracks which of this member's keys each peer can decrypt.
 
-A member of ours holds several keys of the secret, and while the secret changes those of two secrets. A plain memberlist
-member holds one. So a packet goes in the key in which its receiver was heard last. Where the receiver was not heard, or has fallen
-silent, it goes once in each size of key: another program may run at that address by now. A plain member gets it in the foreign
-keys too.
+A vipring member holds several keys derived from the secret, and during a rotation those of two secrets. A plain
+memberlist member holds one. So a packet is encrypted with the key that its receiver used last. An unknown or silent
+receiver gets one copy for each key length, because another program may run at its address by now. A plain member also
+gets a copy for each `ForeignKey`.
 """
 
 from typing import Final
@@ -12,11 +12,11 @@ from gossip.wire.address import Endpoint
 from gossip.wire.keyring import Keyring
 
 _UNHEARD: Final = 3
-"""Pings in a row without an answer from the peer, after which all that it gets goes in every size of key."""
+"""After this many consecutive unanswered pings, a peer gets each packet once for every key length."""
 
 
 class _Peer:
-    """A peer that was heard: the one key for it, and how many pings it got since."""
+    """The key to use for a peer, and the number of pings sent to it since its last packet."""
 
     __slots__ = ("keys", "unheard")
 
@@ -40,11 +40,11 @@ class PeerKeys:
 
     @property
     def keyring(self) -> Keyring:
-        """The keys that count now."""
+        """The currently valid keys."""
         return self._keyring
 
     def set_keyring(self, keyring: Keyring) -> None:
-        """Other keys count from here on."""
+        """Replace the keyring, and map each peer's key to a valid one."""
         self._keyring = keyring
         self._latest = self._latest[0], keyring.answering(self._latest[1])
         if not keyring.incoming:
@@ -53,12 +53,12 @@ class PeerKeys:
             peer.keys = (keyring.answering(peer.keys[0]),)
 
     def last(self, peer: Endpoint) -> bytes | None:
-        """The key in which a peer was heard last, None for one that was not."""
+        """Return the key to use for a peer, based on its last packet. None if it is unknown."""
         known = self._peers.get(peer)
         return known.keys[0] if known is not None else None
 
     def heard(self, peer: Endpoint, key: bytes) -> None:
-        """Something that a peer sent was opened with this key."""
+        """Record that data from `peer` was decrypted with `key`."""
         if not self._keyring.incoming:
             return
         self.told(peer.host, key)
@@ -71,19 +71,22 @@ class PeerKeys:
             known.keys = (self._keyring.answering(key),)
 
     def told(self, host: str, key: bytes) -> None:
-        """Who is met from here on was told of from this address, in this key."""
+        """Record the sender and key of the message being processed. `met` uses them for members that it introduces."""
         self._latest = host, key
 
     def _remember(self, peer: Endpoint, key: bytes) -> None:
         if len(self._peers) >= self._most:
-            # Of those that have fallen silent nothing is known any more.
+            # Evict the silent peers, whose keys are no longer trusted anyway.
             self._peers = {at: known for at, known in self._peers.items() if known.unheard < _UNHEARD}
         if len(self._peers) < self._most:
             self._peers[peer] = _Peer(self._keyring.answering(key))
 
     def met(self, peer: Endpoint, *, ours: bool) -> None:
-        """A member has come to life at this endpoint, or runs another program now. One of ours understands who told of it, unless
-        that was in a foreign key. A plain one may hold another key than whoever was there before."""
+        """Guess the key of a member that has joined at this endpoint, or may run another program now.
+
+        A vipring member (`ours`) can decrypt the key of the message that introduced it, unless that is a `ForeignKey`.
+        A plain member may hold a different key than the previous process at its address.
+        """
         ring, (told_by, key) = self._keyring, self._latest
         if ours:
             self._plain.discard(peer)
@@ -98,16 +101,19 @@ class PeerKeys:
             self._peers.pop(peer, None)
 
     def to(self, peer: Endpoint, *, ping: bool) -> tuple[bytes, ...]:
-        """The keys in which a packet to this peer goes, one copy each; `ping`: it has to be answered."""
+        """Return the keys for a packet to `peer`, which gets one copy per key. `ping`: a reply is expected."""
         known = self._peers.get(peer)
         if known is None or known.unheard >= _UNHEARD:
-            # If one of ours runs there by now, it goes on in the key of the last copy.
+            # Foreign keys go first, because a vipring member at this address would adopt the key of the last copy.
             return (self._keyring.foreign if peer in self._plain else ()) + self._keyring.sizes
         known.unheard += ping
         return known.keys
 
     def stream_keys(self, peer: Endpoint) -> list[bytes]:
-        """The keys in which to try a stream to this peer, one after the other; no packet tells of who holds a later one alone."""
+        """Return the keys to try in order for a stream to `peer`, starting with the one that it used last.
+
+        They include the keys of a newer secret, because datagrams never reach a peer that holds only such a key.
+        """
         ring, last = self._keyring, self.last(peer)
         keys = dict.fromkeys((*ring.sizes, *(key for key in ring.keys if key in ring.incoming)))
         return sorted(keys, key=lambda key: key != last)

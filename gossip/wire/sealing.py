@@ -14,7 +14,7 @@ _BLOCK: Final = 16
 
 
 def overhead(protocol_version: int) -> int:
-    """Bytes that sealing may add to a message, as the packet budget reserves them."""
+    """Return the maximum number of bytes that encryption adds to a message."""
     fixed = 1 + NONCE_SIZE + TAG_SIZE
     return fixed + _BLOCK if protocol_version == 1 else fixed
 
@@ -27,8 +27,9 @@ def seal(
     associated: bytes = b"",
     key: bytes | None = None,
 ) -> bytes:
-    """Version byte, nonce, ciphertext and tag. `entropy` gives that many unpredictable bytes; `key` picks one of the
-    keyring, by default the first.
+    """Encrypt a message, and return the version byte, nonce, ciphertext and tag.
+
+    `entropy(n)` returns n unpredictable bytes. `key` selects a key of the keyring, by default the first.
     """
     nonce = entropy(NONCE_SIZE)
     if protocol_version == 1:
@@ -39,7 +40,7 @@ def seal(
 
 
 def unseal(data: bytes, keyring: Keyring, associated: bytes = b"", likely: bytes | None = None) -> Opened:
-    """Open either version, whatever we send ourselves; `likely` is the key to try first.
+    """Decrypt a message of either encryption version. `likely` is the key to try first.
 
     Raises:
         DecodeError: UNENCRYPTED (no such encryption version), TRUNCATED, UNDECRYPTABLE.

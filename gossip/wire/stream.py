@@ -1,4 +1,4 @@
-"""A TCP stream and its layers, read as the bytes come (memberlist net.go, security.go)."""
+"""Encodes TCP streams, and decodes them incrementally (memberlist net.go, security.go)."""
 
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple, TypeAlias
@@ -31,14 +31,14 @@ from gossip.wire.packet import compressed
 from gossip.wire.sealing import overhead, seal, unseal
 
 _SLICE: Final = 1024
-"""Compressed bytes expanded at a time."""
+"""How many compressed bytes are decompressed in one step."""
 
 _FRAME_HEAD: Final = 5
 """Bytes before an encrypted frame: type and length."""
 
 
 class PushPull(NamedTuple):
-    """One direction of an exchange of state."""
+    """The request or the reply of a push/pull state exchange."""
 
     join: bool
     states: list[NodeState]
@@ -58,20 +58,20 @@ _MAPS: Final[dict[int, type[Struct]]] = {
 
 
 STATES_KEPT: Final = 2048
-"""Encoded members that are remembered, some 200 bytes each."""
+"""The maximum number of encoded member states in the cache. Each takes about 200 bytes."""
 
 _last_encoded: Final[dict[str, tuple[NodeState, bytes]]] = {}
-"""By name, so that a member's new incarnation replaces its former one."""
+"""The cache of encoded member states. It is keyed by name, so that a new incarnation replaces the previous one."""
 
 
 def encode_push_pull(states: Sequence[NodeState], *, join: bool, user_state: bytes = b"") -> bytes:
-    """One direction of an exchange of state, before encryption."""
+    """Encode the request or the reply of a push/pull state exchange, without encryption."""
     header = encode(PushPullHeader(len(states), len(user_state), join))
     return b"".join((header, *map(_encoded, states), user_state))
 
 
 def _encoded(state: NodeState) -> bytes:
-    """Members change rarely, and the whole table goes out with every exchange."""
+    """Encode a member's state, with a cache: members change rarely, but every exchange sends the whole table."""
     last = _last_encoded.get(state.name)
     if last is None or last[0] != state:
         if last is None and len(_last_encoded) >= STATES_KEPT:
@@ -93,8 +93,9 @@ def frame(
     key: bytes | None = None,
     label: bytes = b"",
 ) -> bytes:
-    """The message as it goes onto the stream: one encrypted frame, or bare in a ring without keys. The label only
-    authenticates here; who dials sends it in front.
+    """Return the message as one encrypted frame, or unchanged in a ring without keys.
+
+    The label is only used as associated data here. The connecting side sends it before the frame.
     """
     if keyring is None:
         return message
@@ -105,12 +106,12 @@ def frame(
 
 
 class StreamReader:
-    """Collects the one message of one direction of a stream, in whatever pieces it comes.
+    """Incrementally decodes the single message that one direction of a stream carries.
 
     Args:
         config: limits, and the ring's label.
         keyring: keys; None for plain text.
-        reply: whether this is what comes back on a stream that we opened, which carries no label.
+        reply: whether this is the reply on an outgoing stream, which carries no label.
     """
 
     def __init__(self, config: SwimConfig, keyring: Keyring | None, *, reply: bool = False) -> None:
@@ -123,13 +124,13 @@ class StreamReader:
         self._reader: _MessageReader | None = None
         self._expansion: _Expansion | None = None
         self.buffered = 0
-        """Bytes taken in and expanded so far; the caller bounds them over all streams."""
+        """The bytes received and decompressed so far. The caller limits their sum over all streams."""
         self.key: bytes | None = None
-        """The key under which the peer speaks, once known."""
+        """The key that decrypted the peer's message. None until then."""
 
     @property
     def expanding(self) -> bool:
-        """Whether everything has come, but `step` has still to expand some of it."""
+        """Whether the whole message has arrived, but `step` must still decompress some of it."""
         return self._expansion is not None
 
     @property
@@ -138,10 +139,10 @@ class StreamReader:
         return self._expansion.left if self._expansion is not None else 0
 
     def step(self) -> StreamMessage | None:
-        """Expand a slice of a compressed message, a millisecond's work; the message once it is complete.
+        """Decompress one slice, about a millisecond's work. Return the message once it is complete, else None.
 
         Raises:
-            DecodeError: nothing good can follow any more.
+            DecodeError: the stream is invalid, and must be closed.
         """
         assert self._expansion is not None
         before = self._expansion.expanded
@@ -151,10 +152,10 @@ class StreamReader:
             self.buffered += self._expansion.expanded - before
 
     def feed(self, data: bytes) -> StreamMessage | None:
-        """Take bytes in; the message once it is complete (what follows it is ignored).
+        """Add received bytes. Return the message once it is complete, else None. Trailing bytes are ignored.
 
         Raises:
-            DecodeError: nothing good can follow any more.
+            DecodeError: the stream is invalid, and must be closed.
         """
         message = self._taken(data)
         if isinstance(message, Compressed):
@@ -191,7 +192,7 @@ class StreamReader:
         return self._reader.feed(bytes(self._sealed))
 
     def truncated(self) -> DecodeError:
-        """What to say when the stream ends before the message does."""
+        """Return the error for a stream that ends before its message is complete."""
         return DecodeError(RejectReason.TRUNCATED, f"ended after {self.buffered} bytes")
 
     def _feed_frame(self) -> StreamMessage | Compressed | None:
@@ -276,7 +277,7 @@ class _MessageReader:
             payload = header.length
         else:
             payload = header.user_state_len
-            # A peer may know some that left, or that we forgot, on top of a full table.
+            # Allow more than `max_members`, since a peer may also list members that have left or have expired here.
             if header.nodes > 2 * config.max_members:
                 raise DecodeError(RejectReason.TOO_LARGE, f"announces {header.nodes} members")
         if payload > config.max_user_bytes:
@@ -285,7 +286,7 @@ class _MessageReader:
 
 
 class _Expansion:
-    """A compressed message being expanded in slices, and read as it unfolds."""
+    """Decompresses a message in slices, and parses the output incrementally."""
 
     def __init__(self, wrapper: Compressed, config: SwimConfig) -> None:
         self._data = memoryview(compressed(wrapper))
