@@ -36,7 +36,7 @@ Each costs one probe per heartbeat interval.
 
 
 class Monitor:
-    """Holds a `Watch` for each monitored member, and passes the silent ones to `Verdicts`.
+    """Holds a `Watch` for each monitored member, and passes the silent ones to `Quorum`.
 
     `entropy` supplies the nonces of ICMP echoes. Without it, all heartbeats are signed pings.
     """
@@ -115,7 +115,7 @@ class Monitor:
     # Timers
 
     def fire(self, kind: TimerKind, due: float, now: float) -> None:
-        """Handle the timer FAST_TICK, MISSED_TURN or QUICK_RETRY, whose deadline was `due`."""
+        """Handle the timer FAST_TICK, MISSED_SLOT or QUICK_RETRY, whose deadline was `due`."""
         if kind is TimerKind.FAST_TICK:
             awaited = (watch for watch in self._watches.values() if watch.unanswered)
             until = min((watch.next_miss_at(self._config.pace_s) for watch in awaited), default=now)

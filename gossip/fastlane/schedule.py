@@ -13,7 +13,7 @@ _MISSED_SLOT: Final = (TimerKind.MISSED_SLOT, 0)
 
 
 class Schedule:
-    """Applies the deadlines of `Rhythm` and `Turns` to the node's timers. Times are monotonic seconds."""
+    """Applies the deadlines of `Rhythm` and `HeartbeatSlots` to the node's timers. Times are monotonic seconds."""
 
     def __init__(self, config: FastLaneConfig, context: Context) -> None:
         self.rhythm: Final = Rhythm(config.pace_s, context.rng)
@@ -26,7 +26,7 @@ class Schedule:
             self._timers.set(_TICK, self.rhythm.begin(now))
 
     def begin_tick(self, now: float, *, monitors: int) -> bool:
-        """Record a tick, and return whether it carries the signed ping. `watchers`: how many monitor each member."""
+        """Record a tick, and return whether it carries the signed ping. `monitors`: their number for each member."""
         self._timers.cancel(_MISSED_SLOT)
         return self.slots.tick(now, self.rhythm.skipped, monitors=monitors)
 
