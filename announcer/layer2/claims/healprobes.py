@@ -34,8 +34,8 @@ REBOOTED_S: Final = 300.0
 """A member that left gracefully and rejoins the ring within this time was not partitioned.
 With a lower value, a node's reboot makes the others re-announce all their addresses."""
 MAX_LEFT: Final = 4_096
-"""The most graceful leaves, and the most speaker starts, that are remembered.
-A member beyond this limit causes a re-announcement when it joins the ring.
+"""How many graceful leaves, deaths and speaker starts are remembered, of each kind.
+A member whose leave or start exceeds this limit causes a re-announcement when it joins the ring.
 """
 JOINS_WITHIN_S: Final = 10.0
 """A new member that joins the ring within this time after its start was heard was not partitioned.
@@ -79,6 +79,8 @@ class HealProbes:
         """When each member left gracefully. An entry is kept until the member rejoins, or for REBOOTED_S."""
         self._started: OrderedDict[bytes, float] = OrderedDict()
         """When each new member's first hello with FLAG_STARTING arrived, oldest first."""
+        self._died: OrderedDict[bytes, float] = OrderedDict()
+        """When each member was declared dead, oldest first. Unlike `_lost`, it includes members that were never heard."""
         self._rotation: deque[bytes] = deque()
         self._due = 0.0
 
@@ -89,10 +91,15 @@ class HealProbes:
         handed over all addresses.
         """
         probing = bool(self._rotation)
+        _expire(self._died, now - KEPT_S)
         _expire(self._left, now - REBOOTED_S)
         for name in names:
             self._left.pop(name, None)
             self._started.pop(name, None)
+            if not left:
+                self._died.setdefault(name, now)
+                if len(self._died) > MAX_LEFT:
+                    self._died.popitem(last=False)
             if left and len(self._left) < MAX_LEFT:
                 self._left[name] = now
             if name not in self._lost and self._members.find_signing(name):
@@ -110,7 +117,7 @@ class HealProbes:
         partition.
         """
         _expire(self._started, now - JOINS_WITHIN_S)
-        if name not in self._lost and len(self._started) < MAX_LEFT:
+        if name not in self._died and name not in self._lost and len(self._started) < MAX_LEFT:
             self._started.setdefault(name, now)
 
     def back(self, names: Collection[bytes], now: float) -> bool:
@@ -129,6 +136,7 @@ class HealProbes:
             new = now - self._started.pop(name, float("-inf")) <= JOINS_WITHIN_S
             elsewhere = large and not self._members.was_heard(name)
             healed |= not (restarted or new or elsewhere)
+            self._died.pop(name, None)
             if self._lost.pop(name, None) is not None:
                 self._rotation.remove(name)
         return healed

@@ -100,6 +100,17 @@ def test_a_dead_member_reannounces_at_its_start_and_at_its_join():
     assert segment.reannounces()
 
 
+def test_a_dead_member_is_not_new_even_if_it_was_never_heard():
+    segment = Segment(3)
+    segment.set_alive(NEW)
+    segment.set_alive(NEW, alive=False)
+    assert segment.reannounces()
+    segment.say(hello(NEW, FIRST))
+    assert not segment.reannounces()
+    segment.set_alive(NEW)
+    assert segment.reannounces()
+
+
 @pytest.mark.parametrize(("others", "flags"), [(MANY - 1, 0), (MANY, 0), (MANY, FIRST)])
 def test_a_large_ring_waits_for_the_hello_of_an_unheard_member(others, flags):
     segment = Segment(others)
