@@ -25,6 +25,9 @@ _RESYNC_AFTER_REFUTATION_S: Final = 0.5
 send their refutations to their own side.
 """
 
+_RETURNED_WITHIN_S: Final = 2.0
+"""A member that returned this recently probably was on the other side of a partition. A margin over a merge's duration."""
+
 
 class Dissemination:
     """Schedules one node's gossip and state exchanges, and chooses their recipients."""
@@ -63,7 +66,7 @@ class Dissemination:
             self._context.timers.set((TimerKind.PUSH_PULL, 0), soon)
 
     def refuted(self, now: float) -> None:
-        """This node has refuted an accusation. In a large ring, exchange state soon with the member that returned last.
+        """In a large ring, follow this node's refutation with a state exchange with a recently returned member.
 
         After a partition, all members refute at once, and each notifies only those that it considers alive. Gossip needs
         many seconds for hundreds of refutations, but any member of the other side knows all of that side's.
@@ -111,8 +114,11 @@ class Dissemination:
             self._merging = False
             # Schedule one more state exchange, to fetch the refutations that arrive after this one.
             self.joined(now)
-            if members.last_joined is not None and members.last_joined.state.present:
-                peers = [members.last_joined]
+            # Choose at random: members return in a similar order everywhere, so the last one would be overloaded.
+            since = now - _RETURNED_WITHIN_S
+            peers = (
+                members.pick(1, lambda member: member.state.present and member.joined_at >= since) or peers
+            )
         for peer in peers:
             self._exchanges.open(StreamPurpose.SYNC, peer.endpoint, now, timeout_s=config.tcp_timeout_s)
 

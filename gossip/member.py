@@ -61,6 +61,7 @@ class Member:
         "addr",
         "endpoint",
         "incarnation",
+        "joined_at",
         "meta",
         "name",
         "port",
@@ -81,6 +82,8 @@ class Member:
         self.incarnation = 0
         self.state = MemberState.DEAD
         self.since = now
+        self.joined_at = float("-inf")
+        """When the member last joined, or returned after a death or a graceful leave."""
         self.rtt_s: float | None = None
         self.suspicion: Suspicion | None = None
 

@@ -64,8 +64,6 @@ class Membership:
         """The members that died and have expired from the table, oldest first."""
         self.partners = Partners(name)
         """The fixed gossip and probe targets in a large ring. Empty if the heartbeat failure detector is off."""
-        self.last_joined: Member | None = None
-        """The member that joined or returned most recently."""
         self.leaving = False
         self._leave_pending = False
         self._forgotten: OrderedDict[str, int] = OrderedDict()
@@ -433,7 +431,7 @@ class Membership:
             self.on_met(member)
         self._changed(member, now)
         if not before.present:
-            self.last_joined = member
+            member.joined_at = now
             self.former.pop(member.name, None)
             self._forgotten.pop(member.name, None)
             self._context.emit(MemberJoined(member.view()))
