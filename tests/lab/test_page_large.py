@@ -18,6 +18,7 @@ from vipring.health import bundle
 from vipring.health.overview import overview
 from vipring.history.model import (
     AddressHistory,
+    JournalSource,
     MemberEvent,
     Move,
     Period,
@@ -25,7 +26,6 @@ from vipring.history.model import (
     SessionEvent,
     Timeline,
     Wait,
-    Witness,
 )
 from vipring.ui import server
 from vipring.ui.board import OVERVIEW, TIMELINE, About, Board
@@ -71,7 +71,7 @@ def failover(before, after) -> Timeline:
         if each.ring == "dead"
     ]
     return Timeline(
-        speakers=(Witness(node="n1"),),
+        speakers=(JournalSource(node="n1"),),
         since=NOW - 3600,
         until=NOW,
         moves=tuple(moves),

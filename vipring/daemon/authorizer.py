@@ -38,7 +38,7 @@ MAX_KNOWN: Final = 16
 """The maximum number of recently authorized client addresses that are exempt from the global rate limits."""
 
 
-class Verdict(IntEnum):
+class AuthResult(IntEnum):
     """The result of authorizing a request. Each value is the HTTP status of the response."""
 
     ALLOWED = 200
@@ -69,38 +69,38 @@ class Authorizer:
 
     def __init__(self) -> None:
         self._allowed: dict[bytes, _Allowed] = {}
-        self._refused: dict[bytes, tuple[Verdict, float]] = {}
+        self._refused: dict[bytes, tuple[AuthResult, float]] = {}
         self._in_flight: dict[bytes, str] = {}
         """The digest of each token under review, with the client address that caused the review."""
         self._allowed_at: dict[str, float] = {}
         """The time of the last authorized request, by client address."""
         self._limit = RateLimit(each=REVIEWS_OF_CLIENT, total=REVIEWS)
 
-    def request(self, token: bytes, client: str, now: float) -> Verdict | Review:
+    def request(self, token: bytes, client: str, now: float) -> AuthResult | Review:
         """Authorize a request from the address `client`, or return a `Review` if its token must be reviewed first."""
         self._expire(now)
         known = self._allowed.get(token)
         if known is not None and now < known.review_due:
             self._remember(client, now)
-            return Verdict.ALLOWED
+            return AuthResult.ALLOWED
         if token in self._refused:
             return self._refused[token][0]
         if token in self._in_flight:
             return Review.JOIN
         # A known token is never throttled: a flood must neither lock Prometheus out nor put off a revocation.
         if known is None and not self._admit(client, now):
-            return Verdict.THROTTLED
+            return AuthResult.THROTTLED
         self._in_flight[token] = client
         return Review.START
 
-    def reviewed(self, token: bytes, result: Verdict, now: float) -> Verdict:
+    def reviewed(self, token: bytes, result: AuthResult, now: float) -> AuthResult:
         """Cache a token review's result (UNAVAILABLE if it failed), and return the status for waiting requests."""
         self._expire(now)
         client = self._in_flight.pop(token)
         known = self._allowed.pop(token, None)
-        if result is Verdict.ALLOWED:
+        if result is AuthResult.ALLOWED:
             self._allowed[token] = _Allowed(now, now + ALLOWED_S)
-        elif result is Verdict.UNAVAILABLE and known is not None:
+        elif result is AuthResult.UNAVAILABLE and known is not None:
             # Keep a previously allowed token valid: the metrics are needed most while the API server is down.
             self._allowed[token] = _Allowed(known.reviewed_at, now + REFUSED_S)
         else:
@@ -111,7 +111,7 @@ class Authorizer:
         if token not in self._allowed:
             return result
         self._remember(client, now)
-        return Verdict.ALLOWED
+        return AuthResult.ALLOWED
 
     def knows(self, client: str, now: float) -> bool:
         """Whether this client address has sent an authorized request within the last KNOWN_S seconds."""

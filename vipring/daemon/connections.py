@@ -91,7 +91,7 @@ def may_read(client: str, server: str, networks: Collection[Network] | None) -> 
     return peer is not None and any(peer in network for network in networks)
 
 
-class _Told(_Adapter):
+class _ClientLogger(_Adapter):
     """A logger adapter that adds the client's address to uvicorn's log lines."""
 
     @property
@@ -119,7 +119,7 @@ class Connection(H11Protocol):
         self._next_check: asyncio.TimerHandle | None = None
         client, server = (self.client or ("", 0))[0], (self.server or ("", 0))[0]
         self._client, self._own = str(address(client) or client), is_own(client, server)
-        self.logger = cast("logging.Logger", _Told(self.logger, {"client": self._client}))
+        self.logger = cast("logging.Logger", _ClientLogger(self.logger, {"client": self._client}))
         self._check()
         self._end_worst(
             [other for other in self.connections if isinstance(other, Connection) and other is not self],

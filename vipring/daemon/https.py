@@ -31,14 +31,14 @@ from uvicorn.server import ServerState
 from cluster.api.client import ApiClient, process_access
 from cluster.api.errorlog import ErrorLogFilter
 from vipring.daemon.abandoned import CancelAbandoned
-from vipring.daemon.authorizer import Verdict
+from vipring.daemon.authorizer import AuthResult
 from vipring.daemon.certificates import Certificates
 from vipring.daemon.connections import Connection, Use, address, worst
 from vipring.daemon.exceptions import leaves
 from vipring.daemon.ratelimit import Rate, RateLimit
 from vipring.daemon.reviews import Reviewer
 from vipring.daemon.secureflags import SecureOptions
-from vipring.daemon.server import Kept, listen, metrics_page, server_config
+from vipring.daemon.server import PageCache, listen, metrics_page, server_config
 from vipring.serve import METRICS
 
 log = structlog.get_logger()
@@ -56,10 +56,10 @@ HANDSHAKES: Final = Rate(per_s=20.0, burst=40)
 A refused request closes its connection, so this also limits refused requests.
 """
 _REFUSALS: Final = {
-    Verdict.UNAUTHENTICATED: "Unauthorized: send a Kubernetes token in the header Authorization: Bearer",
-    Verdict.FORBIDDEN: f"Forbidden: the token's user needs the verb get on the nonResourceURL {METRICS}",
-    Verdict.THROTTLED: "Too many unknown tokens: try again later",
-    Verdict.UNAVAILABLE: "The token cannot be reviewed: see metricsReviewFailed in this Pod's log",
+    AuthResult.UNAUTHENTICATED: "Unauthorized: send a Kubernetes token in the header Authorization: Bearer",
+    AuthResult.FORBIDDEN: f"Forbidden: the token's user needs the verb get on the nonResourceURL {METRICS}",
+    AuthResult.THROTTLED: "Too many unknown tokens: try again later",
+    AuthResult.UNAVAILABLE: "The token cannot be reviewed: see metricsReviewFailed in this Pod's log",
 }
 
 
@@ -98,7 +98,7 @@ class SecureMetrics(Collector):
     def __init__(self, options: SecureOptions) -> None:
         self._options = options
         self._listening = False
-        self._answers = Counter[Verdict]()
+        self._answers = Counter[AuthResult]()
         self._handshakes: dict[anyio.CancelScope, Use] = {}
         self._certificates: Certificates | None = None
         self._faults = ErrorLogFilter()
@@ -115,8 +115,8 @@ class SecureMetrics(Collector):
         answers = CounterMetricFamily(
             "vipring_secure_metrics_requests", "Requests for /metrics by HTTPS.", labels=["code"]
         )
-        for verdict in Verdict:
-            answers.add_metric([str(verdict.value)], self._answers[verdict])
+        for result in AuthResult:
+            answers.add_metric([str(result.value)], self._answers[result])
         yield answers
 
     async def serve(self, registry: CollectorRegistry) -> None:
@@ -156,17 +156,17 @@ class SecureMetrics(Collector):
             log.warning("secureMetricsUnavailable", port=self._options.port, error=text)
 
     async def _listener(self) -> socket.socket:
-        host, port, said = self._options.host, self._options.port, False
+        host, port, logged = self._options.host, self._options.port, False
         while True:
             try:
                 listener = listen(host, port)
             except OSError as error:
-                if not said:
+                if not logged:
                     text = (
                         f"cannot listen on {host or '*'}: {error.strerror}; tried again every {RETRY_S:g} s"
                     )
                     log.warning("secureMetricsUnavailable", port=port, error=text)
-                said = True
+                logged = True
                 await anyio.sleep(RETRY_S)
             else:
                 listener.setblocking(False)
@@ -175,17 +175,17 @@ class SecureMetrics(Collector):
                 return listener
 
     def _application(self, registry: CollectorRegistry, reviewer: Reviewer) -> Starlette:
-        kept = Kept()
+        kept = PageCache()
 
         async def metrics(request: Request) -> Response:
             client = _name(request.client.host if request.client else "")
-            verdict = await reviewer.verdict(request.headers.get("authorization", ""), client)
-            self._answers[verdict] += 1
-            if verdict is Verdict.ALLOWED:
+            result = await reviewer.authorize(request.headers.get("authorization", ""), client)
+            self._answers[result] += 1
+            if result is AuthResult.ALLOWED:
                 return await metrics_page(request, registry, kept)
-            challenge = {"www-authenticate": "Bearer"} if verdict is Verdict.UNAUTHENTICATED else {}
+            challenge = {"www-authenticate": "Bearer"} if result is AuthResult.UNAUTHENTICATED else {}
             return PlainTextResponse(
-                f"{_REFUSALS[verdict]}\n", verdict.value, {"connection": "close", **challenge}
+                f"{_REFUSALS[result]}\n", result.value, {"connection": "close", **challenge}
             )
 
         async def unknown(_request: Request, _error: Exception) -> Response:

@@ -13,9 +13,9 @@ from typing import Final
 from typing_extensions import override
 
 _PASSED: Final = b"HTTP/1.1 200 OK\r\ncontent-length: 3\r\ncontent-type: text/plain; charset=utf-8\r\nconnection: close\r\n\r\nok\n"
-ACCEPTS_A_TURN: Final = 4
+ACCEPTS_PER_ITERATION: Final = 4
 """The most connections that the HTTP server gets in one iteration of the event loop. Each costs about a millisecond."""
-_DROPS_A_TURN: Final = 256
+_DROPS_PER_ITERATION: Final = 256
 """The most connections, already closed by their clients, that one event loop iteration discards unread."""
 _REQUEST_BYTES: Final = 1024
 """How many bytes of a request are inspected to recognize a kubelet probe. Longer requests go to the HTTP server."""
@@ -39,15 +39,17 @@ class ProbeListener(socket.socket):
     def accept(self) -> tuple[socket.socket, object]:
         """Accept the next connection, unless it is a successful kubelet probe, which is answered here.
 
-        Raises BlockingIOError after such a probe, and after ACCEPTS_A_TURN connections in a row. The event loop calls
+        Raises BlockingIOError after such a probe, and after ACCEPTS_PER_ITERATION connections in a row. The event loop calls
         again if more connections are waiting.
         """
         accepted, self._accepted = self._accepted, 0
-        if accepted == ACCEPTS_A_TURN:
+        if accepted == ACCEPTS_PER_ITERATION:
             raise BlockingIOError
         # Reaching the last accept of this loop iteration means a backlog, so skip connections that their clients have
         # closed. Earlier accepts skip none, because a client may only have half-closed.
-        connection, peer = self._accept_waiting() if accepted == ACCEPTS_A_TURN - 1 else super().accept()
+        connection, peer = (
+            self._accept_waiting() if accepted == ACCEPTS_PER_ITERATION - 1 else super().accept()
+        )
         if not self._is_passing_probe(connection):
             self._accepted = accepted + 1
             return connection, peer
@@ -59,7 +61,7 @@ class ProbeListener(socket.socket):
 
     def _accept_waiting(self) -> tuple[socket.socket, object]:
         """The next connection that its client has not closed. Those before it are closed unread."""
-        for _ in range(_DROPS_A_TURN):
+        for _ in range(_DROPS_PER_ITERATION):
             connection, peer = super().accept()
             closed = select.poll()
             closed.register(connection, select.POLLRDHUP)

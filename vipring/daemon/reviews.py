@@ -16,7 +16,7 @@ import structlog
 from cluster.api.client import ApiClient
 from cluster.api.errorlog import ErrorLogFilter
 from cluster.errors import ClusterError
-from vipring.daemon.authorizer import Authorizer, Review, Verdict
+from vipring.daemon.authorizer import Authorizer, AuthResult, Review
 from vipring.serve import METRICS
 
 log = structlog.get_logger()
@@ -47,12 +47,12 @@ class _Reviewed(msgspec.Struct, frozen=True):
     status: _Status = _Status()
 
 
-async def review(client: ApiClient, token: str) -> Verdict:
+async def review(client: ApiClient, token: str) -> AuthResult:
     """Have the API server review a token. Returns ALLOWED, UNAUTHENTICATED or FORBIDDEN, or raises ClusterError."""
     body = {"apiVersion": _AUTHENTICATION, "kind": "TokenReview", "spec": {"token": token}}
     status = (await client.create(f"/apis/{_AUTHENTICATION}/tokenreviews", body, _Reviewed)).status
     if not status.authenticated:
-        return Verdict.UNAUTHENTICATED
+        return AuthResult.UNAUTHENTICATED
     user = status.user
     spec = {"user": user.username, "uid": user.uid, "groups": user.groups, "extra": user.extra}
     access = {
@@ -61,13 +61,13 @@ async def review(client: ApiClient, token: str) -> Verdict:
         "spec": {**spec, "nonResourceAttributes": {"path": METRICS, "verb": "get"}},
     }
     status = (await client.create(f"/apis/{_AUTHORIZATION}/subjectaccessreviews", access, _Reviewed)).status
-    return Verdict.ALLOWED if status.allowed else Verdict.FORBIDDEN
+    return AuthResult.ALLOWED if status.allowed else AuthResult.FORBIDDEN
 
 
 @dataclass(slots=True)
 class _Flight:
     ended: anyio.Event = field(default_factory=anyio.Event)
-    verdict: Verdict = Verdict.UNAVAILABLE
+    result: AuthResult = AuthResult.UNAVAILABLE
 
 
 class Reviewer:
@@ -86,24 +86,24 @@ class Reviewer:
         """Whether this client address has recently sent an authorized request."""
         return self._authorizer.knows(client, time.monotonic())
 
-    async def verdict(self, authorization: str, client: str) -> Verdict:
+    async def authorize(self, authorization: str, client: str) -> AuthResult:
         """Authorize a request by its Authorization header and client address, waiting for a token review if needed."""
         bearer = _BEARER.fullmatch(authorization)
         if bearer is None:
-            return Verdict.UNAUTHENTICATED
+            return AuthResult.UNAUTHENTICATED
         digest = hashlib.sha256(bearer[1].encode()).digest()
         found = self._authorizer.request(digest, client, time.monotonic())
-        if isinstance(found, Verdict):
+        if isinstance(found, AuthResult):
             return found
         if found is Review.START:
             self._flights[digest] = _Flight()
             self._tasks.start_soon(self._review, digest, bearer[1])
         flight = self._flights[digest]
         await flight.ended.wait()
-        return flight.verdict
+        return flight.result
 
     async def _review(self, digest: bytes, token: str) -> None:
-        result, failure = Verdict.UNAVAILABLE, f"no answer from the API server within {REVIEW_S:g} s"
+        result, failure = AuthResult.UNAVAILABLE, f"no answer from the API server within {REVIEW_S:g} s"
         try:
             with anyio.move_on_after(REVIEW_S):
                 result = await review(self._client, token)
@@ -113,9 +113,9 @@ class Reviewer:
             failure = f"unexpected {type(error).__name__}"
         finally:
             flight = self._flights.pop(digest)
-            flight.verdict = self._authorizer.reviewed(digest, result, time.monotonic())
+            flight.result = self._authorizer.reviewed(digest, result, time.monotonic())
             flight.ended.set()
-        if result is not Verdict.UNAVAILABLE:
+        if result is not AuthResult.UNAVAILABLE:
             self._failures.over("reviews")
         elif self._failures.is_new("reviews", failure, time.monotonic()):
             log.warning("metricsReviewFailed", error=failure)

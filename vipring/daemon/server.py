@@ -101,7 +101,7 @@ def with_build_info(registry: CollectorRegistry) -> CollectorRegistry:
     return registry
 
 
-async def metrics_page(request: Request, registry: CollectorRegistry, kept: Kept) -> Response:
+async def metrics_page(request: Request, registry: CollectorRegistry, kept: PageCache) -> Response:
     """/metrics, in the format that the request accepts."""
     encode, content_type = choose_encoder(request.headers.get("accept", ""))
 
@@ -116,7 +116,7 @@ def application(pages: Pages) -> Starlette:
     """The ASGI application."""
 
     # A scrape must not wait behind a queue of other pages.
-    kept, scrapes = Kept(), Kept()
+    kept, scrapes = PageCache(), PageCache()
 
     async def metrics(request: Request) -> Response:
         if not pages.plain_metrics:
@@ -130,7 +130,7 @@ def application(pages: Pages) -> Starlette:
         build = pages.status
         # The brief view is cheap and reports dead nodes. It gets its own cache, so that it never waits behind a large
         # page.
-        briefs = Kept(kept_s=BRIEF_KEPT_S)
+        briefs = PageCache(kept_s=BRIEF_KEPT_S)
 
         async def status(request: Request) -> Response:
             if (refusal := _not_shown(request, STATUS, pages.status_from)) is not None:
@@ -216,7 +216,7 @@ class _Page(Response):
         await send({"type": "http.response.body", "body": b""})
 
 
-class Kept:
+class PageCache:
     """A short-lived cache of response bodies, built one at a time, so that requests cannot starve the daemon's work."""
 
     def __init__(self, *, kept_s: float = KEPT_S) -> None:

@@ -41,14 +41,14 @@ async def gather(
     without = Censor(
         secrets_of(reader.objects), {*names_in(state), *(tree["metadata"]["name"] for tree in objects)}
     )
-    said = without(state)
+    redacted = without(state)
     return Bundle(
         written_by=__version__,
-        snapshot=msgspec.convert(said[0], Snapshot),
-        journals=msgspec.convert(said[1], Journals),
+        snapshot=msgspec.convert(redacted[0], Snapshot),
+        journals=msgspec.convert(redacted[1], Journals),
         objects=without(objects),
         logs={name: without(text).splitlines() for name, text in sorted(reader.logs.items())},
-        left_out=dict(sorted(said[2].items())),
+        left_out=dict(sorted(redacted[2].items())),
     )
 
 

@@ -22,7 +22,7 @@ from vipring.drill.exchange import Exchange, Failure, Response
 from vipring.drill.neighbour import Neighbour
 from vipring.drill.ports import SourcePorts
 from vipring.drill.replies import ANSWER, TIMEOUT, UNFOLLOWED, Answers, Wait
-from vipring.drill.target import Door
+from vipring.drill.target import DrillPort
 
 LATE_S: Final = 0.02
 """A tick that is later than this counts as a stall of this process.
@@ -63,7 +63,7 @@ class Client:
     def __init__(
         self,
         address: str,
-        way_in: Door,
+        way_in: DrillPort,
         *,
         rate: float,
         forget: bool,
@@ -76,7 +76,7 @@ class Client:
         self.response: Response | None = None
         self.settled = time.monotonic()
         self._target = (address, way_in.port)
-        self._door = way_in
+        self._drill_port = way_in
         self._timeout_s = timeout_s
         self._follow_s = hang_timeout_s - timeout_s if way_in.protocol == "TCP" else 0.0
         self._most_followed = _most_followed(math.ceil(rate * timeout_s))
@@ -147,7 +147,7 @@ class Client:
             request.deadline += seconds
 
     def _ask(self, number: int, now: float) -> None:
-        udp = self._door.protocol == "UDP"
+        udp = self._drill_port.protocol == "UDP"
         self.answers.sent[number] = now
         try:
             sock = socket.socket(self._family, socket.SOCK_DGRAM if udp else socket.SOCK_STREAM)
@@ -157,7 +157,7 @@ class Client:
             with contextlib.suppress(BlockingIOError):
                 sock.connect(self._target)
             if udp:
-                sock.send(self._door.question)
+                sock.send(self._drill_port.question)
             self._selector.register(sock, selectors.EVENT_READ if udp else selectors.EVENT_WRITE, number)
         except OSError as error:
             self._fail(number, _failure(error))
@@ -177,11 +177,11 @@ class Client:
             request.exchange.receive(sock.recv(_READ_BYTES))
         elif error := sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             raise OSError(error, os.strerror(error))
-        elif self._door.website is None:
+        elif self._drill_port.website is None:
             self._answer(number)
             return
         else:
-            request.exchange = Exchange(self._door.website)
+            request.exchange = Exchange(self._drill_port.website)
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             self._selector.modify(sock, selectors.EVENT_READ, number)
         result = request.exchange.result
@@ -232,7 +232,7 @@ class Client:
         sock = (self._open if number in self._open else self._followed).pop(number).sock
         with contextlib.suppress(KeyError, ValueError):
             self._selector.unregister(sock)
-        if self._door.protocol == "TCP":
+        if self._drill_port.protocol == "TCP":
             # Close with RST. Otherwise thousands of closed connections would linger, here and on the node.
             with contextlib.suppress(OSError):
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET)

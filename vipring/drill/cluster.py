@@ -30,28 +30,28 @@ class Cluster:
     async def service(self, key: str) -> Service:
         """Fetch a Service by `namespace/name`."""
         namespace, name = key.split("/")
-        with _told(f"get services in {namespace}"):
+        with _as_drill_error(f"get services in {namespace}"):
             return await self._client.get(Ref("Service", namespace, name).path, Service)
 
     async def speakers(self) -> dict[str, RunningPod]:
         """The speakers' pods by node."""
-        with _told(f"list pods in {self._where.namespace}"):
+        with _as_drill_error(f"list pods in {self._where.namespace}"):
             return {pod.spec.node_name: pod for pod in await speakers(self._client, self._where.namespace)}
 
     async def status(self, pods: list[RunningPod], service: str | None = None) -> SpeakerStatus:
         """The status of the first of these speakers that answers."""
-        with _told(f"get pods/proxy in {self._where.namespace}"):
+        with _as_drill_error(f"get pods/proxy in {self._where.namespace}"):
             return await ask(self._client, self._where, pods, service, lambda _: None)
 
     async def annotate(self, pod: str, value: str | None) -> None:
         """Set the annotation that makes a speaker exit abruptly, or remove it if `value` is None."""
         body = {"metadata": {"annotations": {ANNOTATION: value}}}
-        with _told(f"patch pods in {self._where.namespace}"):
+        with _as_drill_error(f"patch pods in {self._where.namespace}"):
             await self._client.patch(f"{self._pods}/{pod}", body, RunningPod)
 
     async def log(self, pod: RunningPod, seconds: float, *, previous: bool = False) -> str:
         """Return the last `seconds` of a speaker's log. `previous` reads the container from before its restart."""
-        with _told(f"get pods/log in {self._where.namespace}"):
+        with _as_drill_error(f"get pods/log in {self._where.namespace}"):
             body = await self._client.raw(
                 "GET",
                 f"{self._pods}/{pod.metadata.name}/log",
@@ -66,7 +66,7 @@ class Cluster:
 
 
 @contextmanager
-def _told(right: str) -> Iterator[None]:
+def _as_drill_error(right: str) -> Iterator[None]:
     """Convert API errors to DrillError. For HTTP 403, the message names `right` as the missing permission."""
     try:
         yield

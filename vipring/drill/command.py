@@ -24,7 +24,7 @@ from vipring.terminal import (
 )
 
 if TYPE_CHECKING:
-    from vipring.drill.run import How, Played
+    from vipring.drill.run import DrillOptions, Played
     from vipring.drill.target import Target
     from vipring.drill.website import Website
     from vipring.kube.client import Where
@@ -127,7 +127,7 @@ def drill(
     pods/proxy and pods/log. Exit 1 if the drill was refused, the cluster did not recover, or --max-outage or --max-wait
     was exceeded.
     """
-    from vipring.drill.run import How
+    from vipring.drill.run import DrillOptions
     from vipring.kube import lab
     from vipring.kube.client import SourceError, Where
     from vipring.kube.installation import locate_service
@@ -140,7 +140,7 @@ def drill(
         fail(f"--request-timeout is too long for --rate {rate}; allowed: at most {MOST_OPEN / rate:g}s", 2)
     if max_wait is not None and max_wait > max(hang_timeout, request_timeout):
         fail(f"--max-wait is longer than the drill waits for a request; add --hang-timeout {max_wait:g}s", 2)
-    how = How(
+    how = DrillOptions(
         rate=rate,
         question=udp_question.encode() if udp_question else None,
         warm=warm,
@@ -180,7 +180,7 @@ def _website(url: str | None, cacert: Path | None, *, insecure: bool) -> Website
         fail(str(error), 2)
 
 
-def _drill(where: Where, key: str, how: How, *, yes: bool, needs_tcp: bool) -> tuple[Target, Played]:
+def _drill(where: Where, key: str, how: DrillOptions, *, yes: bool, needs_tcp: bool) -> tuple[Target, Played]:
     from vipring.drill.cluster import Cluster
     from vipring.drill.errors import DrillError
     from vipring.drill.report import before
@@ -193,7 +193,7 @@ def _drill(where: Where, key: str, how: How, *, yes: bool, needs_tcp: bool) -> t
 
     try:
         aim = where.run(lambda client: prepare(Cluster(client, where), key, how))
-        if needs_tcp and aim.door.protocol != "TCP":
+        if needs_tcp and aim.drill_port.protocol != "TCP":
             fail(f"--max-wait needs TCP, but the drill asks {key} by UDP: use --max-outage")
         for line in before(aim, by_hand=how.by_hand):
             typer.echo(line, err=True)

@@ -9,7 +9,7 @@ from collections import Counter
 from contextlib import ExitStack, suppress
 from typing import Final, NamedTuple
 
-from vipring.drill.target import Door
+from vipring.drill.target import DrillPort
 
 COUNT: Final = 5
 """The number of connections to hold open. It is small because some servers limit their idle connections."""
@@ -44,7 +44,7 @@ NO_CONNECTIONS: Final = Outcome(0, 0)
 class OpenConnections(ExitStack):
     """A context manager that keeps TCP connections open. It opens none for UDP, or without Linux's TCP_INFO."""
 
-    def __init__(self, address: str, way_in: Door) -> None:
+    def __init__(self, address: str, way_in: DrillPort) -> None:
         super().__init__()
         self._target = (address, way_in.port)
         self._wanted = COUNT if way_in.protocol == "TCP" and hasattr(socket, "TCP_INFO") else 0

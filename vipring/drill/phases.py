@@ -69,12 +69,12 @@ def takeover(logs: Mapping[str, Iterable[Entry]], owner: str, address: str, sinc
     """Find the first announcement of `address` after `since` by any node but `owner`. `logs` is keyed by node."""
     found = []
     for node, log in logs.items():
-        told = [entry for entry in log if entry.at >= since]
-        announced = min((e.at for e in told if e.event == "announced" and e.ip == address), default=None)
+        entries = [entry for entry in log if entry.at >= since]
+        announced = min((e.at for e in entries if e.event == "announced" and e.ip == address), default=None)
         if node == owner or announced is None:
             continue
         noticed = min(
-            (e.at for e in told if e.event in NOTICED and e.member == owner and e.at <= announced),
+            (e.at for e in entries if e.event in NOTICED and e.member == owner and e.at <= announced),
             default=None,
         )
         found.append(Takeover(node, noticed, announced))

@@ -107,7 +107,7 @@ def document(
         notes=tuple(notes),
         connections_survived=played.connections.survived,
         connections_broken=played.connections.broken,
-        url=aim.door.website.url if aim.door.website else None,
+        url=aim.drill_port.website.url if aim.drill_port.website else None,
         failing_ms=failing_ms,
         failing_periods=len(played.failing),
         failing_requests=sum(played.answers.count(each.start, each.end - half) for each in played.failing),
@@ -151,7 +151,7 @@ def _problem(aim: Target, played: Played, outage_ms: float, max_outage_s: float 
 def before(aim: Target, *, by_hand: bool) -> list[str]:
     """Return the lines that describe the planned drill to the user before it starts."""
     lines = [
-        f"{aim.owner} announces {aim.address} ({aim.service}); {aim.heirs[0]} is to take it over",
+        f"{aim.owner} announces {aim.address} ({aim.service}); {aim.successors[0]} is to take it over",
         f"{len(aim.moving)} other addresses move with it:"
         if aim.moving
         else "no other address moves with it",
@@ -159,8 +159,10 @@ def before(aim: Target, *, by_hand: bool) -> list[str]:
     for other in aim.moving:
         to = f"to {other.heir}" if other.heir else f"NOWHERE: silent until {aim.owner} is back"
         lines.append(f"  {other.address}  {to}  ({', '.join(other.services)})")
-    if aim.door.website is not None:
-        lines.append(f"requests for {aim.door.website.url} go to {aim.address} port {aim.door.port}")
+    if aim.drill_port.website is not None:
+        lines.append(
+            f"requests for {aim.drill_port.website.url} go to {aim.address} port {aim.drill_port.port}"
+        )
     what = (
         f"you break {aim.owner}, and mend it afterwards"
         if by_hand
@@ -190,8 +192,8 @@ def after(found: DrillDocument, *, near: bool, noise_ms: float) -> list[str]:
         (found.announced_ms, f"{found.heir} announced {found.address}"),
         (found.served_ms, "this machine was served again"),
     ]
-    told = sorted((at, what) for at, what in phases if at is not None)
-    lines += [f"  {_ms(at):>8}  {what}" for at, what in told]
+    timed = sorted((at, what) for at, what in phases if at is not None)
+    lines += [f"  {_ms(at):>8}  {what}" for at, what in timed]
     if found.gap_ms is not None and found.gap_ms <= noise_ms and not found.lost:
         lines += _unnoticed(found, near=near)
     return [*lines, *found.notes]

@@ -19,7 +19,7 @@ from vipring.drill.errors import DrillError
 from vipring.drill.neighbour import on_segment
 from vipring.drill.phases import Takeover, death, entries, takeover
 from vipring.drill.replies import Answers, Gap, Wait, onset
-from vipring.drill.target import Target, door, owned, target
+from vipring.drill.target import Target, drill_port, owned, target
 from vipring.drill.watch import STEADY_S, Tell, baseline, patience, progress, recovery, steady_s, within
 from vipring.drill.website import Website
 from vipring.health.announcements import announcement
@@ -34,7 +34,7 @@ drill.
 BACK_WITHIN_S: Final = 360.0
 """How long to wait for the speaker to be ready again. CrashLoopBackOff delays a restart by up to five minutes."""
 PULLED_WITHIN_S: Final = 600.0
-HEIRS_HEARD: Final = 3
+MAX_SUCCESSOR_LOGS: Final = 3
 CLOCKS_S: Final = 5.0
 """The margin added to the drill's duration when the speakers' logs are fetched."""
 SKEW_S: Final = 0.5
@@ -42,7 +42,7 @@ SKEW_S: Final = 0.5
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class How:
+class DrillOptions:
     """The options of a drill.
 
     `question` is the payload of UDP requests. `warm` keeps this machine's ARP/NDP entry. With `by_hand`, the user
@@ -90,10 +90,10 @@ class Played:
     waits: tuple[Wait, ...] = ()
 
 
-async def prepare(cluster: Cluster, key: str, how: How) -> Target:
+async def prepare(cluster: Cluster, key: str, how: DrillOptions) -> Target:
     """Choose the address and node to test, and change nothing. Raises DrillError if the drill would be unsafe."""
     service = await cluster.service(key)
-    way_in = door(service, how.question, how.website)
+    way_in = drill_port(service, how.question, how.website)
     pods = await cluster.speakers()
     seen = await cluster.status(list(pods.values()), key)
     vip = owned(key, seen, how.website.host if how.website else None)
@@ -104,23 +104,23 @@ async def prepare(cluster: Cluster, key: str, how: How) -> Target:
     return target(service, vip.address, own, way_in, by_hand=how.by_hand)
 
 
-async def play(cluster: Cluster, aim: Target, how: How, tell: Tell) -> Played:
+async def play(cluster: Cluster, aim: Target, how: DrillOptions, tell: Tell) -> Played:
     """Run the drill: send requests, crash the owner's speaker or wait for a power cut, and wait for recovery.
 
     Raises DrillError if no failure was caused, or if its effect cannot be measured.
     """
     client = Client(
         aim.address,
-        aim.door,
+        aim.drill_port,
         rate=how.rate,
         forget=not how.warm,
         timeout_s=how.request_timeout_s,
         hang_timeout_s=how.hang_timeout_s,
     )
-    with client, OpenConnections(aim.address, aim.door) as held:
-        doubts = await baseline(client, aim)
-        for doubt in doubts:
-            tell(doubt)
+    with client, OpenConnections(aim.address, aim.drill_port) as held:
+        warnings = await baseline(client, aim)
+        for warning in warnings:
+            tell(warning)
         await anyio.to_thread.run_sync(held.open)
         near = on_segment(aim.address)
         since, value = time.monotonic(), f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
@@ -144,7 +144,7 @@ async def play(cluster: Cluster, aim: Target, how: How, tell: Tell) -> Played:
         if client.snapshot().pending(since, until):
             # Print the outage now, so that a user who interrupts the following wait need not repeat the power cut.
             tell(f"requests failed for {sum(each.seconds for each in failing):.2f} s")
-        tcp = aim.door.protocol == "TCP"
+        tcp = aim.drill_port.protocol == "TCP"
         waits = await patience(client, since, until, how.hang_timeout_s, tell) if tcp else ()
     gap, wall_s = answers.longest_gap(since), time.time() - time.monotonic()
     began = (since if gap is None else onset(gap, failing)) + wall_s
@@ -161,7 +161,7 @@ async def play(cluster: Cluster, aim: Target, how: How, tell: Tell) -> Played:
         died=died,
         takeover=heir,
         problem=problem,
-        notes=(*doubts, *notes),
+        notes=(*warnings, *notes),
         connections=connections,
         failing=failing,
         recovered=recovered,
@@ -211,7 +211,7 @@ def has_ended(before: RunningPod, now: RunningPod | None) -> bool:
 
     The restart count alone is not enough: it rises only when the next container starts, perhaps minutes later.
     """
-    if now is None or now.stands_still(now.speaker_container):
+    if now is None or now.is_not_running(now.speaker_container):
         return True
     return (now.metadata.name, now.restarts) != (before.metadata.name, before.restarts)
 
@@ -229,10 +229,10 @@ async def _tidied(cluster: Cluster, pod: RunningPod, tell: Tell) -> None:
 async def _pulled(cluster: Cluster, aim: Target, tell: Tell) -> None:
     """Wait until the user has powered off the owner's node, and another node announces the address."""
     pods = await cluster.speakers()
-    heirs = [pods[name] for name in aim.heirs if name in pods]
+    successors = [pods[name] for name in aim.successors if name in pods]
 
     async def moved() -> bool:
-        seen = await cluster.status(heirs, aim.service)
+        seen = await cluster.status(successors, aim.service)
         owners = {vip.owner for vip in seen.vips if vip.address == aim.address}
         return aim.owner not in owners and await _announced(cluster, aim)
 
@@ -267,7 +267,7 @@ async def _logged(
             died = death(entries(log), value)
         logs = {
             node: entries(await cluster.log(pods[node], seconds + CLOCKS_S))
-            for node in aim.heirs[:HEIRS_HEARD]
+            for node in aim.successors[:MAX_SUCCESSOR_LOGS]
             if node in pods
         }
         since = (began if died is None else died) - SKEW_S

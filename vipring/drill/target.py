@@ -12,12 +12,12 @@ from vipring.drill.website import Website
 from vipring.health.announcements import announcement
 
 DNS_PORT = 53
-DNS_QUESTION = b"vr\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x00\x02\x00\x01"
+DNS_QUERY = b"vr\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x00\x02\x00\x01"
 """A DNS query for the root's NS records. Every DNS server replies to it, if only with a refusal."""
 
 
 @dataclass(frozen=True, slots=True)
-class Door:
+class DrillPort:
     """The Service port that the drill's client tests, and the request that it sends.
 
     `question` is the UDP payload. For TCP, the client requests `website` if that is set, and otherwise only connects.
@@ -40,17 +40,17 @@ class Moving:
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """The address that a drill tests, with its owner. `heirs` lists the possible successors in election order."""
+    """The address that a drill tests, with its owner. `successors` lists the possible successors in election order."""
 
     service: str
     address: str
-    door: Door
+    drill_port: DrillPort
     owner: str
-    heirs: tuple[str, ...]
+    successors: tuple[str, ...]
     moving: tuple[Moving, ...]
 
 
-def door(service: Service, question: bytes | None, website: Website | None = None) -> Door:
+def drill_port(service: Service, question: bytes | None, website: Website | None = None) -> DrillPort:
     """Choose the Service port to test. Raises DrillError if none is suitable.
 
     It is the website's port if one is given, or the first UDP port if the payload `question` is given. Otherwise it is
@@ -64,14 +64,14 @@ def door(service: Service, question: bytes | None, website: Website | None = Non
                 f"{service.metadata.key} has no TCP port {website.port}, which --url asks for; "
                 f"its TCP ports: {', '.join(map(str, tcp)) or 'none'}"
             )
-        return Door(website.port, "TCP", website=website)
+        return DrillPort(website.port, "TCP", website=website)
     if question is None:
         for port in ports:
             if port.protocol == "TCP":
-                return Door(port.port, "TCP")
+                return DrillPort(port.port, "TCP")
     for port in ports:
         if port.protocol == "UDP" and (question or port.port == DNS_PORT):
-            return Door(port.port, "UDP", question or DNS_QUESTION)
+            return DrillPort(port.port, "UDP", question or DNS_QUERY)
     raise DrillError(
         f"{service.metadata.key} has no UDP port"
         if question
@@ -95,7 +95,7 @@ def owned(key: str, seen: SpeakerStatus, preferred: str | None = None) -> VipSta
 
 
 def target(
-    service: Service, address: str, own: SpeakerStatus, way_in: Door, *, by_hand: bool = False
+    service: Service, address: str, own: SpeakerStatus, way_in: DrillPort, *, by_hand: bool = False
 ) -> Target:
     """Return what a drill of `address` would affect. `own` is the full status of the owner's speaker.
 
@@ -106,8 +106,8 @@ def target(
     vip = next((vip for vip in own.vips if vip.address == address and vip.owner == node), None)
     if vip is None or not announcement(vip, own).announcing:
         raise DrillError(f"{node} owns {address}, but does not announce it: `vipring explain {key}` says why")
-    heirs = tuple(name for name in vip.ranking if name != node)
-    if not heirs:
+    successors = tuple(name for name in vip.ranking if name != node)
+    if not successors:
         others = ", ".join(f"{name} {reason}" for name, reason in sorted(vip.excluded.items()))
         raise DrillError(
             f"no other node could take {address} over from {node}: clients would wait until its speaker is back "
@@ -120,7 +120,7 @@ def target(
         for other in own.vips
         if other.owner == node and other.address != address
     )
-    return Target(key, address, way_in, node, heirs, moving)
+    return Target(key, address, way_in, node, successors, moving)
 
 
 def _comes_back(own: SpeakerStatus) -> None:

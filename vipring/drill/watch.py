@@ -55,10 +55,10 @@ async def baseline(client: Client, aim: Target) -> tuple[str, ...]:
 
     Raises DrillError if the address does not work.
     """
-    site, began = aim.door.website, time.monotonic()
+    site, began = aim.drill_port.website, time.monotonic()
     seconds = BASELINE_REQUESTS * client.answers.interval_s
     if not await _steady(client, seconds, BASELINE_WITHIN_S):
-        what = f"{aim.address} port {aim.door.port} ({site.url if site else aim.door.protocol})"
+        what = f"{aim.address} port {aim.drill_port.port} ({site.url if site else aim.drill_port.protocol})"
         answers, until = client.snapshot(), client.settled
         failure = client.failure or Failure(TIMEOUT)
         why = f"{failure.code}: {shown(failure.detail, 200)}" if failure.detail else failure.code
@@ -124,17 +124,17 @@ async def progress(client: Client, tell: Tell) -> AsyncIterator[None]:
     """Report failed requests to the user every few seconds while the block runs."""
 
     async def run() -> None:
-        began = told = client.settled
+        began = reported = client.settled
         while True:
             await anyio.sleep(PROGRESS_S)
             until, answers = client.settled, client.snapshot()
-            if reasons := answers.failures(told, until):
+            if reasons := answers.failures(reported, until):
                 period = answers.failing(began, until, steady_s(answers.interval_s))[-1]
                 tell(
                     f"some requests have failed for {period.seconds:.1f} s so far: {sum(reasons.values())} of the last "
-                    f"{answers.count(told, until)} ({counted(reasons)})"
+                    f"{answers.count(reported, until)} ({counted(reasons)})"
                 )
-            told = until
+            reported = until
 
     try:
         async with anyio.create_task_group() as group:

@@ -55,7 +55,7 @@ _CONFIG: Final = Subject.CONFIG
 _ALLOCATION: Final = Subject.ALLOCATION
 _ALL: Final = _SPEAKER | _CONFIG | _ALLOCATION
 NO_RELAY: Final = "without the relay a move breaks connections and a failover takes longer"
-NO_SECOND_CHOICE: Final = "after a node's death some new connections fail for 40 to 50 s"
+NO_POD_AVOIDANCE: Final = "after a node's death some new connections fail for 40 to 50 s"
 NO_RESETS: Final = "connections to a dead node's API server and marked Pods cannot be reset, and hang"
 _OF_NO_API: Final = ("SpeakerNotReady", "ControllerNotReady", "NoLeader")
 _OF_A_DEATH: Final = ("SpeakerUnreachable", "NoLeader", "AddressNotAnnounced")
@@ -152,7 +152,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "RelayUnavailable": Kind("note", ("ResetsUnavailable",), subject=_RING, caveat=NO_RELAY),
     "RelayOff": Kind("note", subject=_RING, caveat=NO_RELAY),
     "FirstDatagramsLost": Kind("note"),
-    "SecondChoiceOff": Kind("note", ("ResetsUnavailable",), subject=_RING, caveat=NO_SECOND_CHOICE),
+    "SecondChoiceOff": Kind("note", ("ResetsUnavailable",), subject=_RING, caveat=NO_POD_AVOIDANCE),
     "ResetsUnavailable": Kind(
         "note", subject=_RING, caveat="connections to a dead node can hang", mention=NO_RESETS
     ),

@@ -70,7 +70,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     heartbeats.check_packet_loss,
     heartbeats.check_echoes,
     speakers.check_relay,
-    speakers.check_second_choice,
+    speakers.check_pod_avoidance,
     protection.check_other_proxies,
     protection.check_protection,
     protection.check_segments,
@@ -117,7 +117,7 @@ def findings(snapshot: Snapshot) -> list[Finding]:
     checks = CHECKS
     if snapshot.inspection is not None and snapshot.inspection.before_install:
         checks = (environment.check_environment,)
-    elif blind := [*installation.check_sight(snapshot)]:
+    elif blind := [*installation.check_access(snapshot)]:
         return blind
     if installation.lacks_table(snapshot):
         # Drop the stale address table, which would contradict the speakers' newer statuses.

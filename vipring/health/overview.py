@@ -8,7 +8,7 @@ from typing import Final, Literal, TypeAlias
 import msgspec
 
 from speaker.status import ESTABLISHED, BfdFault, MemberStatus, Unready
-from vipring.health.catalog import CATALOG, NO_RELAY, NO_SECOND_CHOICE, Finding
+from vipring.health.catalog import CATALOG, NO_POD_AVOIDANCE, NO_RELAY, Finding
 from vipring.health.checks.addresses import AddressRow as AddressRow  # noqa: PLC0414 - re-exported row type
 from vipring.health.checks.addresses import address_rows
 from vipring.health.checks.controllers import controller_conditions
@@ -208,7 +208,7 @@ def _summary(
     if unknown:
         figures += f", {counted(unknown, 'address')} not confirmed"
     # With a single node no address can move, so omit the caveats about the relay.
-    beside = ("", NO_RELAY, NO_SECOND_CHOICE) if len(speakers) < 2 else ("",)
+    beside = ("", NO_RELAY, NO_POD_AVOIDANCE) if len(speakers) < 2 else ("",)
     caveats = dict.fromkeys(text for each in found if (text := CATALOG[each.id].caveat) not in beside)
     if judged == "well" and caveats:
         return f"No fault is certain, but {', and '.join(caveats)}: {figures}."

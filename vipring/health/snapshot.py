@@ -249,17 +249,17 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, di
 
     @cached_property
     def _missed(self) -> dict[str, str]:
-        witnesses = {node: each.ring for node, each in self._voters().items() if each.ring.enabled}
-        said: dict[str, Counter[str]] = defaultdict(Counter)
-        for ring in witnesses.values():
+        rings = {node: each.ring for node, each in self._voters().items() if each.ring.enabled}
+        votes: dict[str, Counter[str]] = defaultdict(Counter)
+        for ring in rings.values():
             states = dict.fromkeys(ring.missing, "absent") | {each.name: each.state for each in ring.members}
             for node, state in states.items():
                 if state != "alive":
-                    said[node][state] += 1
+                    votes[node][state] += 1
         return {
             node: states.most_common(1)[0][0]
-            for node, states in said.items()
-            if 2 * states.total() > len(witnesses) - (node in witnesses)
+            for node, states in votes.items()
+            if 2 * states.total() > len(rings) - (node in rings)
         }
 
     def heard(self) -> dict[str, SpeakerStatus]:

@@ -16,7 +16,7 @@ from speaker.journal.entries import OFF, JournalPage
 from vipring.history.journals import Journals, Problem, Replica, Run, extended, first_run, wanted
 from vipring.history.reports import answered
 from vipring.kube.client import Where, proxied
-from vipring.kube.fanout import AT_ONCE, WAIT_S, Fanout, Silence, side_by_side
+from vipring.kube.fanout import AT_ONCE, WAIT_S, Fanout, RequestFailure, side_by_side
 from vipring.kube.pods import RunningPod
 from vipring.kube.pods import by_node as pods_by_node
 from vipring.kube.scale import Progress, is_large, no_progress
@@ -25,7 +25,7 @@ from vipring.serve import JOURNAL
 if TYPE_CHECKING:
     from cluster.api.client import ApiClient
 
-WITNESSES: Final = 5
+OBSERVERS: Final = 5
 """How many speakers are queried for their observations of other nodes.
 
 All speakers observe the same events, so only the longest-running ones are used.
@@ -92,7 +92,7 @@ class Collector:
         before = self._replicas.get(name) or Replica(pod=name, node=pod.spec.node_name)
         sent, wait_s = time.monotonic(), self._patience_s(was_silent=bool(before.problem))
         status = await fanout.get(proxied(self._where, name, pod.http_port), ReporterStatus, wait_s)
-        if isinstance(status, Silence):
+        if isinstance(status, RequestFailure):
             self._keep(replace(before, problem=f"it does not answer: {status.why}"))
         else:
             self._keep(answered(before, status, sent, time.monotonic()))
@@ -112,7 +112,7 @@ class Collector:
             self._report(node, Problem("notRunning", "it has no speaker Pod any more"))
         fanout = Fanout(client)
         known = {run.instance for runs in self._runs.values() for run in runs}
-        asked = set(by_node) if len(by_node) <= WITNESSES else self._witnesses()
+        asked = set(by_node) if len(by_node) <= OBSERVERS else self._observers()
         finished = count(1)
 
         async def read(node: str) -> None:
@@ -120,18 +120,18 @@ class Collector:
             progress(f"reading the speakers' journals: {next(finished)} of {len(by_node)}")
 
         await side_by_side(read, by_node)
-        await side_by_side(lambda node: self._read(fanout, by_node[node], True), self._witnesses() - asked)
+        await side_by_side(lambda node: self._read(fanout, by_node[node], True), self._observers() - asked)
         answering = by_node.keys() - self._problems.keys()
         new = [node for node in answering if self._runs[node][-1].instance not in known]
-        witnesses = self._witnesses()
+        observers = self._observers()
         progress("comparing the speakers' clocks")
         await side_by_side(
-            lambda node: self._set_clock(client, by_node[node], witness=node in witnesses),
-            self._worth_asking_again(new, witnesses),
+            lambda node: self._set_clock(client, by_node[node], observer=node in observers),
+            self._worth_asking_again(new, observers),
             AT_ONCE,
         )
 
-    def _worth_asking_again(self, nodes: list[str], witnesses: set[str]) -> list[str]:
+    def _worth_asking_again(self, nodes: list[str], observers: set[str]) -> list[str]:
         """Choose the nodes whose clock offsets are measured again.
 
         A short list is returned whole. Of a long one, only speakers that supply the times of address moves, or whose
@@ -144,14 +144,14 @@ class Collector:
         return [
             node
             for node, run in runs.items()
-            if node in witnesses or run.claims.entries or run.uncertainty_s > slow_s
+            if node in observers or run.claims.entries or run.uncertainty_s > slow_s
         ]
 
-    def _witnesses(self) -> set[str]:
+    def _observers(self) -> set[str]:
         answering = self._runs.keys() - self._problems.keys()
-        return set(sorted(answering, key=lambda node: self._runs[node][-1].started)[:WITNESSES])
+        return set(sorted(answering, key=lambda node: self._runs[node][-1].started)[:OBSERVERS])
 
-    async def _set_clock(self, client: ApiClient, pod: RunningPod, *, witness: bool) -> None:
+    async def _set_clock(self, client: ApiClient, pod: RunningPod, *, observer: bool) -> None:
         """Query a speaker again to measure its clock offset more precisely.
 
         The first round trip includes connection setup, so later ones are usually much shorter. They also fetch the
@@ -161,9 +161,9 @@ class Collector:
         for again in range(CLOCK_TRIES if len(self._runs) <= AT_ONCE else 1):
             precise = self._runs[node][-1].uncertainty_s <= PRECISE_S
             if node not in self._problems and not (again and precise):
-                await self._read(Fanout(client), pod, witness)
+                await self._read(Fanout(client), pod, observer)
 
-    async def _read(self, fanout: Fanout, pod: RunningPod, witness: bool) -> None:
+    async def _read(self, fanout: Fanout, pod: RunningPod, observer: bool) -> None:
         node = pod.spec.node_name
         if pod.status.phase != "Running":
             self._report(node, Problem("notRunning", f"its speaker Pod is {pod.status.phase or 'new'}"))
@@ -172,8 +172,8 @@ class Collector:
         wait_s = self._patience_s(was_silent=node in self._problems)
         for _ in range(MAX_PAGES):
             run = self._runs[node][-1] if node in self._runs else None
-            page, sent = await fanout.timed_get(path, JournalPage, wait_s, **_params(run, witness=witness))
-            if isinstance(page, Silence):
+            page, sent = await fanout.timed_get(path, JournalPage, wait_s, **_params(run, observer=observer))
+            if isinstance(page, RequestFailure):
                 self._report(node, _problem(page, pod))
                 return
             if not self._add(node, page, sent, time.monotonic()):
@@ -201,15 +201,15 @@ class Collector:
         self.revision += (before and before.reason) != (problem and problem.reason)
 
 
-def _params(run: Run | None, *, witness: bool) -> dict[str, str]:
+def _params(run: Run | None, *, observer: bool) -> dict[str, str]:
     params = {}
     if run is not None:
         numbers = wanted(run.claims), wanted(run.local), wanted(run.sightings), wanted(run.members)
         params = dict(zip(("claims", "local", "sightings", "members"), map(str, numbers), strict=True))
-    return params if witness else {**params, "sightings": OFF, "members": OFF}
+    return params if observer else {**params, "sightings": OFF, "members": OFF}
 
 
-def _problem(silence: Silence, pod: RunningPod) -> Problem:
+def _problem(silence: RequestFailure, pod: RunningPod) -> Problem:
     # A 404 that quotes the Pod's name is the API server's, for a deleted Pod. Any other means no /journal endpoint.
     if silence.status == 404 and f'"{pod.metadata.name}"' not in silence.why:
         whose = "MetalLB's" if pod.runs_metallb else "older"

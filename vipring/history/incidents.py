@@ -157,13 +157,13 @@ def incidents(timeline: Timeline, *, everything: bool = False) -> list[Incident]
     In a large cluster, each series of routine events is one line, unless `everything` is true.
     """
     folded = {each: consequences(each, timeline) for each in timeline.interruptions}
-    told = {each for events, moves in folded.values() for each in (*events, *moves)}
+    covered = {each for events, moves in folded.values() for each in (*events, *moves)}
     groups: dict[int, list[Move]] = {}
     for move in timeline.moves:
-        if move not in told:
+        if move not in covered:
             groups.setdefault(move.group, []).append(move)
     # Skip "suspect" events: each ends in a refutation or a death, which has its own line.
-    members = [each for each in timeline.members if each.event != "suspect" and each not in told]
+    members = [each for each in timeline.members if each.event != "suspect" and each not in covered]
     summarise = is_large(len(timeline.speakers)) and not everything
     unrecovered = unrecovered_members(timeline) if summarise else set()
     died = {each.node for each in members if each.event == "dead"}

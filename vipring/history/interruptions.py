@@ -45,10 +45,10 @@ class _Absence(NamedTuple):
     kind: Silence | None
 
 
-class _Verdict(NamedTuple):
+class _Declaration(NamedTuple):
     at: float
     node: str
-    witness: str
+    observer: str
 
 
 def interruptions(
@@ -84,7 +84,7 @@ class _Record:
         self._sources = sources
         self._gone = gone
         self._runs: defaultdict[str, list[Source]] = defaultdict(list)
-        self._verdicts: defaultdict[str, list[_Verdict]] = defaultdict(list)
+        self._declarations: defaultdict[str, list[_Declaration]] = defaultdict(list)
         """The failure declarations, each indexed under both the dead node and the node that recorded it."""
         self._contacts: defaultdict[str, list[float]] = defaultdict(list)
         """For each node, the sorted times at which it observed another node, or was observed by one."""
@@ -103,7 +103,7 @@ class _Record:
                 heard.append((entry.at, entry.name))
             elif entry.event == "dead":
                 for node in (entry.name, run.node):
-                    self._verdicts[node].append(_Verdict(started + entry.at, entry.name, run.node))
+                    self._declarations[node].append(_Declaration(started + entry.at, entry.name, run.node))
         for at, other in heard:
             for node in (other, run.node):
                 self._contacts[node].append(started + at)
@@ -147,7 +147,7 @@ class _Record:
         end = min(sign.end, contact)
         if sign.kind is Silence.PAUSED:
             return sign._replace(end=end)
-        judged = any(sign.start < each.at < end + NOTICED_S for each in self._verdicts[sign.node])
+        judged = any(sign.start < each.at < end + NOTICED_S for each in self._declarations[sign.node])
         heard = (each.heard for each in self._deaths(sign.node) if each.heard is not None)
         start = next((at for at in heard if abs(at - sign.start) < EDGE_S), sign.start)
         return sign._replace(start=start, end=contact if judged else end)
@@ -164,8 +164,8 @@ class _Record:
                 absent = {each.node for each in own if each.start < span.end and span.start < each.end}
                 if source is None or span.end == inf or node in absent or _has_stalled(source, span):
                     continue
-                voters = self._witnesses(span) - absent - {node}
-                agree = {each.witness for each in self._verdicts_on(node, span)}
+                voters = self._observers(span) - absent - {node}
+                agree = {each.observer for each in self._declarations_about(node, span)}
                 if 2 * len(agree & voters) > len(voters):
                     yield _Absence(*span, node, Silence.UNREACHABLE)
 
@@ -193,7 +193,7 @@ class _Record:
         nodes = {each.node for each in group}
         span = Span(min(each.start for each in group), max(each.end for each in group))
         first_back = min(each.end for each in group)
-        verdicts = [each.at for node in nodes for each in self._verdicts_on(node, span)]
+        declarations = [each.at for node in nodes for each in self._declarations_about(node, span)]
         return Interruption(
             at=round(span.start, 3),
             kind=kind,
@@ -202,7 +202,7 @@ class _Record:
             seconds=round(min(span.end, now) - span.start, 3),
             first_back_at=round(first_back, 3) if first_back < inf else None,
             ended_at=round(span.end, 3) if span.end < inf else None,
-            declared_dead_at=round(min(verdicts), 3) if verdicts else None,
+            declared_dead_at=round(min(declarations), 3) if declarations else None,
             taken_for_dead=tuple(sorted(self._taken_for_dead(nodes, span))),
         )
 
@@ -210,16 +210,16 @@ class _Record:
         """Return whether the node was declared dead during the absence, and its kernel did not respond either."""
         span = Span(absence.start, absence.end)
         answered = any(span.start - NOTICED_S < at < span.end for at in self._kernel_answers[absence.node])
-        return bool(self._verdicts_on(absence.node, span)) and not answered
+        return bool(self._declarations_about(absence.node, span)) and not answered
 
     def _taken_for_dead(self, nodes: set[str], span: Span) -> set[str]:
         """Return the other nodes that ran throughout `span`, and that only `nodes` declared dead."""
-        verdicts = (each for node in nodes for each in self._verdicts[node] if _within(each, span))
+        declarations = (each for node in nodes for each in self._declarations[node] if _within(each, span))
         return {
             other
-            for other in {each.node for each in verdicts} - nodes
+            for other in {each.node for each in declarations} - nodes
             if self._running(other, span)
-            and all(each.witness in nodes for each in self._verdicts_on(other, span))
+            and all(each.observer in nodes for each in self._declarations_about(other, span))
         }
 
     # Look-ups
@@ -227,15 +227,15 @@ class _Record:
     def _deaths(self, node: str) -> list[Departure]:
         return [each for each in self._gone.get(node, ()) if each.event == "dead"]
 
-    def _verdicts_on(self, node: str, span: Span) -> list[_Verdict]:
-        return [each for each in self._verdicts[node] if each.node == node and _within(each, span)]
+    def _declarations_about(self, node: str, span: Span) -> list[_Declaration]:
+        return [each for each in self._declarations[node] if each.node == node and _within(each, span)]
 
     def _running(self, node: str, span: Span) -> Source | None:
         """Return the journal of the node's speaker process that ran throughout `span`, or None."""
         runs = self._runs.get(node, ())
         return next((each for each in runs if _contains(each.covers(each.run.local), span)), None)
 
-    def _witnesses(self, span: Span) -> set[str]:
+    def _observers(self, span: Span) -> set[str]:
         return {
             each.run.node
             for each in self._sources
@@ -292,9 +292,9 @@ def _has_stalled(source: Source, span: Span) -> bool:
     return any(span.start - TOGETHER_S < at < span.end for at in stalled)
 
 
-def _within(verdict: _Verdict, span: Span) -> bool:
+def _within(declaration: _Declaration, span: Span) -> bool:
     """Return whether a failure declaration falls in `span`, or up to EDGE_S after the node's return."""
-    return span.start <= verdict.at <= span.end + EDGE_S
+    return span.start <= declaration.at <= span.end + EDGE_S
 
 
 def _contains(outer: Span, inner: Span) -> bool:

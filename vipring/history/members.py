@@ -43,14 +43,14 @@ def member_events(sources: Iterable[Source]) -> list[MemberEvent]:
         )
         reports += ((started + entry.at, run.node, entry) for entry in news(run))
     last: dict[tuple[str, str], tuple[int, set[str]]] = {}
-    for at, witness, entry in sorted(reports, key=lambda report: report[0]):
-        index, seen_by = last.get((entry.name, entry.event), (0, {witness}))
-        if witness in seen_by or at - events[index].at > NEWS_S:
-            last[entry.name, entry.event] = len(events), {witness}
+    for at, observer, entry in sorted(reports, key=lambda report: report[0]):
+        index, seen_by = last.get((entry.name, entry.event), (0, {observer}))
+        if observer in seen_by or at - events[index].at > NEWS_S:
+            last[entry.name, entry.event] = len(events), {observer}
             detail = f"by {entry.detail}" if entry.detail else ""
             events.append(MemberEvent(at=at, node=entry.name, event=entry.event, detail=detail))
         else:
-            seen_by.add(witness)
+            seen_by.add(observer)
             events[index] = replace(events[index], seen_by=len(seen_by))
     return sorted(events, key=lambda event: event.at)
 

@@ -15,9 +15,9 @@ from vipring.history.journals import Journals
 from vipring.history.members import departures, member_events, session_events
 from vipring.history.model import AddressHistory, Move, Timeline
 from vipring.history.moves import History
-from vipring.history.reports import reporter_witnesses, reports
+from vipring.history.reports import reporter_sources, reports
 from vipring.history.resets import resets
-from vipring.history.sources import Span, gaps, sources_of, witnesses
+from vipring.history.sources import Span, gaps, journal_sources, sources_of
 from vipring.history.tenures import evidence, tenures
 from vipring.history.waits import Waits
 
@@ -49,8 +49,8 @@ def merge(journals: Journals, since: float) -> Timeline:
         moves += (replace(move, waits=waits.of(move)) for move in recent)
         if (periods := history.periods(period)) or recent:
             addresses.append(AddressHistory(address, history.services, periods))
-    grouped, speakers = _grouped(sorted(moves, key=lambda move: move.at)), witnesses(journals, sources)
-    reporters = reporter_witnesses(journals, speakers)
+    grouped, speakers = _grouped(sorted(moves, key=lambda move: move.at)), journal_sources(journals, sources)
+    reporters = reporter_sources(journals, speakers)
     return Timeline(
         since=round(period.start, 3),
         until=round(period.end, 3),
@@ -91,10 +91,14 @@ def _grouped(moves: Iterable[Move]) -> tuple[Move, ...]:
     count = 0
     groups: dict[tuple[str, bool, float], tuple[int, float, set[str]]] = {}
     for move in moves:
-        verdicts = [
+        declarations = [
             each.at for each in move.phases if each.name == "declaredDead" and move.cause == Cause.NODE_DEAD
         ]
-        key = in_words(move.cause, move.previous, move.owner), move.owner is None, max(verdicts, default=0.0)
+        key = (
+            in_words(move.cause, move.previous, move.owner),
+            move.owner is None,
+            max(declarations, default=0.0),
+        )
         number, last, addresses = groups.get(key, (0, -inf, set()))
         if move.at - last > GROUP_S or move.address in addresses:
             count += 1

@@ -168,7 +168,7 @@ class Gap(msgspec.Struct, frozen=True, kw_only=True):
     reason: str
 
 
-class Witness(msgspec.Struct, frozen=True, kw_only=True):
+class JournalSource(msgspec.Struct, frozen=True, kw_only=True):
     """A speaker or reporter that supplies timeline data. `problem` explains why its data is missing or stale.
 
     `clock_offset_s` is its wall clock minus the collecting machine's, which the timeline corrects for. `uncertainty_s`
@@ -192,8 +192,8 @@ class Timeline(msgspec.Struct, frozen=True, kw_only=True):
     members: tuple[MemberEvent, ...] = ()
     sessions: tuple[SessionEvent, ...] = ()
     unwitnessed: tuple[Gap, ...] = ()
-    speakers: tuple[Witness, ...] = ()
+    speakers: tuple[JournalSource, ...] = ()
     reports: tuple[DeathReport, ...] = ()
-    reporters: tuple[Witness, ...] = ()
+    reporters: tuple[JournalSource, ...] = ()
     resets: tuple[DeathResets, ...] = ()
     interruptions: tuple[Interruption, ...] = ()

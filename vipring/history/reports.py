@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from reporter.status import ReporterStatus, ReportStatus, Spared
 from vipring.history.deaths import APART_S, death_before
 from vipring.history.journals import Journals, Replica
-from vipring.history.model import DeathReport, MemberEvent, Move, Witness
+from vipring.history.model import DeathReport, JournalSource, MemberEvent, Move
 
 UNKNOWN: Final = "unknown"
 """The `ending` of a death report whose reporter replica has restarted or no longer responds."""
@@ -58,7 +58,7 @@ def _seconds(text: str) -> float:
     return moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()
 
 
-def reporter_witnesses(journals: Journals, speakers: Iterable[Witness]) -> tuple[Witness, ...]:
+def reporter_sources(journals: Journals, speakers: Iterable[JournalSource]) -> tuple[JournalSource, ...]:
     """Estimate each reporter replica's clock offset, in the order of `journals.reporters`.
 
     The offset of the speaker on the same node was measured more often, so it is used if it is consistent.
@@ -66,22 +66,22 @@ def reporter_witnesses(journals: Journals, speakers: Iterable[Witness]) -> tuple
     of_speakers = {each.node: each.clock_offset_s for each in speakers}
     found = []
     for each in journals.reporters:
-        witness = Witness(node=each.node, problem=each.problem)
+        source = JournalSource(node=each.node, problem=each.problem)
         if (now := _seconds(each.now)) < inf:
             least, trip_s = now - each.received - (journals.wall - journals.now), each.received - each.sent
             offset = of_speakers.get(each.node) or 0.0
             if not least - 0.01 <= offset <= least + trip_s + CACHED_S:
                 offset = least + trip_s / 2
-            witness = replace(witness, clock_offset_s=round(offset, 3), uncertainty_s=round(trip_s / 2, 4))
-        found.append(witness)
+            source = replace(source, clock_offset_s=round(offset, 3), uncertainty_s=round(trip_s / 2, 4))
+        found.append(source)
     return tuple(found)
 
 
 def reports(
-    journals: Journals, clocks: Sequence[Witness], members: Sequence[MemberEvent], moves: Sequence[Move]
+    journals: Journals, clocks: Sequence[JournalSource], members: Sequence[MemberEvent], moves: Sequence[Move]
 ) -> list[DeathReport]:
-    """Merge the replicas' reports into one per node death, in time order. `clocks` is from `reporter_witnesses`."""
-    told = [
+    """Merge the replicas' reports into one per node death, in time order. `clocks` is from `reporter_sources`."""
+    reported = [
         _on_our_clock(each, replica.pod, clock.clock_offset_s)
         for replica, clock in zip(journals.reporters, clocks, strict=True)
         if clock.clock_offset_s is not None
@@ -90,7 +90,7 @@ def reports(
     ]
     deaths: list[list[DeathReport]] = []
     last: dict[str, list[DeathReport]] = {}
-    for report in sorted(told, key=lambda each: each.at):
+    for report in sorted(reported, key=lambda each: each.at):
         if not any(_overlap(each, report) for each in last.get(report.node, ())):
             last[report.node] = []
             deaths.append(last[report.node])

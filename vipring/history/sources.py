@@ -13,7 +13,7 @@ from typing import Final, NamedTuple, TypeVar
 
 from speaker.journal.entries import NodeEntry
 from vipring.history.journals import Copy, Journals, Run
-from vipring.history.model import Gap, MemberEvent, Witness
+from vipring.history.model import Gap, JournalSource, MemberEvent
 
 T = TypeVar("T")
 
@@ -71,11 +71,13 @@ def sources_of(journals: Journals) -> list[Source]:
     return found
 
 
-def witnesses(journals: Journals, sources: Iterable[Source]) -> tuple[Witness, ...]:
+def journal_sources(journals: Journals, sources: Iterable[Source]) -> tuple[JournalSource, ...]:
     """Return each speaker's start time, clock offset and any problem with its journal, sorted by node."""
-    found = {node: Witness(node=node, problem=problem.text) for node, problem in journals.problems.items()}
+    found = {
+        node: JournalSource(node=node, problem=problem.text) for node, problem in journals.problems.items()
+    }
     for run, started, uncertainty_s, _ in sources:
-        found[run.node] = Witness(
+        found[run.node] = JournalSource(
             node=run.node,
             started=round(started, 3),
             clock_offset_s=round(run.wall - started - run.answered, 3) if run.wall else None,

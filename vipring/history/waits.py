@@ -39,7 +39,7 @@ class Waits:
     """Explains slow address moves from the delay reasons in the journals. Speakers before 0.3.0 record only stalls."""
 
     def __init__(self, sources: Iterable[Source], interruptions: Iterable[Interruption] = ()) -> None:
-        self._of_watchers: defaultdict[str, list[_Reason]] = defaultdict(list)
+        self._of_monitors: defaultdict[str, list[_Reason]] = defaultdict(list)
         """The monitoring peers' reasons for slow failure detection, keyed by the dead node."""
         self._of_speakers: defaultdict[str, list[_Reason]] = defaultdict(list)
         self._of_claims: defaultdict[tuple[str, str], list[_Reason]] = defaultdict(list)
@@ -59,7 +59,7 @@ class Waits:
         for entry in run.local.entries:
             at = started + entry.at
             if entry.event == "lastHeard" and entry.detail:
-                self._of_watchers[entry.name] += (
+                self._of_monitors[entry.name] += (
                     _Reason(each, Span(at, at)) for each in entry.detail.split()
                 )
             elif entry.event == "stalled":
@@ -90,8 +90,8 @@ class Waits:
 
     def _reasons(self, move: Move, step: str, span: Span) -> tuple[str, ...]:
         if step == "detection":
-            watchers = self._of_watchers.get(move.previous or "", ())
-            codes = sorted(_during(watchers, Span(span.start - LAST_HEARD_S, span.end)))
+            monitors = self._of_monitors.get(move.previous or "", ())
+            codes = sorted(_during(monitors, Span(span.start - LAST_HEARD_S, span.end)))
             if any(each.name == "suspected" and span.end - each.at > CONFIRMED_S for each in move.phases):
                 codes.append("unconfirmed")
         else:

@@ -89,7 +89,7 @@ def manifests(
         fail(f"--image: {quoted(image)} is no image; allowed: [HOST/]NAME[:TAG][@DIGEST]", 2)
     home, present = namespace or NAMESPACE, _Present()
     if not offline:
-        home, present = _look(Where(kubeconfig=kubeconfig, context=context), namespace)
+        home, present = _find_installed(Where(kubeconfig=kubeconfig, context=context), namespace)
     _check_reporter(present, wanted=reporter)
     first, *trees = adapted(_shipped(*_FILES, *["reporter.yaml"] * reporter), home, image)
     if image is None:
@@ -138,7 +138,7 @@ def _check_default(default: str, running: Sequence[RunningPod]) -> None:
     tell(f"no node can pull {default}: import it on each node, or name another one with --image")
 
 
-def _look(where: Where, namespace: str | None) -> tuple[str, _Present]:
+def _find_installed(where: Where, namespace: str | None) -> tuple[str, _Present]:
     """Return the namespace to install in, and the parts that are already installed there.
 
     Exits if applying the manifests would do harm. Also exits if the cluster cannot be read, because kubectl might

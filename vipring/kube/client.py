@@ -19,7 +19,7 @@ from cluster.errors import ApiError, ClusterError
 from cluster.objects import Service
 from cluster.services.slim import LOAD_BALANCERS
 from speaker.status import SpeakerStatus
-from vipring.kube.fanout import AT_ONCE, Fanout, Silence, side_by_side
+from vipring.kube.fanout import AT_ONCE, Fanout, RequestFailure, side_by_side
 from vipring.kube.objects import Ref
 from vipring.kube.pods import RunningPod, by_node, speakers
 from vipring.manifests import NAMESPACE
@@ -136,13 +136,13 @@ def survey(
         fanout, pods = Fanout(client), await speakers(client, where.namespace)
         scheduled = by_node(pods)
 
-        async def one(node: str) -> SpeakerStatus | Silence:
+        async def one(node: str) -> SpeakerStatus | RequestFailure:
             pod = scheduled[node]
-            answer: SpeakerStatus | Silence = Silence("its Pod does not run")
+            answer: SpeakerStatus | RequestFailure = RequestFailure("its Pod does not run")
             if pod.status.phase == "Running":
                 path = proxied(where, pod.metadata.name, pod.http_port)
                 answer = await fanout.get(path, SpeakerStatus, where.ask_s, service=service)
-            if isinstance(answer, Silence):
+            if isinstance(answer, RequestFailure):
                 tell(f"{node}: speaker {pod.metadata.name} does not answer: {answer.why}")
             return answer
 
@@ -200,12 +200,12 @@ def _candidates(where: Where, pods: list[RunningPod]) -> list[RunningPod]:
         if not running:
             raise SourceError(f"no running speaker on node {where.node} in namespace {where.namespace}")
     if not running:
-        look = (
+        hint = (
             f"see `kubectl get pods -n {where.namespace}`"
             if pods
             else "without -n, all namespaces are searched"
         )
-        raise SourceError(where.advice(f"no running speaker in namespace {where.namespace}: {look}"))
+        raise SourceError(where.advice(f"no running speaker in namespace {where.namespace}: {hint}"))
     running.sort(key=lambda pod: pod.spec.node_name)
     step = len(running) // MOST_ASKED + 1
     apart = [pod for start in range(step) for pod in running[start::step]]

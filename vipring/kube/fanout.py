@@ -23,7 +23,7 @@ AT_ONCE: Final = 20
 """The number of concurrent requests when all Pods are queried."""
 WAIT_S: Final = 1.5
 """How long a Pod may take to answer."""
-TURN_S: Final = 0.05
+SLOT_TIMEOUT_S: Final = 0.05
 """A pending request frees its concurrency slot after this time without a response from any Pod.
 
 Requests to 200 unresponsive Pods are therefore all sent within 0.5 s.
@@ -39,10 +39,10 @@ async def side_by_side(
     work: Callable[[K], Awaitable[T]], keys: Iterable[K], at_once: float = math.inf
 ) -> dict[K, T]:
     """Run `work` for all keys, at most `at_once` concurrently, and return the results in the keys' order."""
-    wanted, results, turns = dict.fromkeys(keys), dict[K, T](), anyio.CapacityLimiter(at_once)
+    wanted, results, slots = dict.fromkeys(keys), dict[K, T](), anyio.CapacityLimiter(at_once)
 
     async def one(key: K) -> None:
-        async with turns:
+        async with slots:
             results[key] = await work(key)
 
     async with anyio.create_task_group() as tasks:
@@ -51,7 +51,7 @@ async def side_by_side(
     return {key: results[key] for key in wanted}
 
 
-class Silence(NamedTuple):
+class RequestFailure(NamedTuple):
     """Why a Pod gave no answer, as one line. `status` is the HTTP status of a refusal, else 0."""
 
     why: str
@@ -68,20 +68,22 @@ class Fanout:
     def __init__(self, client: ApiClient) -> None:
         self.round_trip_s = 0.0
         self._client = client
-        self._turns = anyio.Semaphore(AT_ONCE)
+        self._slots = anyio.Semaphore(AT_ONCE)
         self._took_s = deque([0.0] * _USUAL_OF, maxlen=_USUAL_OF)
         self._answers = 0
 
-    async def get(self, path: str, model: type[T], wait_s: float = WAIT_S, /, **params: str) -> T | Silence:
-        """GET a Pod proxy path from `client.proxied`. Return the decoded response, or a `Silence` with the error."""
+    async def get(
+        self, path: str, model: type[T], wait_s: float = WAIT_S, /, **params: str
+    ) -> T | RequestFailure:
+        """GET a Pod proxy path from `client.proxied`. Return the decoded response, or a `RequestFailure` with the error."""
         answer, _ = await self.timed_get(path, model, wait_s, **params)
         return answer
 
     async def timed_get(
         self, path: str, model: type[T], wait_s: float, /, **params: str
-    ) -> tuple[T | Silence, float]:
+    ) -> tuple[T | RequestFailure, float]:
         """As `get`, with the monotonic time at which the request left the queue."""
-        answer: T | Silence = Silence(f"nothing within {wait_s:g} s")
+        answer: T | RequestFailure = RequestFailure(f"nothing within {wait_s:g} s")
         done = anyio.Event()
 
         async def ask() -> None:
@@ -92,14 +94,14 @@ class Fanout:
                 self._took_s.append(anyio.current_time() - began)
                 self._answers += 1
             except ClusterError as error:
-                answer = Silence(str(error), error.status)
+                answer = RequestFailure(str(error), error.status)
             done.set()
 
         async with anyio.create_task_group() as tasks:
-            async with self._turns:
+            async with self._slots:
                 sent = time.monotonic()
                 tasks.start_soon(ask)
-                waited_s = await self._hold_turn(done)
+                waited_s = await self._hold_slot(done)
             # Count wait steps instead of elapsed time, so that a busy event loop does not use up the Pod's timeout.
             while not done.is_set() and waited_s < self._patience_s(wait_s):
                 with anyio.move_on_after(_STEP_S):
@@ -108,7 +110,7 @@ class Fanout:
             tasks.cancel_scope.cancel()
         return answer, sent
 
-    async def _hold_turn(self, done: anyio.Event) -> float:
+    async def _hold_slot(self, done: anyio.Event) -> float:
         """Keep a concurrency slot until the request is done or its Pod seems unreachable. Return the seconds waited.
 
         While equally slow responses keep arriving, the API server or this process is the bottleneck, and more
@@ -117,9 +119,9 @@ class Fanout:
         waited_s = 0.0
         while True:
             answers = self._answers
-            with anyio.move_on_after(TURN_S):
+            with anyio.move_on_after(SLOT_TIMEOUT_S):
                 await done.wait()
-            waited_s += TURN_S
+            waited_s += SLOT_TIMEOUT_S
             if done.is_set() or answers == self._answers or waited_s >= SLOW * median(self._took_s):
                 return waited_s
 

@@ -133,7 +133,7 @@ class RunningPod(Pod, frozen=True):
         found = (each for each in self.status.container_statuses or () if each.name == container)
         return next(found, ContainerStatus())
 
-    def stands_still(self, container: str) -> bool:
+    def is_not_running(self, container: str) -> bool:
         """Whether this container does not run: it waits for its image or after a crash, or has ended."""
         state = self.status_of(container).state
         return state is not None and (state.waiting is not None or state.terminated is not None)

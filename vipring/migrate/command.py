@@ -303,9 +303,9 @@ class _Run(msgspec.Struct):
             context=self.where.context,
         )
         lines = ["set -e"]
-        for number, (step, told) in enumerate(zip(move.steps, self.document.steps, strict=True), 1):
-            told.commands = [script.command(action) for action in step.actions]
-            lines += ["", f"# {number}. {' '.join(step.title.split())}", *told.commands]
+        for number, (step, described) in enumerate(zip(move.steps, self.document.steps, strict=True), 1):
+            described.commands = [script.command(action) for action in step.actions]
+            lines += ["", f"# {number}. {' '.join(step.title.split())}", *described.commands]
         for path, text in script.files.items():
             try:
                 path.parent.mkdir(parents=True, exist_ok=True)

@@ -235,12 +235,12 @@ class Draft:
             unfinished |= any_old or (broken and wanted.ours)
         unfinished |= any(map(revision_of, self._frr_pods()))
 
-        def turn(ref: Ref) -> tuple[bool, bool, str]:
+        def sort_key(ref: Ref) -> tuple[bool, bool, str]:
             pod, node = pods[ref], node_of(pods[ref])
             return revision_of(pod) != wanted.revision, is_ready(pod) and node not in troubled, node
 
-        for ref in sorted(pods, key=turn):
-            pod, (old, _, node) = pods[ref], turn(ref)
+        for ref in sorted(pods, key=sort_key):
+            pod, (old, _, node) = pods[ref], sort_key(ref)
             ready: list[Action] = [Ready(_pods(wanted, node), ring, wanted.port if wanted.ours else 0)]
             if self.has_session_states and not wanted.ours:
                 ready.append(Established(self._metallb.frr_configuration(node).namespace, node))

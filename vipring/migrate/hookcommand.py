@@ -56,7 +56,7 @@ def helm_hook(
     async def prepare(client: ApiClient) -> None:
         nonlocal way_out
         cluster = Cluster(client, chart.namespace, _TIMEOUT_S, tell)
-        move = await cluster.look_before(chart, random_key(), skips)
+        move = await cluster.plan_hook(chart, random_key(), skips)
         for line in findings(move):
             typer.echo(line, err=True)
         if move.refusals:

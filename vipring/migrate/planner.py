@@ -208,8 +208,8 @@ def back(
         draft.narrow(stored(metallb.rbac), {} if to else _rbac(shipped, metallb, controller))
         + draft.delete([*added, Ref("Lease", namespace, lease_name(controller.setting("lb-class")))]),
     )
-    heir = release.applier(workloads(cluster, namespace)[0].tree) if to else ""
-    draft.give_back([HandOver(ref, heir) for ref in to.objects] if to else [])
+    successor = release.applier(workloads(cluster, namespace)[0].tree) if to else ""
+    draft.give_back([HandOver(ref, successor) for ref in to.objects] if to else [])
     return draft.move
 
 

@@ -109,14 +109,14 @@ def folded(rbac: Store, metallb: MetalLB) -> Store:
     found: Store = {}
     for ref, binding in of_kind(rbac, *BINDINGS).items():
         role = _role_of(binding)
-        heirs = [_binding_for(own, ref.kind, each["name"]) for each in binding["subjects"]]
-        if not all(heirs):
+        successors = [_binding_for(own, ref.kind, each["name"]) for each in binding["subjects"]]
+        if not all(successors):
             found |= {role: rbac[role], ref: binding}
             continue
-        for heir in heirs:
-            into = found.setdefault(_role_of(heir), own[_role_of(heir)] | {"rules": []})
+        for successor in successors:
+            into = found.setdefault(_role_of(successor), own[_role_of(successor)] | {"rules": []})
             into["rules"] += [rule for rule in rbac[role]["rules"] if rule not in into["rules"]]
-            found[ref_of(heir)] = heir
+            found[ref_of(successor)] = successor
     return found
 
 
@@ -148,22 +148,25 @@ def written_by_move(tree: Tree) -> bool:
     return any(each["manager"] in _WRITERS for each in tree["metadata"].get("managedFields", ()))
 
 
-def handed_over(tree: Tree, heir: str) -> list[Tree]:
-    """Return the object's managedFields with the migration's fields transferred to the field manager `heir`.
+def handed_over(tree: Tree, successor: str) -> list[Tree]:
+    """Return the object's managedFields with the migration's fields transferred to the field manager `successor`.
 
-    If `heir` is empty, the fields become unowned. A server-side apply conflicts with another manager's fields, and
+    If `successor` is empty, the fields become unowned. A server-side apply conflicts with another manager's fields, and
     removes only its own.
     """
     entries, fields = [], Tree()
     for entry in tree["metadata"].get("managedFields", ()):
-        inherits = (entry["manager"], entry["operation"]) == (heir, "Apply") and "subresource" not in entry
+        inherits = (entry["manager"], entry["operation"]) == (
+            successor,
+            "Apply",
+        ) and "subresource" not in entry
         if inherits or entry["manager"] in _WRITERS:
             fields = _united(fields, entry["fieldsV1"])
         else:
             entries.append(entry)
-    if heir:
+    if successor:
         kind = {"operation": "Apply", "apiVersion": tree["apiVersion"], "fieldsType": "FieldsV1"}
-        entries.append({"manager": heir, **kind, "fieldsV1": fields})
+        entries.append({"manager": successor, **kind, "fieldsV1": fields})
     # The API server ignores an empty list of managedFields, but `[{}]` clears them.
     return entries or [{}]
 

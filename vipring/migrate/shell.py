@@ -107,7 +107,7 @@ class Cluster:
         self._tell = tell
         self._survey = Survey(client, namespace)
         self._baseline = Baseline()
-        self._said: set[str] = set()
+        self._printed: set[str] = set()
         self._plan_changed = False
 
     async def look(
@@ -169,7 +169,7 @@ class Cluster:
                 objects[ref] = tree | {"spec": tree["spec"] | {"template": answer["spec"]["template"]}}
         return to._replace(objects=objects)
 
-    async def look_before(self, chart: Chart, key: str, skipped: Skipped) -> Move:
+    async def plan_hook(self, chart: Chart, key: str, skipped: Skipped) -> Move:
         """Plan the Helm hook's steps, and collect all reasons to refuse the upgrade. Changes nothing.
 
         `key` is used to create the memberlist Secret if that is missing.
@@ -243,8 +243,8 @@ class Cluster:
             move.baseline,
         )
         before = await self._survey.addresses()
-        turns = [each.pods.node for each in move.actions if isinstance(each, Ready) and each.pods.node]
-        nodes, verified = list(dict.fromkeys(turns)), 0
+        node_order = [each.pods.node for each in move.actions if isinstance(each, Ready) and each.pods.node]
+        nodes, verified = list(dict.fromkeys(node_order)), 0
         for number, step in enumerate(move.steps, 1):
             self._tell(f"{number}/{len(move.steps)} {step.title}")
             try:
@@ -413,8 +413,8 @@ class Cluster:
             case Create(tree):
                 if not await self._get(ref_of(tree)):
                     await self._client.create(ref_of(tree).collection.path, tree, msgspec.Raw)
-            case HandOver(ref, heir):
-                await self._hand_over(ref, heir)
+            case HandOver(ref, successor):
+                await self._hand_over(ref, successor)
             case Gone(pods):
                 return few(
                     f"Pod {pod.metadata.name} is still there" for pod in await self._pods(pods, RunningPod)
@@ -442,11 +442,11 @@ class Cluster:
                 return await self._established(action)
         return ""
 
-    async def _hand_over(self, ref: Ref, heir: str) -> None:
+    async def _hand_over(self, ref: Ref, successor: str) -> None:
         if (live := await self._get(ref)) and release.written_by_move(live):
             metadata = {
                 "resourceVersion": live["metadata"]["resourceVersion"],
-                "managedFields": release.handed_over(live, heir),
+                "managedFields": release.handed_over(live, successor),
             }
             await self._client.patch(ref.path, {"metadata": metadata}, msgspec.Raw)
 
@@ -486,8 +486,8 @@ class Cluster:
             # Accept a speaker that is unready only for lack of BGP sessions: the check above found none of them
             # required.
             if not status or (status.not_ready_code or codes.unready_by_text(why)) != Unready.NO_SESSION:
-                said = f" ({shown(why.strip(), 500)})" if why else ""
-                return f"Pod {name} is not ready{said}: see `kubectl describe pod -n {self._namespace} {name}`, and its log"
+                detail = f" ({shown(why.strip(), 500)})" if why else ""
+                return f"Pod {name} is not ready{detail}: see `kubectl describe pod -n {self._namespace} {name}`, and its log"
         if status is None:
             return ""
         missing = set(wanted.ring) - {each.name for each in status.ring.members if each.state == "alive"}
@@ -502,8 +502,8 @@ class Cluster:
                 self._client, Where(namespace=self._namespace, port=port), [pod], NO_SERVICE, lambda _: None
             )
         except SourceError as error:
-            if pod.ready and pod.metadata.name not in self._said:
-                self._said.add(pod.metadata.name)
+            if pod.ready and pod.metadata.name not in self._printed:
+                self._printed.add(pod.metadata.name)
                 self._tell(f"the speaker is ready, but its ring is not checked: {error}")
             return None
 

@@ -33,10 +33,10 @@ class Create:
 
 @dataclass(frozen=True, slots=True)
 class HandOver:
-    """Transfer the fields that a migration wrote to the field manager `heir`, or disown them if `heir` is empty."""
+    """Transfer the fields that a migration wrote to the field manager `successor`, or disown them if `successor` is empty."""
 
     ref: Ref
-    heir: str
+    successor: str
 
 
 @dataclass(frozen=True, slots=True)

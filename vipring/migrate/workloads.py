@@ -236,7 +236,7 @@ def converted(old: Workload, shipped: Workload, image: str | None, notes: list[s
     Settings that are changed or dropped are described in `notes`. Raises MigrateError.
     """
     new, shipped = Workload(bare(old.tree)), Workload(deepcopy(shipped.tree))
-    said: list[str] = []
+    messages: list[str] = []
     at(new.tree, "metadata", "annotations").pop(LAST_APPLIED, None)
     if image or old.ours:
         shipped.container["image"] = image or old.image
@@ -244,16 +244,16 @@ def converted(old: Workload, shipped: Workload, image: str | None, notes: list[s
     meta = new.tree["spec"]["template"]["metadata"]
     for key, value in shipped.tree["spec"]["template"]["metadata"]["labels"].items():
         if meta["labels"].setdefault(key, value) != value:
-            said.append(f"its Pods keep their label {key}, so `vipring members` and `explain` need --url")
+            messages.append(f"its Pods keep their label {key}, so `vipring members` and `explain` need --url")
     meta["labels"][REVISION] = revision
 
-    flags = _flags(old, shipped, said)
+    flags = _flags(old, shipped, messages)
     new.container["args"] = [old.part, *(f"--{k}" if v is None else f"--{k}={v}" for k, v in flags.items())]
-    _container(new, shipped, said)
-    _pod(new, shipped, said)
+    _container(new, shipped, messages)
+    _pod(new, shipped, messages)
     _environment(new, shipped)
     _ports(new, shipped)
-    _https(old, new, said)
+    _https(old, new, messages)
     if old.part == "controller":
         spec, wanted = new.tree["spec"], shipped.tree["spec"]
         if not old.ours:
@@ -264,11 +264,11 @@ def converted(old: Workload, shipped: Workload, image: str | None, notes: list[s
             # Recreate was written by vipring 0.2.0, so replace it. Any other strategy of a vipring controller is the
             # user's.
             spec["strategy"] = wanted["strategy"]
-    notes += [f"{old.ref}: {line}" for line in said]
+    notes += [f"{old.ref}: {line}" for line in messages]
     return new
 
 
-def _flags(old: Workload, shipped: Workload, said: list[str]) -> dict[str, str | None]:
+def _flags(old: Workload, shipped: Workload, messages: list[str]) -> dict[str, str | None]:
     parser = speaker_parser() if old.part == "speaker" else controller_parser()
     flags = shipped.flags
     for name, value in old.flags.items():
@@ -279,18 +279,18 @@ def _flags(old: Workload, shipped: Workload, said: list[str]) -> dict[str, str |
             continue
         if name == "host" and value in ("localhost", "127.0.0.1", "::1"):
             # MetalLB's chart binds the metrics to loopback when kube-rbac-proxy is in front of them.
-            said.append("the flag --host is left out, so its metrics can be read from the network")
+            messages.append("the flag --host is left out, so its metrics can be read from the network")
         elif name.replace("-", "_") in vars(parser.parse_args([])):
             flags[name] = value
         else:
-            said.append(f"the flag --{name} is left out, vipring does not have it")
+            messages.append(f"the flag --{name} is left out, vipring does not have it")
     if old.setting("port") == METRICS_OFF:
         flags["plain-metrics"] = "false"
-        said.append(f"metrics stay off, but port {flags['port']} serves the probes and the status")
+        messages.append(f"metrics stay off, but port {flags['port']} serves the probes and the status")
     elif old.setting("port") not in ("", flags["port"], str(old.secure_port or "")):
-        said.append(f"metrics move from port {old.setting('port')} to plain HTTP on port {flags['port']}")
+        messages.append(f"metrics move from port {old.setting('port')} to plain HTTP on port {flags['port']}")
     elif flags["port"] != shipped.flags["port"]:
-        said.append(f"it keeps port {flags['port']}, so `vipring members` and `explain` need --url")
+        messages.append(f"it keeps port {flags['port']}, so `vipring members` and `explain` need --url")
     if old.part == "speaker" and flags.get("ignore-exclude-lb") != "always":
         flags["ignore-exclude-lb"] = None if old.program.ignores_label else "false"
     if old.part == "speaker" and not old.ours and old.mode != "native":
@@ -298,23 +298,23 @@ def _flags(old: Workload, shipped: Workload, said: list[str]) -> dict[str, str |
     return flags
 
 
-def _container(new: Workload, shipped: Workload, said: list[str]) -> None:
+def _container(new: Workload, shipped: Workload, messages: list[str]) -> None:
     container = new.container
     container.pop("command", None)
     for key in ("image", "startupProbe", "livenessProbe", "readinessProbe"):
         container[key] = shipped.container[key]
     if new.part == "speaker":
         profile = shipped.container["securityContext"].pop("seccompProfile")
-        _relay_capability(new, shipped, said)
+        _relay_capability(new, shipped, messages)
         if not at(new.pod, "securityContext", "seccompProfile"):
             container["securityContext"].setdefault("seccompProfile", profile)
     else:
         container.setdefault("securityContext", shipped.container["securityContext"])
-    _resources(new, shipped.container["resources"], said)
+    _resources(new, shipped.container["resources"], messages)
 
 
-def _resources(new: Workload, shipped: Tree, said: list[str]) -> None:
-    """Adjust the container's CPU and memory settings for vipring, and describe each change in `said`.
+def _resources(new: Workload, shipped: Tree, messages: list[str]) -> None:
+    """Adjust the container's CPU and memory settings for vipring, and describe each change in `messages`.
 
     Kubernetes defaults a missing request to the limit. So before a limit is raised or removed, it is copied to a
     missing request.
@@ -323,23 +323,25 @@ def _resources(new: Workload, shipped: Tree, said: list[str]) -> None:
     limits, requests, needed = at(resources, "limits"), at(resources, "requests"), shipped["limits"]["memory"]
     if "memory" in limits and _bytes(limits["memory"]) < _bytes(needed):
         request = requests.setdefault("memory", limits["memory"])
-        said.append(
+        messages.append(
             f"the memory limit rises from {limits['memory']} to {needed}; the request stays {request}"
         )
         limits["memory"] = needed
     if new.part == "speaker" and "cpu" in limits:
         request = requests.setdefault("cpu", limits.pop("cpu"))
-        said.append(
+        messages.append(
             f"the CPU limit is left out, since a throttled speaker is taken for dead; the request stays {request}"
         )
     elif new.part == "speaker" and "cpu" not in requests:
         requests["cpu"] = shipped["requests"]["cpu"]
-        said.append(f"it gets a CPU request of {requests['cpu']}, since a starved speaker is taken for dead")
+        messages.append(
+            f"it gets a CPU request of {requests['cpu']}, since a starved speaker is taken for dead"
+        )
     if requests:
         resources["requests"] = requests
 
 
-def _relay_capability(new: Workload, shipped: Workload, said: list[str]) -> None:
+def _relay_capability(new: Workload, shipped: Workload, messages: list[str]) -> None:
     """Grant NET_ADMIN to the speaker, unless its relay is off."""
     default = shipped.container["securityContext"]
     default["capabilities"]["add"].remove("NET_ADMIN")
@@ -349,7 +351,9 @@ def _relay_capability(new: Workload, shipped: Workload, said: list[str]) -> None
     granted = context.get("privileged") or {"ALL", "NET_ADMIN", "CAP_NET_ADMIN"} & set(added)
     if not granted and new.setting("relay", "VIPRING_RELAY") != "off":
         context["capabilities"] = at(context, "capabilities") | {"add": ["NET_ADMIN", *added]}
-        said.append("it gets the capability NET_ADMIN for the relay, unless you set VIPRING_RELAY=off first")
+        messages.append(
+            "it gets the capability NET_ADMIN for the relay, unless you set VIPRING_RELAY=off first"
+        )
 
 
 def _bytes(quantity: str) -> float:
@@ -358,12 +362,12 @@ def _bytes(quantity: str) -> float:
     return float(found[1]) * _UNITS[found[2]] if found and found[2] in _UNITS else float("inf")
 
 
-def _pod(new: Workload, shipped: Workload, said: list[str]) -> None:
+def _pod(new: Workload, shipped: Workload, messages: list[str]) -> None:
     pod = new.pod
     if "frr" in _by_name(pod, "containers"):
         pod.pop("shareProcessNamespace", None)
     if gone := [name for name in _by_name(pod, "containers") if _SIDECARS.fullmatch(name)]:
-        said.append(f"these containers are left out: {', '.join(gone)}")
+        messages.append(f"these containers are left out: {', '.join(gone)}")
     _drop(pod, "containers", _SIDECARS)
     _drop(pod, "initContainers", _SIDECARS)
     _drop(new.container, "volumeMounts", _VOLUMES)
@@ -416,18 +420,20 @@ def _ports(new: Workload, shipped: Workload) -> None:
         annotations.pop("prometheus.io/scheme", None)
 
 
-def _https(old: Workload, new: Workload, said: list[str]) -> None:
+def _https(old: Workload, new: Workload, messages: list[str]) -> None:
     """Keep the HTTPS metrics port and its name, so that Prometheus monitors keep their targets."""
     port = 0 if old.setting("port") == METRICS_OFF and not old.ours else old.secure_port
     if port == new.port:
-        said.append(
+        messages.append(
             f"port {port} serves plain HTTP, so monitors of the port {_SECURE_PORT} lose their targets"
         )
     elif port:
         new.container["ports"].append({"name": _SECURE_PORT, "containerPort": port})
         if not old.ours:
             new.container["env"].append({"name": SECURE_PORT_VARIABLE, "value": str(port)})
-            said.append(f"metrics stay on HTTPS port {port}, and port {new.port} serves them without a login")
+            messages.append(
+                f"metrics stay on HTTPS port {port}, and port {new.port} serves them without a login"
+            )
 
 
 def _by_name(tree: Tree, key: str) -> dict[str, Tree]:

@@ -286,10 +286,10 @@ def _documents(files: list[str] | None, live: Where | None) -> list[tuple[str, s
     return [_ask(cluster_document, live), *documents] if live else documents
 
 
-def _ask(question: Callable[[ApiClient, str], Awaitable[T]], where: Where) -> T:
-    """Run the query `question` against the cluster and return its result. Exits if the query fails."""
+def _ask(query: Callable[[ApiClient, str], Awaitable[T]], where: Where) -> T:
+    """Run `query` against the cluster and return its result. Exits if the query fails."""
     try:
-        return where.run(lambda client: question(client, where.namespace))
+        return where.run(lambda client: query(client, where.namespace))
     except SourceError as error:
         fail(str(error))
 

@@ -74,12 +74,12 @@ class _Writer:
         }
         plain = msgspec.json.decode(msgspec.json.encode(spec))
         defaults = {field.encode_name: field.default for field in msgspec.structs.fields(spec)}
-        said = {key: value for key, value in plain.items() if value != defaults[key]}
+        explicit = {key: value for key, value in plain.items() if value != defaults[key]}
         self.made[kind][name] = {
             "apiVersion": kind.api_version,
             "kind": kind.name,
             "metadata": metadata,
-            "spec": said,
+            "spec": explicit,
         }
         return name
 

@@ -61,4 +61,4 @@ def live_speakers(pods: Collection[RunningPod], nodes: Mapping[str, PlacedNode])
 def _runs(pod: RunningPod) -> bool:
     """Return whether the Pod's speaker container is running. A crash-looping Pod also has the phase Running."""
     speaker = speaker_of(pod)
-    return pod.status.phase == "Running" and not (speaker is not None and pod.stands_still(speaker.name))
+    return pod.status.phase == "Running" and not (speaker is not None and pod.is_not_running(speaker.name))

@@ -49,7 +49,7 @@ from vipring.plan.unannounced import Observed, announced
 
 LINE = 1000
 """The maximum length of a message in characters. Only unreasonably long names make a message exceed it."""
-_SAID_BY_SPEAKERS = frozenset({"otherLoadBalancerClass"})
+_REPORTED_BY_SPEAKERS = frozenset({"otherLoadBalancerClass"})
 """The reasons of controller Events that a plan omits, because the speakers' diagnosis has more detail."""
 
 
@@ -209,35 +209,35 @@ def plan(
     core = Reconciler(lb_class, GRACE_S if stored else 0.0)
     core.config_name = config_name
     steps = _reconcile(core, objects, both)
-    errors, remarks, refused = _configuration_says(core, objects, chosen, both, lb_class)
+    errors, remarks, refused = _configuration_messages(core, objects, chosen, both, lb_class)
     if core.config is not None:
-        _controller_says(core, steps, objects, errors, remarks)
+        _add_controller_messages(core, steps, objects, errors, remarks)
     source = both.reading.source
     if both.reading.found == MISSING and (has_crds or objects.custom.resources):
         source = "resources"
     errors += filter(None, [running.error_for_resources if source == "resources" else running.error])
     home = running.namespace or both.namespace
     pods = speaker_pods(pod for pod in objects.pods.values() if pod.metadata.namespace == home)
-    told = any(program is not None and program.ours for program in map(program_of, pods))
+    runs_vipring = any(program is not None and program.ours for program in map(program_of, pods))
     speakers = Speakers(tuple(members)) if members is not None else live_speakers(pods, objects.nodes)
-    dialect = compatibility_mode(
+    mode = compatibility_mode(
         pods,
         flag=order,
-        ignores_label=ignore_exclude_label and not told,
+        ignores_label=ignore_exclude_label and not runs_vipring,
         heeds_cordon=heed_cordon or speakers.heed_cordon(pods),
     )
     decider = Decider(
         node="",
-        order=dialect.order,
-        ignore_exclude_label=dialect.ignores_label,
+        order=mode.order,
+        ignore_exclude_label=mode.ignores_label,
         lb_class=lb_class,
         default_local_pref=running.default_local_pref if default_local_pref is None else default_local_pref,
     )
     decider.election.keeps_rankings = True
     decider.set_dialect(
-        dialect.order, serving_alike=dialect.serving_alike, maintenance=dialect.maintenance, cause="plan"
+        mode.order, serving_alike=mode.serving_alike, maintenance=mode.maintenance, cause="plan"
     )
-    decider.heed_cordon(dialect.heeds_cordon)
+    decider.heed_cordon(mode.heeds_cordon)
     of_service: dict[str, list[Step]] = {}
     for step in steps:
         of_service.setdefault(step.service.metadata.key, []).append(step)
@@ -245,9 +245,9 @@ def plan(
         key: taken[-1].outcome for key, taken in of_service.items() if is_ours(taken[-1].service, lb_class)
     }
     _decide(decider, core.config, objects, outcomes, speakers.live)
-    if ignore_exclude_label and not dialect.ignores_label:
-        remarks += _excluded_remarks(objects)
-    remarks += [*speakers.remarks, *_order_remarks(dialect)]
+    if ignore_exclude_label and not mode.ignores_label:
+        remarks += _excluded_warnings(objects)
+    remarks += [*speakers.remarks, *_order_warnings(mode)]
     only_controller = running.namespace is not None and not pods and members is None
     found = announced(
         decider, objects, observe, nodes_known=speakers.live is not None, only_controller=only_controller
@@ -265,7 +265,7 @@ def plan(
         [shown(error, LINE) for error in errors],
         [shown(remark, LINE) for remark in remarks],
         _pools(core),
-        str(dialect.order),
+        str(mode.order),
         found.bgp.routes,
         source,
         refused,
@@ -302,7 +302,7 @@ def _has_config_key(objects: Objects) -> bool:
     return any(DATA_KEY in (each.data or {}) for each in objects.config_maps.values())
 
 
-def _configuration_says(
+def _configuration_messages(
     core: Reconciler, objects: Objects, chosen: Chosen, both: Configured, lb_class: str
 ) -> tuple[list[str], list[str], bool]:
     """Return the errors and warnings on files and configuration, and whether running processes would reject it."""
@@ -330,7 +330,7 @@ def _configuration_says(
     return errors, remarks, refused
 
 
-def _controller_says(
+def _add_controller_messages(
     core: Reconciler, steps: Sequence[Step], objects: Objects, errors: list[str], remarks: list[str]
 ) -> None:
     """Append the controller's errors about Services to `errors`, and its warnings to `remarks`."""
@@ -340,7 +340,7 @@ def _controller_says(
         for event in step.events:
             if event.reason == "AllocationFailed":
                 waiting[key] = event.message
-            elif event.type == "Warning" and event.reason not in _SAID_BY_SPEAKERS:
+            elif event.type == "Warning" and event.reason not in _REPORTED_BY_SPEAKERS:
                 (errors if event.reason == "LoadBalancerFailed" else remarks).append(
                     _named(key, event.message)
                 )
@@ -378,11 +378,11 @@ def _reconcile(core: Reconciler, objects: Objects, both: Configured) -> list[Ste
     core.take_config(both.reading.found)
     core.set_synced()
     steps: list[Step] = []
-    while look := list(iter(core.step, None)):
-        steps += look
+    while batch := list(iter(core.step, None)):
+        steps += batch
         # Confirm status writes only after the batch, because the real controller continues while they are in flight. A
         # released address is free only after its write.
-        for step in look:
+        for step in batch:
             if step.write:
                 annotations = annotations_for(step.outcome, core.allocator)
                 core.written(step.service, step.outcome.ingress)
@@ -415,7 +415,7 @@ def _allocation(
     return Allocation(now, outcome.pool, word, released, lost, problem)
 
 
-def _excluded_remarks(objects: Objects) -> list[str]:
+def _excluded_warnings(objects: Objects) -> list[str]:
     """Return a warning about Nodes that stay excluded because the running speakers lack `--ignore-exclude-lb`."""
     labelled = [name for name, node in sorted(objects.nodes.items()) if EXCLUDE_LABEL in node.metadata.labels]
     if not labelled:
@@ -426,13 +426,13 @@ def _excluded_remarks(objects: Objects) -> list[str]:
     ]
 
 
-def _order_remarks(dialect: CompatibilityMode) -> list[str]:
+def _order_warnings(mode: CompatibilityMode) -> list[str]:
     """Return warnings on the election algorithm: why v0.9's applies, and Pods with an unknown or conflicting one."""
-    because = [f"the order of election is {dialect.order}: {dialect.because}"]
+    because = [f"the order of election is {mode.order}: {mode.because}"]
     return [
-        *(because if dialect.order is Order.V09 and not dialect.given else ()),
-        *(f"{one}: which order it follows cannot be read from that, give --order" for one in dialect.unread),
-        *(f"{one}, but --order={dialect.order} was given: some addresses would have no owner or two" for one in dialect.against),
+        *(because if mode.order is Order.V09 and not mode.given else ()),
+        *(f"{one}: which order it follows cannot be read from that, give --order" for one in mode.unread),
+        *(f"{one}, but --order={mode.order} was given: some addresses would have no owner or two" for one in mode.against),
     ]  # fmt: skip
 
 

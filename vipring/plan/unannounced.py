@@ -112,7 +112,7 @@ def announced(
         else []
     )
     remarks = [
-        *_speakers_remarks(decider, objects, diagnoses, lines),
+        *_speakers_warnings(decider, objects, diagnoses, lines),
         *_in_node_subnets(decider, objects, seen),
         *seen.remarks,
     ]
@@ -123,10 +123,10 @@ def announced(
     return Announced(bgp, problems, lines, remarks)
 
 
-def _speakers_remarks(
-    decider: Decider, objects: Objects, diagnoses: Mapping[str, Diagnosis], said: Sequence[str]
+def _speakers_warnings(
+    decider: Decider, objects: Objects, diagnoses: Mapping[str, Diagnosis], reported: Sequence[str]
 ) -> list[str]:
-    """Return the speakers' warnings, worded as in `vipring explain` and Events, except for the lines in `said`."""
+    """Return the speakers' warnings, worded as in `vipring explain` and Events, except for the lines in `reported`."""
     found = dict.fromkeys(decider.pools_over_nodes().values())
     if decider.addresses() and not (objects.slices or objects.endpoints):
         # Only objects read from a cluster have a uid, so without one the input consists of manifests.
@@ -135,7 +135,7 @@ def _speakers_remarks(
         found[f"the files hold no EndpointSlices: without endpoints nobody announces an address{also}"] = None
     for key, diagnosis in diagnoses.items():
         found.update({f"{shown(key)}: {note}": None for note in diagnosis.notes if note not in found})
-    for line in said:
+    for line in reported:
         found.pop(line, None)
     return list(found)
 

@@ -138,8 +138,8 @@ def explain(
     spread = {name: each.spread for name, each in heard.items() if each.spread}
 
     def show() -> None:
-        for route, teller in samples:
-            renderexplain.show_route(console, route, teller, bgp[route.address], metallb_nodes(status))
+        for route, source in samples:
+            renderexplain.show_route(console, route, source, bgp[route.address], metallb_nodes(status))
         renderexplain.explain(console, key, status, vips, layer2)
         # Show the relay status of the address's owner, because clients' packets arrive there.
         viewer = next((vip.owner for vip in vips if vip.owner in relays), None) or status.node

@@ -125,12 +125,12 @@ def _members_from_logs(names: list[str], at: str | None, *, as_json: bool) -> No
             except OSError as error:
                 fail(f"{name}: {error.strerror}", 2)
             sources.append(("stdin" if name == "-" else Path(name).name, text))
-        told = ringhistory.rebuild(sources)
-    if not told.observers:
+        history = ringhistory.rebuild(sources)
+    if not history.observers:
         where = sources[0][0] if len(sources) == 1 else f"{len(sources)} files"
         fail(f"{where}: no line of a speaker's log in it: they are JSON, with `ts` and `event`")
     if at is not None:
-        views = ringhistory.at(told, at)
+        views = ringhistory.at(history, at)
         if as_json:
             print_json(
                 {name: {who: seen.state for who, seen in view.items()} for name, view in views.items()}
@@ -138,6 +138,6 @@ def _members_from_logs(names: list[str], at: str | None, *, as_json: bool) -> No
         else:
             rendermembers.held(console, at, views)
     elif as_json:
-        print_json(told)
+        print_json(history)
     else:
-        rendermembers.timeline(console, told)
+        rendermembers.timeline(console, history)

@@ -113,8 +113,8 @@ def _without_peer(where: Where, table: SpeakerStatus) -> str | None:
     if not table.view:
         # Older speakers diagnose only one Service per request, so sample one Service for each IP version.
         keys = {":" in row.address: key for row in rows for key in row.services}.values()
-        said = (fetch_status(replace(where, node=table.node), service=key).service for key in keys)
-        unserved = tuple(filter(None, said))
+        diagnoses = (fetch_status(replace(where, node=table.node), service=key).service for key in keys)
+        unserved = tuple(filter(None, diagnoses))
     unsent = {key for row in rows if not row.nodes for key in row.services}
     for each in unserved:
         if each.problem == "noPeers":

@@ -50,8 +50,10 @@ def show_route(
             f"  only as a backup from {', '.join(backups)}: cordoned, so routers prefer the other nodes",
         )
     rows = table("  PEER", "PREFIX", "NEXT HOP", "WHY NOT")
-    for told in route.routes:
-        add_row(rows, f"  {told.peer}", told.prefix, told.next_hop or "-", told.why or "-")
+    for advertised in route.routes:
+        add_row(
+            rows, f"  {advertised.peer}", advertised.prefix, advertised.next_hop or "-", advertised.why or "-"
+        )
     if route.routes:
         say(console, f"  {node} advertises to its peers:")
         print_table(console, rows)

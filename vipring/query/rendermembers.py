@@ -82,11 +82,11 @@ def outsiders(console: Console, status: SpeakerStatus, now: datetime) -> None:
         say(console, f"cannot talk to {others} other speakers either")
 
 
-def timeline(console: Console, told: Timeline) -> None:
+def timeline(console: Console, history: Timeline) -> None:
     """Print each member's state history, with the speakers that logged each state and those that disagreed."""
     rows = table("MEMBER", "STATE", "INCARNATION", "FROM", "UNTIL", "SEEN BY", "DISAGREE")
     marked = False
-    for name, phases in told.members.items():
+    for name, phases in history.members.items():
         for phase in phases:
             marked = marked or bool(phase.disagreeing)
             add_row(
@@ -102,8 +102,8 @@ def timeline(console: Console, told: Timeline) -> None:
     print_table(console, rows)
     if marked:
         footnote(console, f"! held another state {NEWS_S:g} s after the phase began")
-    note = _observers(told.observers)
-    footnote(console, note + (f"; {told.skipped} unreadable lines" if told.skipped else ""))
+    note = _observers(history.observers)
+    footnote(console, note + (f"; {history.skipped} unreadable lines" if history.skipped else ""))
 
 
 def held(console: Console, ts: str, views: Mapping[str, Mapping[str, Sighting]]) -> None:
@@ -139,11 +139,11 @@ def _moments(seen: Mapping[str, str], *, of: int | None = None) -> str:
     """Format the number of observers and their times. Of more than FEW, only the first and last are named."""
     ordered = _by_time(seen)
     if len(ordered) <= FEW:
-        told = ", ".join(f"{who} {_time(ts)}" for who, ts in ordered)
+        history = ", ".join(f"{who} {_time(ts)}" for who, ts in ordered)
     else:
         (first, begun), (last, ended) = ordered[0], ordered[-1]
-        told = f"first {first} {_time(begun)}, last {last} {_time(ended)}"
-    return f"{of or len(ordered)}: {told}"
+        history = f"first {first} {_time(begun)}, last {last} {_time(ended)}"
+    return f"{of or len(ordered)}: {history}"
 
 
 def _latest(late: Mapping[str, str]) -> str:

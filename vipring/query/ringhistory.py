@@ -167,9 +167,9 @@ class _Views:
     """An index of logged events, for looking up any speaker's view of a member at a given time."""
 
     def __init__(self, sightings: Sequence[Sighting], breaks: Mapping[str, Sequence[str]]) -> None:
-        self._told: dict[str, dict[str, tuple[list[int], list[Sighting]]]] = {}
+        self._logged: dict[str, dict[str, tuple[list[int], list[Sighting]]]] = {}
         for seen in sightings:
-            observers = self._told.setdefault(seen.member, {})
+            observers = self._logged.setdefault(seen.member, {})
             moments, lines = observers.setdefault(seen.observer, ([], []))
             moments.append(_moment(seen.ts))
             lines.append(seen)
@@ -178,7 +178,7 @@ class _Views:
     def all_held(self, member: str, now: int) -> dict[str, Sighting]:
         """Map each speaker to its last event about `member` up to `now`, unless it has stopped or restarted since."""
         held: dict[str, Sighting] = {}
-        for observer, (moments, lines) in self._told.get(member, {}).items():
+        for observer, (moments, lines) in self._logged.get(member, {}).items():
             index = bisect_right(moments, now) - 1
             if index < 0:
                 continue

@@ -30,17 +30,17 @@ def once(
     where: Where, namespace: str | None, wait_s: float | None, *, as_json: bool, everything: bool
 ) -> int:
     """Print the status once, after waiting up to `wait_s` for a healthy, settled cluster. Return the exit status."""
-    deadline, told, exit_status = time.monotonic() + (wait_s or 0.0), "", 2
+    deadline, printed, exit_status = time.monotonic() + (wait_s or 0.0), "", 2
 
     def take(located: Where, known: Overview) -> bool:
-        nonlocal told, exit_status
+        nonlocal printed, exit_status
         open_yet = wait_s is not None and not (known.verdict == "well" and known.settled)
         if open_yet and time.monotonic() < deadline:
             first = next(
                 each for each in known.findings if each.severity != "note" or CATALOG[each.id].passing
             )
-            if told != (line := shown(f"waiting: {first.id}: {first.object}: {first.cause}", 500)):
-                tell(told := line)
+            if printed != (line := shown(f"waiting: {first.id}: {first.object}: {first.cause}", 500)):
+                tell(printed := line)
             return False
         if as_json:
             print_json(known)

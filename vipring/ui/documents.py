@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from vipring.health.overview import Overview
 from vipring.health.snapshot import Snapshot
 from vipring.history.incidents import Incident, incidents
-from vipring.history.model import AddressHistory, Timeline, Witness
+from vipring.history.model import AddressHistory, JournalSource, Timeline
 
 HISTORY_S: Final = 86400.0
 """The longest period that the chart offers."""
@@ -34,7 +34,7 @@ class History(msgspec.Struct, frozen=True, kw_only=True):
 
     until: float
     addresses: tuple[AddressHistory, ...]
-    speakers: tuple[Witness, ...]
+    speakers: tuple[JournalSource, ...]
     lines: tuple[TimelineRow, ...]
     deleted: tuple[str, ...]
 

@@ -12,7 +12,7 @@ from speaker.status import SpeakerStatus
 from vipring.health.overview import AddressRow, Overview
 from vipring.health.snapshot import Snapshot
 from vipring.kube.client import Where, proxied
-from vipring.kube.fanout import Fanout, Silence, side_by_side
+from vipring.kube.fanout import Fanout, RequestFailure, side_by_side
 from vipring.ui.details import NODE, Details, nodes_to_ask, of_address, of_node
 
 if TYPE_CHECKING:
@@ -53,7 +53,7 @@ class Inspector:
         answering = self.snapshot.heard()
         pods = {each.node: each.pod for each in self.snapshot.speakers if each.pod and each.node in answering}
 
-        async def ask(node: str) -> SpeakerStatus | Silence:
+        async def ask(node: str) -> SpeakerStatus | RequestFailure:
             path = proxied(self.where, pods[node].name, pods[node].port)
             return await fanout.get(path, SpeakerStatus, service=key)
 

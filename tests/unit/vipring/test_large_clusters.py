@@ -25,7 +25,15 @@ from vipring.health.overview import overview
 from vipring.health.snapshot import NodeFacts, Snapshot
 from vipring.history import collect as journals
 from vipring.history import incidents
-from vipring.history.model import AddressHistory, MemberEvent, Move, Period, SessionEvent, Timeline, Witness
+from vipring.history.model import (
+    AddressHistory,
+    JournalSource,
+    MemberEvent,
+    Move,
+    Period,
+    SessionEvent,
+    Timeline,
+)
 from vipring.kube import fanout
 from vipring.kube.client import Where
 from vipring.kube.pods import RunningPod, RunningSpec, RunningStatus
@@ -127,7 +135,7 @@ def test_most_journals_are_read_once_and_the_queue_does_not_blur_their_clocks(mo
         )
         reader = journals.Collector(Where())
         await reader.poll(client, pods)
-        assert len(client.asked) == len(NODES) + 2 * journals.WITNESSES
+        assert len(client.asked) == len(NODES) + 2 * journals.OBSERVERS
         assert max(run.uncertainty_s for run in reader.journals().runs) < 0.001 * fanout.AT_ONCE
 
     run_virtually(poll)
@@ -150,7 +158,7 @@ def rolling_update(nodes):
             *sorted(members + joins, key=lambda each: each.at),
             MemberEvent(at=1500, node="n9", event="dead"),
         ),
-        speakers=tuple(Witness(node=node) for node in nodes),
+        speakers=tuple(JournalSource(node=node) for node in nodes),
     )
 
 

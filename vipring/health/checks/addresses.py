@@ -32,7 +32,7 @@ _NO_OWNER: Final = "no node may announce it"
 _NO_PEER: Final = "no node that may announce it has a BGP peer for it"
 _NO_SPEAKER: Final = "no speaker runs"
 _TWO_OWNERS: Final = "two owners"
-_STRANGER: Final = "another machine answers"
+_FOREIGN_HOST: Final = "another machine answers"
 
 
 class AddressRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -190,7 +190,7 @@ def _by_layer2(row: AddressStatus, words: _Words, table: SpeakerStatus) -> Addre
     if len(announcing) > 1:
         state, reason = ("conflict", _TWO_OWNERS) if words.are_settled(announcing) else ("moving", "")
     elif view is not None and view.claim is not None and view.claim.mac:
-        state, reason = "conflict", _STRANGER
+        state, reason = "conflict", _FOREIGN_HOST
     else:
         state, reason = _state(owner, view, words, ring=table.ring.enabled)
     return replace(
@@ -265,7 +265,7 @@ def check_addresses(snapshot: Snapshot) -> Iterator[Finding]:
     def owners(addresses: list[str]) -> list[str]:
         return sorted({rows[address].owner or "" for address in addresses} - {""})
 
-    taken = [address for address, row in rows.items() if row.reason == _STRANGER]
+    taken = [address for address, row in rows.items() if row.reason == _FOREIGN_HOST]
     macs = ((view.claim.mac, address) for address in taken for view in views[address].values() if view.claim)
     for mac, addresses in grouped(pair for pair in macs if pair[0]):
         cause = f"the machine with the MAC address {mac} answers too, as {few(owners(addresses))} has seen"

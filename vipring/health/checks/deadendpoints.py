@@ -13,7 +13,7 @@ from speaker.status import Gap
 from vipring.health.catalog import Finding, finding
 from vipring.health.checks.addresses import routing_nodes
 from vipring.health.checks.reporters import TURN_ON, current_statuses, marked_pods
-from vipring.health.checks.speakers import conditions, lost_nodes, without_second_choice
+from vipring.health.checks.speakers import conditions, lost_nodes, without_pod_avoidance
 from vipring.health.snapshot import ServiceFacts, Snapshot, seconds_between
 from vipring.health.wording.words import grouped, named
 from vipring.history.reports import spared_in_words
@@ -39,7 +39,7 @@ def check_dead_endpoints(snapshot: Snapshot) -> Iterator[Finding]:
     if not snapshot.endpoints or snapshot.table is None:
         return
     dead, marked = _dead_nodes(snapshot), _just_marked(snapshot)
-    lacking = set(without_second_choice(snapshot))
+    lacking = set(without_pod_avoidance(snapshot))
     local = {each.key for each in snapshot.services if each.local}
     ours: set[str] = set()
     # The relay cannot avoid dead Pods under ClientIP affinity, because kube-proxy picks the same Pod again.
@@ -52,7 +52,7 @@ def check_dead_endpoints(snapshot: Snapshot) -> Iterator[Finding]:
             lacking and not lacking.isdisjoint((row.owner, *routing_nodes(row, snapshot.table)))
         ):
             exposed.update(row.services)
-    by_protocol = {each.key: _without_second_choice(each) for each in snapshot.services}
+    by_protocol = {each.key: _without_pod_avoidance(each) for each in snapshot.services}
     nodes: dict[str, set[str]] = {}
     cases = []
     for each in snapshot.endpoints:
@@ -71,7 +71,7 @@ def check_dead_endpoints(snapshot: Snapshot) -> Iterator[Finding]:
         yield finding(kind, named("Service", keys), cause, remedy, nodes=at_fault, services=keys)
 
 
-def _without_second_choice(service: ServiceFacts) -> str:
+def _without_pod_avoidance(service: ServiceFacts) -> str:
     """Return _SCTP or _UDP if the Service has such a port for which the relay cannot avoid dead Pods, else ""."""
     if any(each.protocol == "SCTP" for each in service.ports):
         return _SCTP

@@ -29,7 +29,7 @@ _CORRECT_POOLS: Final = (
 )
 
 
-def check_sight(snapshot: Snapshot) -> Iterator[Finding]:
+def check_access(snapshot: Snapshot) -> Iterator[Finding]:
     """Report why no check can run: the cluster is unreachable, vipring is missing, or no speaker responds."""
     known = conditions(snapshot)
     states = {each.state for each in known.values()}

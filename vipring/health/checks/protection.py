@@ -26,8 +26,8 @@ _TEXTS: Final[dict[str, tuple[str, str]]] = {
         "let the nodes send packets with a client's source address: check the switch's source filter and their firewalls",
     ),
     Gap.PATH_FILTERED: (
-        "packets of clients on {interfaces} are dropped when they reach {others} by way of {carriers}",
-        "set rp_filter=2 on {carriers} there, and for IPv6 loosen firewalld's IPv6_rpfilter. "
+        "packets of clients on {interfaces} are dropped when they reach {others} by way of {transit_links}",
+        "set rp_filter=2 on {transit_links} there, and for IPv6 loosen firewalld's IPv6_rpfilter. "
         "Speakers before 0.3.0 fail this probe too",
     ),
 }
@@ -56,15 +56,15 @@ def check_protection(snapshot: Snapshot) -> Iterator[Finding]:
             continue
         others = sorted({other for _, gap in gaps for other in gap.nodes} & relaying)
         interfaces = sorted({gap.interface for _, gap in gaps})
-        carriers = few(sorted({gap.by_way_of for _, gap in gaps}))
+        transit_links = few(sorted({gap.by_way_of for _, gap in gaps}))
         why = cause.format(
-            nodes=few(nodes), others=few(others), interfaces=few(interfaces), carriers=carriers
+            nodes=few(nodes), others=few(others), interfaces=few(interfaces), transit_links=transit_links
         )
         yield finding(
             "AddressUnprotected",
             named("address", [*addresses]),
             f"the relay cannot keep open connections through a move, because {why}",
-            remedy.format(carriers=carriers),
+            remedy.format(transit_links=transit_links),
             nodes=(*nodes, *others),
             services=(key for keys in addresses.values() for key in keys),
         )

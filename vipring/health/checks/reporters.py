@@ -15,7 +15,7 @@ from vipring.health.checks.speakers import (
     down_nodes,
     is_ending,
     unanswered,
-    without_second_choice,
+    without_pod_avoidance,
 )
 from vipring.health.snapshot import Reporter, Snapshot
 from vipring.health.wording.words import WAIT, counted, grouped, named, pod_commands
@@ -248,7 +248,7 @@ def check_reporter_wanted(snapshot: Snapshot) -> Iterator[Finding]:
     if classes or snapshot.inspection.ingress_backends:
         through = few(classes) if classes else "an Ingress"
         cause = f"some requests through {through} fail for 40 to 50 s after a node's death, because the relay covers only the first hop"
-    elif nodes := without_second_choice(snapshot):
+    elif nodes := without_pod_avoidance(snapshot):
         cause = f"some new connections fail for 40 to 50 s after a node's death, because the relay on {few(nodes)} cannot avoid its Pods"
     else:
         return

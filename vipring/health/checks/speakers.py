@@ -39,7 +39,7 @@ It must also have at least RESTARTS restarts, and have run for less than RECOVER
 
 NO_CONFIG: Final = frozenset({Unready.NO_CONFIG, Unready.ROUTES_MISSING})
 _NO_LINK: Final = frozenset({Unready.LINK_CUT, Unready.NO_INTERFACE})
-_TOLD_ELSEWHERE: Final = NO_CONFIG | _NO_LINK | {Unready.NO_SESSION, Unready.RELAY_UNAVAILABLE}
+_REPORTED_ELSEWHERE: Final = NO_CONFIG | _NO_LINK | {Unready.NO_SESSION, Unready.RELAY_UNAVAILABLE}
 """The reasons for not being ready that have a more specific finding than SpeakerNotReady."""
 _WAITS: Final = frozenset(
     {
@@ -118,7 +118,7 @@ def is_starting(snapshot: Snapshot, pod: PodFacts) -> bool:
     return untroubled and snapshot.age_s(pod.created) < SPEAKER_START_S
 
 
-def stands_still(pod: PodFacts) -> str:
+def why_not_running(pod: PodFacts) -> str:
     """Return why a Pod is not running, such as ImagePullBackOff. Empty if Kubernetes reports it as running."""
     if pod.terminating:
         return "it is stuck in Terminating"
@@ -132,9 +132,9 @@ def unanswered(snapshot: Snapshot, pod: PodFacts, silence: str, *, down: bool) -
     """
     if down:
         return Condition("down", f"its node {pod.node} is down")
-    if is_starting(snapshot, pod) or not (silence or stands_still(pod)):
+    if is_starting(snapshot, pod) or not (silence or why_not_running(pod)):
         return Condition("starting", "its Pod is ending" if pod.terminating else "its Pod is starting")
-    if why := stands_still(pod):
+    if why := why_not_running(pod):
         return Condition("absent", why)
     return Condition("silent" if pod.ready else "notReady", silence)
 
@@ -164,10 +164,10 @@ def _unheard(snapshot: Snapshot, speaker: Speaker, in_ring: str, *, lost: bool) 
     if pod.metallb:
         return Condition("metallb")
     # A new, unready Pod on a dead node looks as if it were starting, so check whether the ring declared it dead.
-    died = in_ring == "dead" and not pod.terminating and not stands_still(pod)
+    died = in_ring == "dead" and not pod.terminating and not why_not_running(pod)
     if is_starting(snapshot, pod) and not died:
         return Condition("starting", "its Pod is ending" if pod.terminating else "its Pod is starting")
-    if why := stands_still(pod):
+    if why := why_not_running(pod):
         return Condition("absent", why)
     if in_ring:
         return _missed(snapshot, speaker.node, in_ring)
@@ -223,7 +223,7 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
     def nodes(state: State) -> list[str]:
         return [node for node, each in known.items() if each.state == state]
 
-    def look(among: list[str], *, crashed: bool = True) -> str:
+    def log_hint(among: list[str], *, crashed: bool = True) -> str:
         return pod_commands(snapshot.namespace, speakers[among[0]].pod, crashed=crashed)
 
     if down := nodes("down"):
@@ -231,24 +231,24 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
             "NodeDown",
             down,
             f"the speaker does not answer, and {known[down[0]].reason}",
-            f"check the machine and its network; if it runs, {look(down, crashed=False)}",
+            f"check the machine and its network; if it runs, {log_hint(down, crashed=False)}",
         )
     for why, missed in grouped((why, node) for node, why in down_by_url(snapshot).items()):
         remedy = "check the machine and its network; if it runs, ask its speaker with --url"
         yield of_nodes("NodeDown", missed, f"the speaker on {few(speakers)} reports that {why}", remedy)
     for why, absent in grouped((known[node].reason, node) for node in nodes("absent")):
-        yield of_nodes("SpeakerAbsent", absent, f"the speaker's Pod does not run: {why}", look(absent))
+        yield of_nodes("SpeakerAbsent", absent, f"the speaker's Pod does not run: {why}", log_hint(absent))
     if silent := [node for node in nodes("silent") if not speakers[node].refused]:
         yield of_nodes(
             "SpeakerSilent",
             silent,
             f"the speaker does not answer through the API server: {known[silent[0]].reason}",
-            f"open its HTTP port (7472) to the API server, or {look(silent)}",
+            f"open its HTTP port (7472) to the API server, or {log_hint(silent)}",
         )
     heard = snapshot.heard()
-    untold = (node for node in nodes("notReady") if codes.unready(heard[node]) not in _TOLD_ELSEWHERE)
-    for why, unready in grouped((known[node].reason, node) for node in untold):
-        yield of_nodes("SpeakerNotReady", unready, f"the speaker is not ready: {why}", look(unready))
+    unreported = (node for node in nodes("notReady") if codes.unready(heard[node]) not in _REPORTED_ELSEWHERE)
+    for why, unready in grouped((known[node].reason, node) for node in unreported):
+        yield of_nodes("SpeakerNotReady", unready, f"the speaker is not ready: {why}", log_hint(unready))
     if starting := nodes("starting"):
         cause = f"the speaker is starting or being replaced: {known[starting[0]].reason}"
         # Starting speakers are a warning if no speaker is ready, because the addresses may then be unannounced.
@@ -430,7 +430,7 @@ def check_relay(snapshot: Snapshot) -> Iterator[Finding]:
         )
 
 
-def without_second_choice(snapshot: Snapshot) -> list[str]:
+def without_pod_avoidance(snapshot: Snapshot) -> list[str]:
     """Return the nodes whose relay cannot steer new connections away from a dead node's Pods.
 
     This includes a node that is or would be the last survivor, since it has no neighbour to relay to.
@@ -449,7 +449,7 @@ def without_second_choice(snapshot: Snapshot) -> list[str]:
     ]
 
 
-def check_second_choice(snapshot: Snapshot) -> Iterator[Finding]:
+def check_pod_avoidance(snapshot: Snapshot) -> Iterator[Finding]:
     """Report relays that preserve open connections, but cannot steer new ones away from a dead node's Pods."""
     parts = {
         node: each.relay.parts.get(RelayPart.SECOND_CHOICE)

@@ -72,7 +72,7 @@ def has_changed(before: SpeakerStatus, after: SpeakerStatus) -> bool:
     return bool(after.view) and (before.last_move, before.ring.alive) != (after.last_move, after.ring.alive)
 
 
-def teller(snapshot: Snapshot, last: str, failed: Container[str]) -> Speaker | None:
+def table_source(snapshot: Snapshot, last: str, failed: Container[str]) -> Speaker | None:
     """Choose the speaker to fetch the address table from: the one with the most complete view of the cluster.
 
     Nodes in `failed` rank last. On a tie, the previous choice `last` wins.

@@ -24,10 +24,10 @@ from cluster.times import timestamp
 from controller.status import ControllerStatus
 from reporter.status import ReporterStatus
 from speaker.status import BRIEF, TABLE, SpeakerStatus
-from vipring.health.checks.installation import check_sight
+from vipring.health.checks.installation import check_access
 from vipring.health.checks.speakers import down_nodes
 from vipring.health.collecting import objects
-from vipring.health.collecting.answers import as_brief, as_table, current_pods, has_changed, teller
+from vipring.health.collecting.answers import as_brief, as_table, current_pods, has_changed, table_source
 from vipring.health.collecting.comparison import compare
 from vipring.health.collecting.resources import read_resources
 from vipring.health.snapshot import (
@@ -55,7 +55,7 @@ from vipring.kube.client import (
     load_balancers,
     proxied,
 )
-from vipring.kube.fanout import AT_ONCE, WAIT_S, Fanout, Silence
+from vipring.kube.fanout import AT_ONCE, WAIT_S, Fanout, RequestFailure
 from vipring.kube.objects import Ref
 from vipring.kube.scale import Progress, is_large, no_progress
 from vipring.kube.scheduling import PlacedNode
@@ -100,7 +100,7 @@ _ENDPOINTS: Final = "endpointslices"
 
 
 @dataclass(slots=True)
-class _Question:
+class _Request:
     """The latest run of a repeated request. Times are monotonic seconds, and `done` is set when it finishes."""
 
     began: float
@@ -119,7 +119,7 @@ class Collector:
         self._where = where
         self._tasks = tasks
         self._fanout = Fanout(client)
-        self._questions: dict[str, _Question] = {}
+        self._requests: dict[str, _Request] = {}
         self._first = True
         self._failure = ""
         self._unread: dict[str, str] = {}
@@ -134,7 +134,7 @@ class Collector:
         self._table: SpeakerStatus | None = None
         self._changed = False
         self._asked = self._swept = -math.inf
-        self._teller = self._table_answered = ""
+        self._table_source = self._table_answered = ""
         self._no_table: set[str] = set()
         """The nodes whose speakers failed to return the address table since the last successful fetch."""
         self._listed_nodes: list[PlacedNode] = []
@@ -183,7 +183,7 @@ class Collector:
         await _all(self._compare())
         if down_nodes(self._assembled()) != self._down:
             await _all(self._ask_endpoints())
-        if (best := self._best()) is not None and best.node != self._teller:
+        if (best := self._best()) is not None and best.node != self._table_source:
             await _all(self._ask_table())
         if self._is_small() and any(each.status and not each.status.view for each in self._speakers.values()):
             await _all(self._ask_pods())
@@ -245,18 +245,18 @@ class Collector:
 
         Returns the completion event of the new or previous request.
         """
-        now, before = anyio.current_time(), self._questions.get(name)
+        now, before = anyio.current_time(), self._requests.get(name)
         if before is not None and (not before.done.is_set() or now < before.began + again_s):
             return before.done
-        question = self._questions[name] = _Question(now, anyio.Event())
+        request = self._requests[name] = _Request(now, anyio.Event())
 
         async def run() -> None:
             await ask()
-            question.took_s = anyio.current_time() - now
-            question.done.set()
+            request.took_s = anyio.current_time() - now
+            request.done.set()
 
         self._tasks.start_soon(run)
-        return question.done
+        return request.done
 
     # Kubernetes' objects
 
@@ -274,7 +274,7 @@ class Collector:
             # enough.
             self._failure = "" if self._first and self.pods else self._unread.get("pods", "")
 
-        before = self._questions.get(f"/{kind}")
+        before = self._requests.get(f"/{kind}")
         rest_s = REST * before.took_s if before is not None and kept_s and kind not in self._unread else 0.0
         return self._start(f"/{kind}", ask, max(kept_s, rest_s))
 
@@ -303,8 +303,8 @@ class Collector:
             if pod.phase not in {"Succeeded", "Failed"}
         }
         listed = {*self._speakers, *self._replicas}
-        self._questions = {
-            name: each for name, each in self._questions.items() if name in listed or name[0] == "/"
+        self._requests = {
+            name: each for name, each in self._requests.items() if name in listed or name[0] == "/"
         }
 
     async def _list_daemon_sets(self, speakers: list[pods.RunningPod]) -> list[Workload]:
@@ -330,7 +330,7 @@ class Collector:
         self._nodes = tuple(objects.node_facts(each, self._daemon_sets) for each in self._listed_nodes)
 
     async def _list_resources(self) -> None:
-        await self._questions["/pods"].done.wait()
+        await self._requests["/pods"].done.wait()
         if self.pods:
             self._config_namespace, _ = self.pods[0].config_map
             self._resources = await read_resources(self.client, self.pods[0])
@@ -354,7 +354,7 @@ class Collector:
 
         async def ask() -> Inventory:
             answer = await self._fanout.get(self._path(pod), Inventory, self._where.ask_s, view=VIEW)
-            if isinstance(answer, Silence):
+            if isinstance(answer, RequestFailure):
                 raise SourceError(answer.why)
             return answer
 
@@ -385,7 +385,7 @@ class Collector:
         self._down, began, found = down, _now(), list[PodSlice]()
         try:
             found, _ = await self.client.list(Ref("EndpointSlice").path, PodSlice, limit=1000)
-            await self._questions["/services"].done.wait()
+            await self._requests["/services"].done.wait()
         finally:
             # Replace the endpoints even if the list failed. Stale ones would keep reporting an error that is long over.
             self._endpoints = objects.endpoint_facts(found, {each.key for each in self._services}, down)
@@ -415,24 +415,24 @@ class Collector:
             if not _runs(speaker.pod):
                 self._speakers[name] = Speaker(node=speaker.node, pod=speaker.pod)
         idle = [name for name, each in self._speakers.items() if _runs(each.pod) and not self._is_open(name)]
-        began = {name: self._questions[name].began if name in self._questions else -math.inf for name in idle}
+        began = {name: self._requests[name].began if name in self._requests else -math.inf for name in idle}
         now = anyio.current_time()
         since_s, self._asked = now - self._asked, now
         if self._changed and now >= self._swept + SWEEP_S:
             self._changed, self._swept = False, now
             return idle
-        turns = max(BRIEFS_PER_S * min(since_s, 1.0), AT_ONCE)
+        budget = max(BRIEFS_PER_S * min(since_s, 1.0), AT_ONCE)
         return [
             name
             for place, name in enumerate(sorted(idle, key=began.__getitem__))
-            if place < turns or name not in self._questions
+            if place < budget or name not in self._requests
         ]
 
     def _is_small(self) -> bool:
         return self._table is not None and len(self._table.addresses) * len(self._speakers) <= SMALL
 
     def _is_open(self, name: str) -> bool:
-        return name in self._questions and not self._questions[name].done.is_set()
+        return name in self._requests and not self._requests[name].done.is_set()
 
     async def _ask_speaker(self, pod: PodFacts) -> None:
         # Older speakers ignore `view`. Naming a nonexistent Service makes them omit all addresses, which is cheaper.
@@ -442,7 +442,7 @@ class Collector:
         if (before := self._speakers.get(pod.name)) is None:
             return
         known = Speaker(node=before.node, pod=before.pod)
-        if isinstance(answer, Silence):
+        if isinstance(answer, RequestFailure):
             self._speakers[pod.name] = replace(known, silence=answer.why, refused=answer.status in FORBIDDEN)
             return
         self._speakers[pod.name] = replace(known, status=as_brief(answer, _now()), answered=_now())
@@ -457,7 +457,7 @@ class Collector:
         if (before := self._replicas.get(pod.name)) is not None:
             self._replicas[pod.name] = (
                 kind(pod=before.pod, silence=answer.why, refused=answer.status in FORBIDDEN)
-                if isinstance(answer, Silence)
+                if isinstance(answer, RequestFailure)
                 else replace(kind(pod=before.pod), status=answer)
             )
 
@@ -465,7 +465,7 @@ class Collector:
         """Refresh the Pod list when a Pod first fails to respond, because an update may simply have deleted it."""
         if self._first and is_large(len(self._speakers)):
             return  # `_ask_many` refreshes the Pod list once for all unresponsive Pods.
-        if isinstance(answer, Silence) and before is not None and not before.silence:
+        if isinstance(answer, RequestFailure) and before is not None and not before.silence:
             await self._list("pods", self._list_pods, 0.0).wait()
 
     def _ask_table(self) -> list[anyio.Event]:
@@ -473,29 +473,29 @@ class Collector:
         chosen = self._best()
         if chosen is None or self._is_open(name := f"/table/{chosen.node}"):
             return []
-        self._teller = chosen.node
+        self._table_source = chosen.node
         return [self._start(name, partial(self._fetch_table, chosen), self._table_kept_s(name))]
 
     def _table_kept_s(self, name: str) -> float:
         """Return how long to cache the address table: longer for a large one, and 0 after a reported change."""
-        if self._table is None or name not in self._questions:
+        if self._table is None or name not in self._requests:
             return 0.0
         kept_s = len(self._table.addresses) / ROWS_PER_S
         if not self._table.view:
             # For an older speaker the table costs more, because it ranks all nodes for each address.
             return kept_s * len(self._speakers)
-        return kept_s if self._questions[name].began >= self._swept else 0.0
+        return kept_s if self._requests[name].began >= self._swept else 0.0
 
     def _best(self) -> PodFacts | None:
-        chosen = teller(self._assembled(), self._teller, self._no_table)
+        chosen = table_source(self._assembled(), self._table_source, self._no_table)
         return chosen.pod if chosen is not None else None
 
     async def _fetch_table(self, pod: PodFacts) -> None:
         answer = await self._fanout.get(self._path(pod), SpeakerStatus, self._where.timeout_s, view=TABLE)
-        if isinstance(answer, Silence):
+        if isinstance(answer, RequestFailure):
             self._no_table.add(pod.node)
             self._unread["table"] = f"speaker {pod.name} on {pod.node}: {answer.why}"
-        elif pod.node == self._teller:
+        elif pod.node == self._table_source:
             self._table, self._table_answered = as_table(answer), _now()
             self._no_table.clear()
             self._unread.pop("table", None)
@@ -576,7 +576,7 @@ def answers(snapshot: Snapshot, where: Where) -> tuple[dict[str, SpeakerStatus],
     named = [each for each in snapshot.speakers if where.url or where.node in (None, each.node)]
     heard = {each.node: each.status for each in named if each.status is not None}
     if not heard:
-        why = next((f"{each.cause}; {each.remedy}" for each in check_sight(snapshot)), "")
+        why = next((f"{each.cause}; {each.remedy}" for each in check_access(snapshot)), "")
         silent = next(
             (f"the speaker on {each.node} does not answer: {each.silence}" for each in named if each.silence),
             "",

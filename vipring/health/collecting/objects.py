@@ -50,7 +50,7 @@ def pod_facts(pod: RunningPod, *, speaker: bool) -> PodFacts:
         deleted=pod.metadata.deletion_timestamp or "",
         restarts=pod.restarts,
         started_before=str((before.terminated or {}).get("startedAt") or ""),
-        waiting=str(why) if pod.stands_still(status.name) else "",
+        waiting=str(why) if pod.is_not_running(status.name) else "",
         image=container.image if container is not None else "",
         metallb=speaker and pod.runs_metallb,
         port=pod.http_port,

@@ -25,7 +25,7 @@ from speaker.bgp.readiness import OtherSession
 from speaker.bgp.scrape import SessionScraper
 from speaker.status import PeerStatus
 from vipring.daemon import https, reviews
-from vipring.daemon.authorizer import Verdict
+from vipring.daemon.authorizer import AuthResult
 from vipring.daemon.certificates import FILES, new_context, self_signed
 from vipring.daemon.flags import FlagError, controller_parser, parse_process, reporter_parser, speaker_parser
 from vipring.daemon.secureflags import SecureOptions
@@ -45,7 +45,7 @@ def reviewed(monkeypatch):
         tokens.append(token)
         if token == "slow":
             await anyio.sleep_forever()
-        return Verdict.ALLOWED if token == "good" else Verdict.UNAUTHENTICATED
+        return AuthResult.ALLOWED if token == "good" else AuthResult.UNAUTHENTICATED
 
     monkeypatch.setattr(reviews, "review", review)
     monkeypatch.setattr(https, "process_access", lambda *_: Access(server=f"http://{HOST}:1", namespace="lb"))

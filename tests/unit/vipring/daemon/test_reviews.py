@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from vipring.daemon.authorizer import Verdict
+from vipring.daemon.authorizer import AuthResult
 from vipring.daemon.reviews import review
 
 USER = {"username": "prometheus", "uid": "1", "groups": ["readers"], "extra": {"scope": ["a"]}}
@@ -33,12 +33,12 @@ ACCESS_REVIEW = (
 @pytest.mark.parametrize(
     ("statuses", "verdict"),
     [
-        ([{"user": {}, "error": "invalid bearer token"}], Verdict.UNAUTHENTICATED),
-        ([{"authenticated": False, "user": USER}], Verdict.UNAUTHENTICATED),
-        ([KNOWN, {"allowed": False}], Verdict.FORBIDDEN),
-        ([KNOWN, {"allowed": False, "denied": True}], Verdict.FORBIDDEN),
-        ([KNOWN, {}], Verdict.FORBIDDEN),
-        ([KNOWN, {"allowed": True}], Verdict.ALLOWED),
+        ([{"user": {}, "error": "invalid bearer token"}], AuthResult.UNAUTHENTICATED),
+        ([{"authenticated": False, "user": USER}], AuthResult.UNAUTHENTICATED),
+        ([KNOWN, {"allowed": False}], AuthResult.FORBIDDEN),
+        ([KNOWN, {"allowed": False, "denied": True}], AuthResult.FORBIDDEN),
+        ([KNOWN, {}], AuthResult.FORBIDDEN),
+        ([KNOWN, {"allowed": True}], AuthResult.ALLOWED),
     ],
 )
 async def test_a_token_needs_both_reviews(statuses, verdict):

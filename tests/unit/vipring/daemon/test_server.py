@@ -32,9 +32,9 @@ from vipring.daemon.connections import (
     MAX_SLOW,
     Connection,
 )
-from vipring.daemon.listener import ACCEPTS_A_TURN, ProbeListener
+from vipring.daemon.listener import ACCEPTS_PER_ITERATION, ProbeListener
 from vipring.daemon.logs import configure
-from vipring.daemon.server import MAX_KEPT_BYTES, REST, Kept, Pages, listen, serve
+from vipring.daemon.server import MAX_KEPT_BYTES, REST, PageCache, Pages, listen, serve
 
 
 @asynccontextmanager
@@ -90,13 +90,13 @@ async def test_the_kubelets_probe_gets_the_usual_answer_without_the_parser(missi
 @pytest.mark.parametrize("abandoned", [0, 50])
 def test_a_queue_of_connections_is_accepted_in_turns_and_the_abandoned_ones_are_skipped(abandoned):
     with listen("127.0.0.1", 0) as listener, ProbeListener(listener, {}) as paced, ExitStack() as clients:
-        for number in range(abandoned + ACCEPTS_A_TURN + 1):
+        for number in range(abandoned + ACCEPTS_PER_ITERATION + 1):
             client = clients.enter_context(socket.create_connection(listener.getsockname()))
             client.sendall(b"%d" % number)
             if number < abandoned:
                 client.close()
-        turn = [int(clients.enter_context(paced.accept()[0]).recv(9)) for _ in range(ACCEPTS_A_TURN)]
-        assert turn == [*range(ACCEPTS_A_TURN - 1), abandoned or ACCEPTS_A_TURN - 1]
+        turn = [int(clients.enter_context(paced.accept()[0]).recv(9)) for _ in range(ACCEPTS_PER_ITERATION)]
+        assert turn == [*range(ACCEPTS_PER_ITERATION - 1), abandoned or ACCEPTS_PER_ITERATION - 1]
         with pytest.raises(BlockingIOError):
             paced.accept()
         assert int(clients.enter_context(paced.accept()[0]).recv(9)) == turn[-1] + 1
@@ -327,7 +327,7 @@ async def test_one_request_builds_the_page_for_all_that_wait() -> None:
 
 
 async def test_a_page_is_built_again_when_it_is_too_old_and_a_failure_is_not_kept() -> None:
-    kept = Kept(kept_s=0.0)
+    kept = PageCache(kept_s=0.0)
     bodies = iter([b"first", b"second"])
 
     async def build() -> bytes:
@@ -358,7 +358,7 @@ async def test_what_cannot_be_asked_makes_no_other_page() -> None:
 async def test_pages_that_are_too_old_are_not_kept_in_memory(monkeypatch: pytest.MonkeyPatch) -> None:
     now = 1000.0
     monkeypatch.setattr("vipring.daemon.server.time", SimpleNamespace(monotonic=lambda: now))
-    kept = Kept(kept_s=1.0)
+    kept = PageCache(kept_s=1.0)
 
     async def build() -> bytes:
         return b"body"
@@ -373,7 +373,7 @@ async def test_pages_that_are_too_old_are_not_kept_in_memory(monkeypatch: pytest
 
 
 async def test_large_pages_are_not_kept_beside_each_other():
-    kept = Kept(kept_s=1000.0)
+    kept = PageCache(kept_s=1000.0)
 
     async def build():
         return bytes(MAX_KEPT_BYTES // 2)
@@ -386,7 +386,7 @@ async def test_large_pages_are_not_kept_beside_each_other():
 async def test_a_build_that_is_abandoned_is_followed_by_a_rest_too(monkeypatch):
     clock, rests = SimpleNamespace(monotonic=lambda: 0.0), []
     monkeypatch.setattr("vipring.daemon.server.time", clock)
-    kept = Kept(kept_s=1000.0)
+    kept = PageCache(kept_s=1000.0)
 
     async def rest(seconds):
         rests.append(seconds)

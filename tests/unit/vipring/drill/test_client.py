@@ -12,7 +12,7 @@ import pytest
 from tests.namespaces import as_root
 from vipring.drill.client import Client
 from vipring.drill.neighbour import on_segment
-from vipring.drill.target import Door
+from vipring.drill.target import DrillPort
 
 pytestmark = pytest.mark.system
 
@@ -26,7 +26,7 @@ def asked_once(way_in):
 
 def test_a_connection_is_an_answer():
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        client = asked_once(Door(listener.getsockname()[1], "TCP"))
+        client = asked_once(DrillPort(listener.getsockname()[1], "TCP"))
         client._take(10.0)
     assert (client.failure, list(client.answers.answered), client._open) == (None, [0], {})
 
@@ -34,7 +34,7 @@ def test_a_connection_is_an_answer():
 def test_a_datagram_that_comes_back_is_an_answer():
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as server:
         server.bind(("127.0.0.1", 0))
-        client = asked_once(Door(server.getsockname()[1], "UDP", b"hello"))
+        client = asked_once(DrillPort(server.getsockname()[1], "UDP", b"hello"))
         text, sender = server.recvfrom(100)
         client._take(0.0)
         assert (text, client.answers.answered) == (b"hello", {})
@@ -46,7 +46,7 @@ def test_a_datagram_that_comes_back_is_an_answer():
 def test_a_port_that_refuses_is_no_answer():
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
-        client = asked_once(Door(closed.getsockname()[1], "TCP"))
+        client = asked_once(DrillPort(closed.getsockname()[1], "TCP"))
         client._take(10.0)
     assert (client.answers.reasons, client.answers.answered, client._open) == ({0: "ECONNREFUSED"}, {}, {})
 
@@ -54,7 +54,7 @@ def test_a_port_that_refuses_is_no_answer():
 def test_a_request_times_out_but_not_while_the_client_is_held_up():
     with socket.socket(type=socket.SOCK_DGRAM) as silent:
         silent.bind(("127.0.0.1", 0))
-        client = asked_once(Door(silent.getsockname()[1], "UDP", b"hello"))
+        client = asked_once(DrillPort(silent.getsockname()[1], "UDP", b"hello"))
         sent = client.answers.sent[0]
         client._held_up(sent + 2, 2)
         client._give_up(sent + 2.5)
@@ -67,7 +67,7 @@ def test_it_asks_until_it_is_told_to_end():
     with socket.create_server(("127.0.0.1", 0), backlog=512) as listener:
         listener.settimeout(10)
         with Client(
-            "127.0.0.1", Door(listener.getsockname()[1], "TCP"), rate=200, forget=False, timeout_s=1
+            "127.0.0.1", DrillPort(listener.getsockname()[1], "TCP"), rate=200, forget=False, timeout_s=1
         ) as client:
             for _ in range(5):
                 listener.accept()[0].close()

@@ -9,7 +9,7 @@ from contextlib import ExitStack
 import pytest
 
 from vipring.drill.connections import COUNT, OpenConnections
-from vipring.drill.target import Door
+from vipring.drill.target import DrillPort
 from vipring.drill.watch import STEADY_S
 
 pytestmark = pytest.mark.system
@@ -21,7 +21,7 @@ IP_MINTTL = 21
 def test_a_reset_breaks_a_connection_and_an_orderly_close_does_not_count():
     with (
         socket.create_server(("127.0.0.1", 0)) as listener,
-        OpenConnections("127.0.0.1", Door(listener.getsockname()[1], "TCP")) as held,
+        OpenConnections("127.0.0.1", DrillPort(listener.getsockname()[1], "TCP")) as held,
     ):
         held.open()
         assert held.outcome() == (COUNT, 0)
@@ -36,7 +36,7 @@ def test_a_reset_breaks_a_connection_and_an_orderly_close_does_not_count():
 def test_a_connection_that_hangs_is_broken_before_a_drill_can_end():
     with (
         socket.create_server(("127.0.0.1", 0)) as listener,
-        OpenConnections("127.0.0.1", Door(listener.getsockname()[1], "TCP")) as held,
+        OpenConnections("127.0.0.1", DrillPort(listener.getsockname()[1], "TCP")) as held,
         ExitStack() as accepted,
     ):
         held.open()

@@ -17,7 +17,7 @@ from vipring.drill.client import MOST_FOLLOWED, Client
 from vipring.drill.command import MOST_OPEN
 from vipring.drill.replies import Wait
 from vipring.drill.report import document
-from vipring.drill.target import Door, Target
+from vipring.drill.target import DrillPort, Target
 from vipring.drill.website import website
 
 pytestmark = pytest.mark.system
@@ -34,7 +34,9 @@ def asking(kind=socket.SOCK_STREAM, site=SITE, hang_timeout_s=60):
         if kind == socket.SOCK_STREAM:
             server.listen()
         way_in = (
-            Door(port, "TCP", website=site) if kind == socket.SOCK_STREAM else Door(port, "UDP", b"hello")
+            DrillPort(port, "TCP", website=site)
+            if kind == socket.SOCK_STREAM
+            else DrillPort(port, "UDP", b"hello")
         )
         client = Client(
             "127.0.0.1", way_in, rate=100, forget=False, timeout_s=1, hang_timeout_s=hang_timeout_s
@@ -167,9 +169,9 @@ async def test_a_drill_outlasts_a_hang_and_reports_its_504(monkeypatch):
         monkeypatch.setattr(module, "STEADY_S", 0.5)
     for name in ("BASELINE_REQUESTS", "STEADY_REQUESTS"):
         monkeypatch.setattr(watch, name, 10)
-    how = run.How(rate=50, warm=True, request_timeout_s=1, served_within_s=30, hang_timeout_s=60)
+    how = run.DrillOptions(rate=50, warm=True, request_timeout_s=1, served_within_s=30, hang_timeout_s=60)
     with gateway(hangs, released) as port:
-        aim = Target("default/web", "127.0.0.1", Door(port, "TCP", website=SITE), "n1", ("n2",), ())
+        aim = Target("default/web", "127.0.0.1", DrillPort(port, "TCP", website=SITE), "n1", ("n2",), ())
         played = await run.play(None, aim, how, tell)
     found = document(aim, played)
     assert (found.recovered, found.problem, list(found.failures)) == (True, None, ["timeout"])

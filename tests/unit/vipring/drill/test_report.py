@@ -11,9 +11,9 @@ from vipring.drill.phases import Takeover
 from vipring.drill.replies import Answers, Gap, Wait
 from vipring.drill.report import after, before, document
 from vipring.drill.run import Played
-from vipring.drill.target import Door, Moving, Target
+from vipring.drill.target import DrillPort, Moving, Target
 
-AIM = Target("default/nginx", "198.18.1.0", Door(80, "TCP"), "n1", ("n2", "n3"), ())
+AIM = Target("default/nginx", "198.18.1.0", DrillPort(80, "TCP"), "n1", ("n2", "n3"), ())
 
 
 def played(arrivals, **changed):
@@ -39,7 +39,7 @@ def test_what_is_going_to_happen():
         Moving("198.18.1.1", ("default/a", "default/b"), "n3"),
         Moving("198.18.1.2", ("default/c",), None),
     )
-    aim = Target("default/nginx", "198.18.1.0", Door(80, "TCP"), "n1", ("n2",), moving)
+    aim = Target("default/nginx", "198.18.1.0", DrillPort(80, "TCP"), "n1", ("n2",), moving)
     assert before(aim, by_hand=False) == [
         "n1 announces 198.18.1.0 (default/nginx); n2 is to take it over",
         "2 other addresses move with it:",

@@ -11,10 +11,10 @@ import pytest
 from cluster.objects import ObjectMeta, Service, ServicePort, ServiceSpec
 from speaker.status import SpeakerStatus
 from vipring.drill.errors import DrillError
-from vipring.drill.target import DNS_QUESTION, Door, Moving, door, owned, target
+from vipring.drill.target import DNS_QUERY, DrillPort, Moving, drill_port, owned, target
 
 RECORDED = json.loads((Path(__file__).parent.parent / "status.json").read_bytes())
-TCP = Door(80, "TCP")
+TCP = DrillPort(80, "TCP")
 
 
 def service(*ports):
@@ -52,7 +52,7 @@ def test_every_other_address_of_the_owner_moves():
         vip("198.18.1.4", "n2", ["n2", "n1"]),
     ]
     found = target(service(), "198.18.1.1", status(vips=vips), TCP)
-    assert (found.service, found.owner, found.heirs) == ("default/other", "n1", ("n2",))
+    assert (found.service, found.owner, found.successors) == ("default/other", "n1", ("n2",))
     assert found.moving == (
         Moving("198.18.1.2", ("default/s2",), "n3"),
         Moving("198.18.1.3", ("default/s3",), None),
@@ -87,13 +87,13 @@ def test_an_address_without_an_owner_cannot_be_drilled():
 
 def test_the_port_to_ask():
     udp, tcp, dns = ServicePort(7, "UDP"), ServicePort(80, "TCP"), ServicePort(53, "UDP")
-    assert door(service(udp, tcp), None) == Door(80, "TCP")
-    assert door(service(udp, dns), None) == Door(53, "UDP", DNS_QUESTION)
-    assert door(service(tcp, udp), b"hello") == Door(7, "UDP", b"hello")
+    assert drill_port(service(udp, tcp), None) == DrillPort(80, "TCP")
+    assert drill_port(service(udp, dns), None) == DrillPort(53, "UDP", DNS_QUERY)
+    assert drill_port(service(tcp, udp), b"hello") == DrillPort(7, "UDP", b"hello")
     with pytest.raises(DrillError, match="say with --udp-question"):
-        door(service(udp), None)
+        drill_port(service(udp), None)
     with pytest.raises(DrillError, match="has no UDP port"):
-        door(service(tcp), b"hello")
+        drill_port(service(tcp), b"hello")
 
 
 def test_a_url_may_choose_one_of_two_addresses():

@@ -11,11 +11,11 @@ from vipring.drill.connections import JUDGED_AFTER_S
 from vipring.drill.errors import DrillError
 from vipring.drill.exchange import Failure, Response
 from vipring.drill.replies import Answers, Wait
-from vipring.drill.target import Door, Target
+from vipring.drill.target import DrillPort, Target
 from vipring.drill.website import website
 
 AIM = Target(
-    "default/web", "198.18.1.0", Door(80, "TCP", website=website("http://shop.test")), "n1", ("n2",), ()
+    "default/web", "198.18.1.0", DrillPort(80, "TCP", website=website("http://shop.test")), "n1", ("n2",), ()
 )
 
 

@@ -12,7 +12,7 @@ from tests.authorities import issue
 from vipring.drill.client import Client
 from vipring.drill.errors import DrillError
 from vipring.drill.exchange import BODY_BYTES, Response
-from vipring.drill.target import Door
+from vipring.drill.target import DrillPort
 from vipring.drill.website import website
 
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi"
@@ -86,7 +86,7 @@ def serving(reply, tls=None, address="127.0.0.1"):
 
 def outcome(site, port, address="127.0.0.1"):
     """The response to one request, or the code of its failure."""
-    client = Client(address, Door(port, "TCP", website=site), rate=10, forget=False, timeout_s=10)
+    client = Client(address, DrillPort(port, "TCP", website=site), rate=10, forget=False, timeout_s=10)
     client._ask(0, time.monotonic())
     while client._open:
         client._take(1)

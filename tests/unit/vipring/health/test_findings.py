@@ -27,7 +27,7 @@ from speaker.status import (
 from tests.clusters import NOW, Cluster, snapshot
 from tests.unit.vipring.health.snapshots import ALL, ago, each_of, leader_says, says, speaker, told, unserved
 from vipring.health.catalog import CATALOG
-from vipring.health.collecting.answers import as_brief, as_table, current_pods, teller
+from vipring.health.collecting.answers import as_brief, as_table, current_pods, table_source
 from vipring.health.collecting.objects import pod_facts, service_facts
 from vipring.health.findings import findings
 from vipring.health.overview import _summary, overview
@@ -386,9 +386,9 @@ def test_a_speaker_of_the_first_release_is_shown_with_what_it_cannot_tell() -> N
 
 def test_the_table_comes_from_a_speaker_of_the_majority() -> None:
     known = says(snapshot(), "n1", ring=lambda ring: replace(ring, alive=1))
-    assert teller(known, "n1", ()).node == "n2"
-    assert teller(known, "n3", ()).node == "n3"
-    assert teller(known, "n3", {"n3"}).node == "n2"
+    assert table_source(known, "n1", ()).node == "n2"
+    assert table_source(known, "n3", ()).node == "n3"
+    assert table_source(known, "n3", {"n3"}).node == "n2"
 
 
 def test_of_two_pods_on_a_node_the_new_one_counts() -> None:

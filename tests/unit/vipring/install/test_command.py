@@ -73,7 +73,7 @@ def test_the_reporter_comes_last_with_the_image_and_the_namespace():
 
 @pytest.mark.parametrize(("version", "status"), [((1, 29), 1), ((1, 30), 0), ((2, 0), 0), (None, 0)])
 def test_the_reporter_needs_kubernetes_1_30(monkeypatch, version, status):
-    monkeypatch.setattr(command, "_look", lambda *_: ("edge", command._Present(version=version)))
+    monkeypatch.setattr(command, "_find_installed", lambda *_: ("edge", command._Present(version=version)))
     done = manifests("--reporter", "--image", "example/vipring:v1")
     refusal = "vipring: --reporter: its admission policies need Kubernetes 1.30 or later, and this is 1.29\n"
     assert (done.exit_code, done.stderr, bool(done.stdout)) == (status, refusal * status, not status)

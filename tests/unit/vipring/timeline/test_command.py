@@ -21,7 +21,7 @@ from tests.unit.vipring.fakeapi import PODS, FakePod, fake_api, kubeconfig
 from tests.unit.vipring.timeline.cluster import Cluster, vip
 from vipring.cli import app
 from vipring.daemon.server import listen
-from vipring.history.collect import WITNESSES, Collector
+from vipring.history.collect import OBSERVERS, Collector
 from vipring.history.merge import merge
 from vipring.kube.client import Where
 from vipring.kube.pods import RunningPod
@@ -120,7 +120,7 @@ async def test_the_collector_asks_few_witnesses_and_later_only_for_what_is_new(t
         runs = collector.journals().runs
         assert sum(len(run.claims.entries) for run in runs) == 800
         seen = [len(run.claims.entries) + len(run.sightings.entries) for run in runs if run.sightings.entries]
-        assert seen == [800] * WITNESSES, "which takes two answers"
+        assert seen == [800] * OBSERVERS, "which takes two answers"
 
         witnesses = [run for run in runs if run.sightings.entries]
         assert all(run.sightings.until == run.answered for run in witnesses), "else it counts as silent since"
