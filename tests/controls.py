@@ -139,7 +139,7 @@ CONTROLS = {
         "kube/test_website.py::test_a_power_cut_in_the_ordinary_cluster_leaves_nothing_hanging",
         (
             "speaker/relay/resetting/resets.py",
-            "dead = verdicts.dead",
+            "dead = results.dead",
             "dead = frozenset()",
         ),
         (

@@ -176,10 +176,10 @@ class Resets:
 
     def follow(self, now: float) -> None:
         """Start handling newly dead nodes, and stop for those that returned. Call it after each input to `NodeProbes`."""
-        if self._options is None or (declared_at := self._node_probes.results()) is self._results:
+        if self._options is None or (results := self._node_probes.results()) is self._results:
             return
-        self._results = declared_at
-        dead = declared_at.dead
+        self._results = results
+        dead = results.dead
         if dead == self._deaths.keys():
             return
         self._returned = {node: last for node, last in self._returned.items() if now < last[1] + DISTRUST_S}
