@@ -155,11 +155,11 @@ class Crowd:
         time.sleep(_OUTAGE_S)
         mark, before = site.plane.audit.mark(), meters.api_bytes(site)
         site.plane.start_server()
-        back = time.time()
         wait(
             "all lists and watches", lambda: expected <= {read[:3] for read in meters.reads(site, mark)}, 150
         )
         self._settle()
+        back = min(read.at for read in meters.reads(site, mark))
         first_pages = {
             (read.node, read.resource): read.at - back
             for read in reversed(meters.reads(site, mark))
@@ -194,7 +194,8 @@ class Crowd:
         for stub in stubs:
             address = ip_address(self._layout.addresses[stub])
             rules += [
-                f"ip stubs dead ip daddr {{ {address}, {self._layout.pod_networks[stub]} }}",
+                f"ip stubs dead ip daddr {address}",
+                f"ip stubs dead ip daddr {self._layout.pod_networks[stub]}",
                 f"ip stubs dead icmp type echo-request @th,192,32 {int(address)}",
                 f"arp stubs dead arp daddr ip {address}",
             ]

@@ -32,7 +32,12 @@ def status_of(name: str, address: str, page: Object, table: Object) -> Object:
         ]
     vips = [
         table["vips"][0]
-        | {"address": row["address"], "services": row["services"], "owner": name, "ranking": [name]}
+        | {
+            "address": row["address"],
+            "services": row["services"],
+            "owner": name,
+            "ranking": [name, real["name"]],
+        }
         for row in table["addresses"]
         if row.get("owner") == name
     ]
