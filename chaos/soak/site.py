@@ -90,6 +90,9 @@ class Site:
             except ClusterError as error:
                 if error.status in (404, 409):
                     return None
+                if self.locks["api"].locked():
+                    # A restart of the server has its own time limit, and a round may have several.
+                    deadline = time.monotonic() + _API_AWAY_S
                 # Only an invalid request is final. A server that has just started answers 401 or 403.
                 if error.status in (400, 422) or time.monotonic() > deadline:
                     raise
