@@ -116,6 +116,7 @@ class Meta:
     @classmethod
     def decode(cls, data: bytes) -> "Meta | None":
         """Decode a member's metadata. None if it is not vipring's, or is malformed. Never raises."""
+        data = bytes(data)
         if (meta := _DECODED.get(data)) is None and (meta := cls._parse(data)) is not None:
             _DECODED[data] = meta
         return meta
