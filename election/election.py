@@ -1,4 +1,4 @@
-"""Elects the owner node of each address incrementally, at a cost proportional to each change."""
+"""Elects the owner node of each address incrementally, without ranking all nodes again at each change."""
 
 from __future__ import annotations
 

@@ -99,7 +99,10 @@ class Prober:
         self._context.timers.set((TimerKind.PROBE_TICK, 0), now + stagger)
 
     def tick(self, due: float, now: float) -> None:
-        """Schedule the next tick and start a probe. If one is still running, the next starts when it ends."""
+        """Schedule the next tick and start a probe, in an idle ring only every _IDLE_TICKS ticks.
+
+        If a probe is still running, the next starts when it ends.
+        """
         interval = self._context.config.probe_interval_s
         due -= self._moved_s
         following = due + interval if due + interval > now else now + interval

@@ -20,7 +20,7 @@ T = TypeVar("T")
 MAX_BYTES: Final = 700_000
 """The size limit for all keys and values of the ConfigMap of marked Pods.
 
-40 nodes with 110 dual-stack Pods each take up to 510,000 bytes. With a higher limit, the object may exceed 1 MiB once
+40 nodes with 110 dual-stack Pods each take up to 540,000 bytes. With a higher limit, the object may exceed 1 MiB once
 its JSON is escaped.
 """
 _NODE_BYTES: Final = 700

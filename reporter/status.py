@@ -30,7 +30,7 @@ class Obstacle(StrEnum):
     If the status lists `nodes`, the quorum would be lost after the death of one of those nodes.
     """
     NOT_IN_RING = "notInRing"
-    """The listed nodes' speakers have not joined the memberlist ring, so no speaker would detect their death."""
+    """Too few speakers know the listed nodes as ring members, so their death could not be confirmed."""
     PROBES_INTERCEPTED = "probesIntercepted"
     """A proxy accepts all of the reporter's connections, so every node seems alive."""
     NODE_UNREACHABLE = "nodeUnreachable"

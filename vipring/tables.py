@@ -21,7 +21,7 @@ LISTED: Final = 8
 _CELL: Final = 1000
 """The maximum characters in a table cell. Without a limit, one long cell would widen every row."""
 _SENTENCE: Final = 4000
-"""The maximum characters in an output line outside tables."""
+"""The number of characters after which `say` truncates a line."""
 _GAP: Final = 2
 
 

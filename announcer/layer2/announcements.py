@@ -16,8 +16,9 @@ from announcer.layer2.wire.signed import FLAG_PERIODIC, Kind
 class Announcements:
     """Schedules and encodes gratuitous frames, and tracks on which interfaces each address has been announced.
 
-    Hosts that requested an address also get a unicast update. `flush_requests` is called first, to bring `requesters`
-    up to date. Times are monotonic seconds, addresses are packed, and interfaces are indexes.
+    On an address's own segment, the gateway and the hosts that requested it also get a unicast update.
+    `flush_requests` is called first, to bring `requesters` up to date. Times are monotonic seconds, addresses are
+    packed, and interfaces are indexes.
     """
 
     def __init__(

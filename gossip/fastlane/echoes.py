@@ -1,6 +1,7 @@
 """ICMP echoes as heartbeats. The member's kernel answers them without waking its process, even during a stall.
 
-An echo is not signed. So a missed one only starts the signed probes, and an answered one only delays an accusation.
+An echo is not signed. So missed ones lead to an accusation only if the signed probes fail too, and an answered one
+only delays an accusation.
 """
 
 from typing import Final

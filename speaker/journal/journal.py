@@ -114,7 +114,7 @@ class Journal:
     def heard(self, name: str, at: float, delays: Iterable[str] = ()) -> None:
         """Record the last sign of life of a member that has missed a heartbeat.
 
-        `delays` are the reasons that postpone declaring it dead.
+        `delays` are the reasons that postpone this node's accusation of it.
         """
         if name not in self._last_seen or at > self._last_seen[name]:
             self._last_seen[name], self._delays[name] = at, set()

@@ -153,7 +153,7 @@ def _wrong_label(metadata: Tree) -> str | None:
 
 
 def refused_change(kind: str, present: Tree, changed: Tree) -> str | None:
-    """Return why the API server would reject the update from `present` to `changed`, or None."""
+    """Return an error if the update changes a BGPPeer's enableGracefulRestart, which the API server rejects."""
     before, after = (
         isinstance(spec := tree.get("spec"), dict) and spec.get("enableGracefulRestart")
         for tree in (present, changed)

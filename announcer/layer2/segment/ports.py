@@ -14,7 +14,7 @@ class PortState(Enum):
     DOWN = "down"
     """The interface has no carrier, and no speaker was heard on it. It may never have been plugged in."""
     LOST = "lost"
-    """Other speakers were heard on the interface, but now it is down, is deleted or fails its link check."""
+    """The interface fails its link check, or it is down or deleted after other speakers were heard on it."""
     FILTERED = "rpFilter"
     """The interface's reverse path filter drops the packets of every client."""
     NO_RETURN = "noReturnPath"

@@ -46,7 +46,9 @@ class Refuser:
         self._changed.add(version_of(command.endpoint))
 
     def _write(self) -> Job:
-        """Write the changed sets to the kernel. Failures are retried, because the speaker sends each command only once."""
+        """Write the changed sets to the kernel. Failures are retried for about a second, because the speaker sends each
+        command only once.
+        """
         for wait_s in _RETRIES_S:
             for version in tuple(self._changed):
                 with suppress(OSError), closing(Netfilter()) as kernel:

@@ -98,7 +98,10 @@ def _table(words: Words, body: str) -> str:
 
 
 def _sets(words: Words, *, spreading: bool) -> str:
-    """The nft declarations of the relay's sets, maps and counters. `elements.py` and `names.py` fill the sets."""
+    """The nft declarations of the relay's main sets, maps and counters.
+
+    `elements.py` and `names.py` build most of their elements.
+    """
     address = words.address
     return f"""
     # Expiry switches. Each has the one element "host" while a speaker renews it.
