@@ -29,6 +29,8 @@ _AFTERMATH_S: Final = 7.0
 """Covers the grace period, at whose end the relay counts its majority again."""
 _ENTRY_LIVES_S: Final = 90.0
 """By then the kernel has forgotten a neighbour that was used only at the start."""
+_GC_THRESH1: Final = 128
+"""A node forgets no neighbour while it has fewer, so waiting for that makes sense only in a larger cluster."""
 _QUIET: Final = 0.12
 """A speaker that needs less than this share of a core has finished its start."""
 _OUTAGE_S: Final = 3.0
@@ -117,7 +119,8 @@ class Crowd:
         return most
 
     def _outlast_start(self) -> None:
-        time.sleep(max(0, self._started + _ENTRY_LIVES_S - time.monotonic()))
+        if self._size > _GC_THRESH1:
+            time.sleep(max(0, self._started + _ENTRY_LIVES_S - time.monotonic()))
 
     def start(self) -> Figures:
         began = time.monotonic()

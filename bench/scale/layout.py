@@ -16,7 +16,7 @@ from gossip.fastlane.circle import WATCHERS, Circle
 
 REAL: Final = ("n1", "n2", "n3")
 STUB_NETWORK: Final = IPv4Network("198.18.4.0/22")
-POD_NETWORK: Final = IPv4Network("198.19.128.0/18")
+POD_NETWORK: Final = IPv4Network("198.18.192.0/18")
 SIZES: Final = range(100, 1001)
 SERVICES: Final = 300
 OWNED: Final = 3

@@ -7,8 +7,9 @@ import pytest
 from bench.pages import scale
 from bench.scale import results
 from bench.scale.clients import Clients
-from bench.scale.layout import REAL, SERVICES, Layout
+from bench.scale.layout import POD_NETWORK, REAL, SERVICES, Layout
 from bench.scale.results import Run
+from chaos.lab.apiserver.store import SERVICE_NETWORK
 
 
 @pytest.mark.parametrize("size", [100, 300])
@@ -17,6 +18,10 @@ def test_a_death_is_the_same_work_at_every_size(size):
     assert len(layout.stubs) + len(REAL) == size
     assert len(layout.endpoints) == SERVICES
     assert {len(set(layout.pairs([name]))) for name in layout.victims} == {10}
+
+
+def test_no_pod_can_have_a_cluster_ip():
+    assert not POD_NETWORK.overlaps(SERVICE_NETWORK)
 
 
 def test_earlier_and_failed_runs_stay_on_the_page(tmp_path):
