@@ -84,7 +84,9 @@ def reassert(service: Service, current: Iterable[Address], allocator: Allocator)
 
 
 def settled(service: Service, current: tuple[Address, ...], allocator: Allocator) -> bool:
-    """Whether reconciling would leave the Service's addresses unchanged. Call `reassert` for it first."""
+    """Whether reconciling would neither remove an address from the Service nor try to assign one. Call `reassert` for it
+    first.
+    """
     if obstacle_of(service):
         return not current
     key = service.metadata.key

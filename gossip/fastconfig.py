@@ -25,7 +25,9 @@ class FastLaneConfig:
     agreement: int = 2
     """The quorum: how many monitors must accuse a member before it is declared dead. A lone survivor decides alone."""
     reclaim_s: float = 5.0
-    """How long a vipring member must have been dead before it may return at another address. A safety margin."""
+    """How long a vipring member must have been dead before it may return at another address. A safety margin. A shorter,
+    nonzero `dead_node_reclaim_time_s` overrides it. 0 means never.
+    """
     quick: bool = False
     """Whether an unanswered ICMP echo is retried every QUICK_RETRY_S. `misses` failed retries then cause an accusation."""
 

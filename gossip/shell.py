@@ -339,21 +339,19 @@ class Ring:
         await self._ask(lambda node, _: node.set_local_state(state))
 
     async def set_ack_payload(self, payload: bytes) -> None:
-        """Set the bytes that peers receive as `PingPayload` when they probe this member.
+        """Set the bytes that peers receive as `PingPayload` when this member answers their direct SWIM probe.
 
-        Raises:
-            UsageError: it is too large, or the ring does not run.
+        Raises: UsageError: it is too large, or the ring does not run.
         """
         await self._ask(lambda node, _: node.set_ack_payload(payload))
 
     async def join(self, endpoints: Sequence[tuple[str, int]]) -> JoinResult:
         """Exchange state with each endpoint, all at once; never raises for unreachable peers.
 
-        A host name is resolved to all its addresses, which the result lists (see `gossip.connections.resolved`). It takes at
-        most `tcp_timeout_s` to look names up, and three times that for every `max_streams` addresses.
+        A host name is resolved to at most 127 addresses, which the result lists (see `gossip.connections.resolved`).
+        It takes at most `tcp_timeout_s` to look names up, and three times that for every `max_streams` addresses.
 
-        Raises:
-            UsageError: the ring does not run, or a port is out of its range.
+        Raises: UsageError: the ring does not run, or a port is out of its range.
         """
         for host, port in endpoints:
             if not 0 < port <= 0xFFFF:

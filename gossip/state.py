@@ -74,8 +74,8 @@ class Membership:
         the time.
         """
         self.on_change: Callable[[Member, float], None] | None = None
-        """Called with the member and the time when a member becomes alive, dies, leaves, or changes its metadata or
-        address.
+        """Called with the member and the time when another member dies or leaves, and for every accepted Alive message
+        about it.
         """
         self.on_met: Callable[[Member], None] | None = None
         """Called when a member joins, returns, or changes its metadata or address, since it may run another program now."""

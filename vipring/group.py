@@ -1,4 +1,4 @@
-"""Gives all commands kubectl's conventions: -h, -o, flags before the command, and help in sections."""
+"""Adds kubectl's conventions: -h, -o for commands with --json, flags before the command, and help in sections."""
 
 from __future__ import annotations
 

@@ -144,7 +144,7 @@ class Origin(NamedTuple):
 
 
 class OwnNumber(NamedTuple):
-    """Set the number that identifies this node in relayed packets, from the next Commit on.
+    """Set the number that identifies this node in relayed packets. It applies by the next Commit at the latest.
 
     The number is part of the rules' text, so a change rewrites the rules.
     """

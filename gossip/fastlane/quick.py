@@ -37,5 +37,5 @@ class QuickRetries:
         self.with_link = self.with_link + 1 if proven else 0
 
     def reached(self) -> None:
-        """Reset the counts, because the member's kernel has answered or another kind of probe has reached it."""
+        """Reset the miss counts, because the member's kernel has answered or another kind of probe has reached it."""
         self.misses = self.with_link = 0

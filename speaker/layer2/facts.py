@@ -21,8 +21,9 @@ ALL: Final = {4: ip_network("0.0.0.0/0"), 6: ip_network("::/0")}
 class ResponderFacts:
     """The latest state that one ARP or NDP responder process has reported.
 
-    `interfaces_known`: it has reported its interfaces. `exited` says how it ended. `lost_links` maps each interface that fails the
-    link check to the prefixes that no other interface has. An empty tuple means that every address needs the link.
+    `interfaces_known`: it has reported its interfaces. `exited` says how it ended. `lost_links` maps failed or
+    vanished interfaces to the prefixes that no other interface has, and omits those that others fully cover. An empty
+    tuple means that every address needs the link.
     """
 
     pid: int
@@ -52,7 +53,7 @@ class ResponderFacts:
         )
 
     def missed(self, has_address_in: Callable[[Collection[Network]], bool]) -> list[str]:
-        """Return the sorted names of the interfaces that fail the link check, and that some address needs."""
+        """Return the sorted names of the failed or vanished interfaces that some address needs."""
         lost = self.lost_links.items()
         return sorted(name for name, only in lost if not only or has_address_in(only))
 

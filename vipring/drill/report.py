@@ -39,8 +39,9 @@ class DrillDocument(msgspec.Struct, frozen=True):
     at the end.
 
     A patient client is one that waits beyond the request timeout (TCP only). Its slowest request took `slowest_ms`,
-    and `slowest_outcome` is `answer` or the reason of a failure. It saw `patient_lost` requests fail, by reason in
-    `patient_failures`. These figures lack the outcomes of the `unfollowed` requests, which the drill abandoned.
+    and `slowest_outcome` is `answer`, `unfollowed` or the reason of a failure. It saw `patient_lost` requests fail, by
+    reason in `patient_failures`. These figures lack the outcomes of the `unfollowed` requests, which the drill
+    abandoned.
     """
 
     service: str

@@ -108,7 +108,10 @@ def labelled(tree: Tree, labels: Mapping[str, str]) -> bool:
 
 
 def bare(tree: Tree) -> Tree:
-    """Return a copy of an object without status and other server-populated fields."""
+    """Return a copy of an object without status and cluster IPs.
+
+    Of its metadata, only the name, namespace, labels and annotations remain.
+    """
     copy = deepcopy({key: value for key, value in tree.items() if key != "status"})
     for counter in _COUNTERS:
         at(copy, "metadata", "annotations").pop(counter, None)

@@ -33,8 +33,8 @@ def helm_hook(
 ) -> None:
     """Check and prepare the cluster before Helm applies vipring's chart. The chart runs this itself (docs/helm.md).
 
-    Set its flags in the Helm value hook.args. Exit 1 if it refuses the change or stops partway. A refusal changes
-    nothing.
+    Set its flags in the Helm value hook.args. Exit 1 if it refuses the change or stops partway. A refusal leaves the
+    installation unchanged.
     """
     import anyio
 

@@ -18,7 +18,8 @@ from announcer.layer2.wire.frame import Wire
 class Neighbours:
     """Bundles the objects that track this node's interfaces, the members on them, and their links.
 
-    Each attribute depends only on earlier ones. A class that needs at most three takes those instead of the bundle.
+    Each attribute depends only on earlier ones. A class that needs at most three should take those instead of the
+    bundle.
     """
 
     def __init__(self, wire: Wire = arp) -> None:

@@ -190,7 +190,7 @@ class Resets:
         new = sorted(dead - self._deaths.keys())
         for node in new:
             boot = self._boot(node)
-            # An unchanged boot ID means that the node's previous failure was a false positive, so wait longer this
+            # An unchanged boot ID means that the node's previous failure was a false positive, so its API server gets the grace period this
             # time.
             patient = node in self._returned and self._returned[node][0] == boot
             grace_until = now + self._node_probes.spared_s
@@ -230,7 +230,10 @@ class Resets:
         return None if self._due == math.inf else self._due
 
     def has_targets_on(self, node: str) -> bool:
-        """Whether a node has an API server or marked Pods, or had them at a death that is still being handled."""
+        """Whether a node has an API server or marked Pods, or had them at a death that is still being handled.
+
+        False if resets are off.
+        """
         if self._options is None:
             return False
         if node in self._marked or (node in self._deaths and self._deaths[node].targets):

@@ -221,7 +221,7 @@ def _obstacles(snapshot: Snapshot, replicas: list[Reporter]) -> Iterator[Finding
 
 
 def _severity(snapshot: Snapshot, *nodes: str) -> Severity:
-    """Return "note" if a reporter replica still covers each of `nodes`, and else "warning".
+    """Return "note" if a reporter on another node still covers each of `nodes`, and else "warning".
 
     Without `nodes`, any working replica is enough. A single-node cluster needs none.
     """
