@@ -446,6 +446,8 @@ class SwimNode:
         elif isinstance(message, Alive):
             self._membership.alive(message, source, now)
         elif isinstance(message, Dead) and (self._lane is None or self._lane.trusts(message, now)):
+            if self._lane is not None and message.fast:
+                self._lane.flooding.received(message, source, now)
             self._membership.dead(message, now)
         elif isinstance(message, Dead | Suspect):
             if self._lane is not None:
@@ -536,6 +538,7 @@ class SwimNode:
                 | TimerKind.MISSED_SLOT
                 | TimerKind.QUICK_RETRY
                 | TimerKind.DIRECT
+                | TimerKind.FLOOD
                 | TimerKind.HEAL
             ):
                 assert self._lane is not None

@@ -47,13 +47,18 @@ class Partners:
             self._plain.discard(member.name)
 
     @property
+    def ring_size(self) -> int:
+        """The number of live members, including this node."""
+        return len(self._ranked) + 1
+
+    @property
     def in_use(self) -> bool:
         """Whether the ring is large, and all members run vipring. Otherwise memberlist's random choices apply."""
-        return len(self._ranked) + 1 > SMALL_RING and not self._plain
+        return self.ring_size > SMALL_RING and not self._plain
 
-    def names(self) -> list[str]:
-        """Return the names of the members that currently receive this node's gossip."""
-        return [name for _, name in self._ranked[:PARTNERS]]
+    def names(self, count: int = PARTNERS) -> list[str]:
+        """Return the names of the best-ranked members. By default, those receive this node's gossip."""
+        return [name for _, name in self._ranked[:count]]
 
 
 class PartnerRounds:

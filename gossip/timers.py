@@ -24,6 +24,7 @@ class TimerKind(IntEnum):
     HEAL = 12
     QUICK_RETRY = 15
     MISSED_SLOT = 16
+    FLOOD = 17
 
 
 TimerKey: TypeAlias = tuple[TimerKind, str | int]

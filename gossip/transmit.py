@@ -46,6 +46,12 @@ class Transmitter:
         """Send exactly these messages to a member in one packet, without piggybacked gossip."""
         self._emit(to.endpoint, parts, to)
 
+    def in_packets(self, messages: list[bytes]) -> list[list[bytes]]:
+        """Split encoded messages into groups that each fit into one packet."""
+        # A compound packet has two bytes of length for each message, and at most 255 messages.
+        count = min(255, max(1, self._codec.budget // (2 + max(map(len, messages)))))
+        return [messages[at : at + count] for at in range(0, len(messages), count)]
+
     def gossip(self, to: Member) -> bool:
         """Send a packet of queued gossip. Return False if there was nothing to send."""
         parts = self._queue.take(self._codec.budget, len(self._membership.order))

@@ -28,7 +28,7 @@ class Direct:
         self._context = context
         self._transmitter = transmitter
         self._interval_s = interval_s
-        self._jobs: list[tuple[float, int, bytes, Sequence[Member]]] = []
+        self._jobs: list[tuple[float, int, list[bytes], Sequence[Member]]] = []
         self._number = 0
 
     def __len__(self) -> int:
@@ -37,21 +37,30 @@ class Direct:
     def send(self, members: Sequence[Member], message: bytes, now: float) -> None:
         """Send an encoded message to these members."""
         for intervals in _AGAIN:
-            self._push(now + intervals * self._interval_s, message, members)
+            self._push(now + intervals * self._interval_s, [message], members)
+        self.due(now)
+
+    def forward(self, members: Sequence[Member], messages: list[bytes], now: float) -> None:
+        """Send encoded messages to these members. Each repetition goes to a third of them, because others forward too."""
+        repeats = _AGAIN[1:]
+        for parts in self._transmitter.in_packets(messages):
+            self._push(now, parts, members)
+            for number, intervals in enumerate(repeats):
+                self._push(now + intervals * self._interval_s, parts, members[number :: len(repeats)])
         self.due(now)
 
     def due(self, now: float) -> None:
         """Send one batch of each message that is due."""
         jobs = self._jobs
         while jobs and jobs[0][0] <= now:
-            _, _, message, members = heapq.heappop(jobs)
+            _, _, parts, members = heapq.heappop(jobs)
             for member in members[:_BATCH]:
-                self._transmitter.send_together(member, [message])
+                self._transmitter.send_together(member, parts)
             if len(members) > _BATCH:
-                self._push(now + _PAUSE_S, message, members[_BATCH:])
+                self._push(now + _PAUSE_S, parts, members[_BATCH:])
         if jobs:
             self._context.timers.set((TimerKind.DIRECT, 0), jobs[0][0])
 
-    def _push(self, at: float, message: bytes, members: Sequence[Member]) -> None:
+    def _push(self, at: float, parts: list[bytes], members: Sequence[Member]) -> None:
         self._number += 1
-        heapq.heappush(self._jobs, (at, self._number, message, members))
+        heapq.heappush(self._jobs, (at, self._number, parts, members))

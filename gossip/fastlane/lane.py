@@ -2,7 +2,7 @@
 
 Each member is monitored by the next three vipring members, in the order of their name hashes. A monitor sends
 heartbeats (monitor.py), and rules out other causes of a silence before it accuses the member (accusation.py). When two
-monitors agree, they notify all members directly (quorum.py).
+monitors agree, they notify all members (quorum.py, flooding.py).
 
 In a healthy ring, most heartbeats are ICMP echoes (docs/decisions/067-echoes.md). memberlist's probes keep running.
 Members that do not run vipring are not monitored, and detect failures by memberlist's timers.
@@ -17,6 +17,7 @@ from gossip.exchange import Exchanges
 from gossip.fastconfig import FastLaneConfig
 from gossip.fastlane.circle import WATCHERS, Circle
 from gossip.fastlane.direct import Direct
+from gossip.fastlane.flooding import Flooding
 from gossip.fastlane.healing import Healing
 from gossip.fastlane.monitor import Monitor
 from gossip.fastlane.pinger import Pinger
@@ -60,6 +61,7 @@ class FastLane:
         self._timeouts = Timeouts(config)
         self._renewed_at = float("-inf")
         self._direct = Direct(context, transmitter, config.pace_s)
+        self.flooding: Final = Flooding(context, transmitter, membership, self._direct)
         self._healing = Healing(context, transmitter, membership, exchanges, self._probes)
         self._quorum = Quorum(
             config,
@@ -69,6 +71,7 @@ class FastLane:
             circle=self._circle,
             timeouts=self._timeouts,
             direct=self._direct,
+            flooding=self.flooding,
             healing=self._healing,
         )
         self.monitor: Final = Monitor(
@@ -139,6 +142,8 @@ class FastLane:
         """Handle one of the failure detector's timers, whose deadline was `due`."""
         if kind is TimerKind.DIRECT:
             self._direct.due(now)
+        elif kind is TimerKind.FLOOD:
+            self.flooding.due(now)
         elif self._membership.leaving:
             return
         elif kind is TimerKind.HEAL:

@@ -1,5 +1,6 @@
 """Accuses silent members, and declares one dead when a quorum of its monitors agrees."""
 
+from functools import partial
 from itertools import takewhile
 from typing import Final
 
@@ -8,6 +9,7 @@ from gossip.fastconfig import FastLaneConfig
 from gossip.fastlane.accusation import Decision, Evidence, decide, delay_reasons
 from gossip.fastlane.circle import WATCHERS, Circle, in_order_after
 from gossip.fastlane.direct import Direct
+from gossip.fastlane.flooding import Flooding
 from gossip.fastlane.healing import Healing
 from gossip.fastlane.linkproof import LinkProof
 from gossip.fastlane.timeouts import Timeouts
@@ -44,6 +46,7 @@ class Quorum:
         circle: Circle,
         timeouts: Timeouts,
         direct: Direct,
+        flooding: Flooding,
         healing: Healing,
     ) -> None:
         self.heard: Final[dict[str, float]] = {}
@@ -57,6 +60,7 @@ class Quorum:
         self._circle = circle
         self._timeouts = timeouts
         self._direct = direct
+        self._flooding = flooding
         self._healing = healing
 
     def judge(self, watch: Watch, now: float, *, by_retries: bool = False) -> None:
@@ -165,4 +169,4 @@ class Quorum:
             start = len(recipients) * watchers.index(self._me.name) // len(watchers)
             recipients = recipients[start:] + recipients[:start]
         self._membership.dead(declaration, now)
-        self._direct.send(recipients, encode(declaration), now)
+        self._flooding.declare(declaration, partial(self._direct.send, recipients, encode(declaration)), now)

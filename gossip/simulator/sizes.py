@@ -11,8 +11,8 @@ _TIMED = ("suspicions", "streams in", "streams out", "relayed pings", "claims")
 _TICKS = 6
 """A node's fixed timers: probe interval, gossip, state exchange, decompression, metadata, and the running probe."""
 
-_LANE_TICKS = 4
-"""The failure detector's timers: heartbeats, quick retries, direct messages, and pings to dead members."""
+_LANE_TICKS = 5
+"""The failure detector's timers: heartbeats, quick retries, direct messages, flooding, and pings to dead members."""
 
 _WATCHES_MAX = 35
 """The maximum number of monitored members: three, plus 32 when many fall silent."""

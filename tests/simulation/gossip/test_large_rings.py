@@ -4,8 +4,11 @@ from collections import Counter
 
 import pytest
 
+from gossip.fastlane import flooding
+from gossip.fastlane.direct import Direct
 from gossip.outputs import ExchangeEnded
-from tests.simulation.gossip.rings import ring, told
+from gossip.partners import PARTNERS
+from tests.simulation.gossip.rings import crash, dead, ring, told
 
 
 @pytest.mark.heavy
@@ -26,3 +29,24 @@ def test_gossip_among_partners_brings_a_leave_to_all(seed):
     simulation.leave(names[0])
     simulation.run(2)
     assert all(simulation.host(name).absent == {names[0]} for name in names[1:])
+
+
+@pytest.mark.parametrize(
+    ("victims", "older", "to_all"),
+    [(1, 0, False), (3, 0, False), (1, 4, False), (1, 40, True), (24, 0, True)],
+)
+def test_a_declaration_goes_to_all_members_only_if_too_few_partners_forward_it(
+    monkeypatch, victims, older, to_all
+):
+    monkeypatch.setattr(flooding, "FLOOD_ABOVE", 32)
+    simulation, names = ring(48, 1, loss=0)
+    for name in names[:older]:
+        monkeypatch.setattr(simulation.node(name)._lane.flooding, "received", lambda *_: None)
+    sizes, send = [], Direct.send
+    monkeypatch.setattr(
+        Direct, "send", lambda self, to, *rest: sizes.append(len(to)) or send(self, to, *rest)
+    )
+    crash(simulation, names, names[-victims:], within_s=0.65 if victims < 24 else 2)
+    simulation.run(0.1)
+    assert dead(simulation) == set(names[-victims:])
+    assert (max(sizes) > PARTNERS + 1) is to_all
