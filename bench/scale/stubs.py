@@ -25,10 +25,13 @@ from announcer.layer2.segment.membertable import HELLO_S
 from announcer.layer2.wire import arp, signed
 from announcer.layer2.wire.frame import BROADCAST, REPLY, REQUEST, Said
 from bench.scale.results import BASELINE
+from bench.scale.results import BASELINE
 from bench.scale.site import HTTP_PORT
 from bench.scale.stubpages import Pages
 from gossip.config import SwimConfig
+from gossip.fastlane.flooding import FLOOD_ABOVE
 from gossip.meta import Meta
+from gossip.partners import PARTNERS
 from gossip.wire.keyring import Keyring, derive_key
 from gossip.wire.messages import Ack, Alive, Dead, IndirectPing, NodeState, Ping, Suspect, encode
 from gossip.wire.packet import PacketCodec
@@ -56,6 +59,7 @@ class Members:
     def __init__(self, settings: Settings) -> None:
         self.silent = {settings.absent}
         self._settings = settings
+        self._floods = settings.version != BASELINE and len(settings.addresses) > FLOOD_ABOVE
         self._keys = Keyring([derive_key(settings.secret.encode())])
         self._codec = PacketCodec(_CONFIG, self._keys, os.urandom)
         self._stubs = {name: self._started(name, 1) for name in settings.addresses}
@@ -90,7 +94,13 @@ class Members:
             elif isinstance(message, Alive):
                 self._learn(name, message)
             elif isinstance(message, Suspect | Dead) and message.node in self._stubs:
+                if self._floods and isinstance(message, Dead) and self._is_at(message.accuser, source[0]):
+                    # This acknowledges a declaration, as a partner does that forwards it.
+                    self._sockets[name].sendto(self._codec.pack([encode(message)], crc=False), source)
                 self._accused(name, message)
+
+    def _is_at(self, name: str, address: str) -> bool:
+        return name in self._real and self._real[name].addr == socket.inet_aton(address)
 
     def _learn(self, receiver: str, news: Alive) -> None:
         known = self._real.get(news.node)
@@ -119,6 +129,11 @@ class Members:
             asyncio.get_running_loop().call_later(delay, self._send, sender, message)
 
     def accuse(self, kind: type[Suspect | Dead], name: str, *watchers: str) -> None:
+        if kind is Dead and self._floods:
+            # It arrives from forwarders, as often as from a member's partners. The speakers must forward it too.
+            others = (each for each in self._stubs if each not in self.silent and each not in watchers)
+            for sender in itertools.islice(others, PARTNERS):
+                self._send(sender, Dead(self._stubs[name].incarnation, name, watchers[0], fast=True))
         for watcher in watchers[:2]:
             self._announce(watcher, kind(self._stubs[name].incarnation, name, watcher, fast=True))
 
