@@ -95,7 +95,7 @@ class Session:
         self._heard_at = now
         self._sent_at = now
         self._jitter = 0.0
-        """The share of the interval after which the next packet goes out; the first one goes at once."""
+        """The fraction of the transmit interval to wait before the next packet. It is 0 for the first packet."""
         self._agreed = self._advertised
         """The intervals that the peer has confirmed."""
         self._polled: _Timing | None = None
@@ -162,7 +162,7 @@ class Session:
         if self.path is Path.ADMIN_DOWN and packet.state is not State.ADMIN_DOWN:
             self._report_path(Path.WAITING)
 
-    # Timers
+    # The methods below run the session's timers, and return its pending outputs.
 
     def next_deadline(self) -> float | None:
         """When `handle_timer` has to be called."""

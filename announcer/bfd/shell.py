@@ -58,7 +58,8 @@ def main() -> None:
     with suppress(OSError):
         os.setpriority(os.PRIO_PROCESS, 0, -20)
     link = inherited_link()
-    # Before Linux 5.7, binding a socket to a VRF needs NET_RAW. The process outlives the speaker by LINGER_S.
+    # Keep NET_RAW, which binding a socket to a VRF needs before Linux 5.7. Pass no `parent`, so that the kernel does
+    # not kill this process together with the speaker.
     setup(link, name="vipring-bfd", capabilities={"NET_RAW"})
     _Shell(link).run()
 

@@ -16,7 +16,10 @@ __getattr__ = getattr_of(__name__)
 DIRECT_TTL: Final = 255
 """The TTL of all sent packets. A packet that arrives with it has passed no router (RFC 5881 section 5)."""
 REPORT_S: Final = 5.0
-"""The interval between reports of changed counters. A higher value makes the metrics lag, and PATIENCE_S coarser."""
+"""The interval between reports of changed counters, and between checks for sessions that do not come up.
+
+A higher value makes the metrics lag.
+"""
 PATIENCE_S: Final = 10.0
 """A session that is not up after about this long reports why.
 With a lower value, a router that is only slow causes a warning."""
@@ -193,7 +196,8 @@ class Table:
         discriminator = 0
         while not discriminator or discriminator in self._discriminators:
             discriminator = self._rng.getrandbits(32)
-        # A first packet with the state Down would end a session that the peer still has up.
+        # After a restart, listen before sending. A packet with the state Down would end a session that the peer still
+        # has up.
         listen_s = config.detect_multiplier * config.receive_interval_ms / 1000 if self._restarted else 0.0
         session = Session(config, discriminator=discriminator, rng=self._rng, now=now + listen_s)
         entry = _Entry(key, session, resume_until=now + listen_s + RESUME_S)

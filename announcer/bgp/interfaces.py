@@ -21,7 +21,7 @@ _SIOCGIFCONF: Final = 0x8912
 _IFCONF: Final = struct.Struct("iP")
 _IFREQ_BYTES: Final = 40
 _ADDRESS_NOTICES: Final = (20, 21)
-"""RTM_NEWADDR and RTM_DELADDR."""
+"""The netlink message types for an added and a deleted address: RTM_NEWADDR and RTM_DELADDR."""
 
 
 def read() -> Interfaces:

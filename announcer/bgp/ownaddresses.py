@@ -11,7 +11,7 @@ from typing import Final
 
 from announcer.bgp.wire.prefixes import Address, Family, family_of
 
-# The flags IFA_F_* of linux/if_addr.h.
+# The flags of an IPv6 address in /proc/net/if_inet6 (IFA_F_* in linux/if_addr.h).
 _TEMPORARY: Final = 0x01
 _DAD_FAILED: Final = 0x08
 _DEPRECATED: Final = 0x20

@@ -165,7 +165,7 @@ class Session:
         self._restarted = restarted
         self.sent: Final[Counter[Kind]] = Counter()
         self.received: Final[Counter[Kind]] = Counter()
-        """The number of messages sent and received since this object was created, by message type."""
+        """The number of messages received since this object was created, by message type."""
         self._notified_ending = Ending.OTHER
         self._framer = Framer()
         self._outputs: list[Output] = []
@@ -301,7 +301,7 @@ class Session:
         except PeerError as error:
             self._end(f"the peer sent {error}", now, notify=error.notification)
 
-    # Timers
+    # The methods below run the session's timers, and return its pending outputs.
 
     def next_deadline(self) -> float | None:
         """When `handle_timer` has to be called."""
@@ -467,7 +467,7 @@ class Session:
         self._expires_at = now + self._hold_s if self._hold_s else None
 
     def _send_messages(self, messages: Iterable[bytes], now: float) -> None:
-        """Send messages; any of them is a sign of life, so the next KEEPALIVE is due a whole interval later."""
+        """Send the messages and, if there were any, restart the keepalive timer."""
         if self._send(messages):
             third = self._hold_s / 3
             interval_s = min(self.config.keepalive_s or third, third)

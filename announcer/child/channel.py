@@ -66,8 +66,8 @@ class Channel(Generic[Sent, Received]):
         except BlockingIOError:
             return ()
         except ConnectionResetError:
-            # The other end closed without reading all our frames. Linux reports that once, and its frames remain
-            # readable.
+            # Read again: Linux raises this error once if the other end closed with unread data, but the frames that it
+            # sent remain readable.
             return self.read()
         if not frame:
             raise EOFError

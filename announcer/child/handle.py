@@ -50,7 +50,7 @@ class Child(Channel[Sent, Received]):
         if not self.ended:
             self.ended = True
             self.hang_up()
-            # To `waitpid` and `kill`, 0 means the whole process group.
+            # Skip pid 0 (no child was started), which `waitpid` and `kill` would apply to the whole process group.
             self.status = reap(self.pid, grace_s) if self.pid else None
 
 

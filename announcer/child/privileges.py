@@ -48,7 +48,8 @@ def holds(capability: Capability) -> bool:
 
 def _capability_call(call: str, masks: tuple[int, ...] = (0,) * 6) -> tuple[int, ...]:
     """Call capget(2) or capset(2), and return the sets."""
-    # struct __user_cap_header_struct; then effective, permitted, inheritable for capabilities 0 to 31 and 32 to 63
+    # `header` is a struct __user_cap_header_struct. `sets` has the effective, permitted and inheritable masks for
+    # capabilities 0 to 31, and then for 32 to 63.
     header = ctypes.create_string_buffer(struct.pack("=Ii", _CAPABILITY_VERSION_3, 0))
     sets = ctypes.create_string_buffer(struct.pack("=6I", *masks))
     _checked(call, getattr(_libc, call)(header, sets))
@@ -83,7 +84,7 @@ def shorten_time_slice() -> None:
     nice = os.getpriority(os.PRIO_PROCESS, 0)
     # struct sched_attr: size, policy (SCHED_OTHER), flags, nice, priority, runtime, deadline, period
     attributes = struct.pack("=IIQiIQQQ", 48, os.SCHED_OTHER, 0, nice, 0, _SHORTEST_SLICE_NS, 0, 0)
-    # If a seccomp filter refuses the call, the default slice stays.
+    # Ignore the result: if a seccomp filter refuses the call, the process keeps the default time slice.
     _libc.syscall(ctypes.c_long(number), 0, ctypes.create_string_buffer(attributes, len(attributes)), 0)
 
 

@@ -24,7 +24,8 @@ def fork(main: Callable[[socket.socket], int]) -> tuple[socket.socket, int]:
     """
 
     def start(theirs: socket.socket) -> int:
-        # Garbage collection writes to every object that it visits, which would end the copy-on-write sharing of pages.
+        # Exempt the existing objects from garbage collection. It writes to them, which would end the copy-on-write
+        # sharing of their pages after the fork.
         gc.freeze()
         if pid := os.fork():
             return pid
@@ -34,7 +35,7 @@ def fork(main: Callable[[socket.socket], int]) -> tuple[socket.socket, int]:
         except Exception as error:  # noqa: BLE001 - printed as in a spawned child
             sys.excepthook(type(error), error, error.__traceback__)
         finally:
-            # No code of the parent may run in the child, whatever happens.
+            # Exit without unwinding, so that the forked child never returns into the parent's code.
             os._exit(status)
 
     return _connected(start)

@@ -13,7 +13,7 @@ from announcer.child.start import spawn
 RESTART_S: Final = 1.0
 """The shortest time between two starts of a child that keeps dying."""
 _POLL_S: Final = 0.02
-"""How often a full socket, or a child that is exiting, is checked."""
+"""The polling interval while waiting for room in the socket to the child, or for the child to exit."""
 
 
 class Supervisor(Generic[Sent, Received]):

@@ -6,7 +6,7 @@ from typing import Final
 LINKS: Final = 0x1
 """The netlink multicast group for changes of interfaces, RTMGRP_LINK."""
 ADDRESSES: Final = 0x10 | 0x100
-"""RTMGRP_IPV4_IFADDR and RTMGRP_IPV6_IFADDR."""
+"""The netlink multicast groups for changes of IP addresses: RTMGRP_IPV4_IFADDR and RTMGRP_IPV6_IFADDR."""
 ROUTING: Final = LINKS | ADDRESSES | 0x40 | 0x400 | 0x800000 | 0x80000000
 """The netlink multicast groups for all changes that can affect routing.
 

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 
 class AddressTable:
-    """Passes the speaker's commands for addresses to the claims, and applies what the claims decide.
+    """The addresses that this node answers for. It starts and ends claims on command, and applies their results.
 
     Events for the speaker are appended to `outputs`. Times are monotonic seconds, and addresses are packed.
     """
@@ -71,7 +71,7 @@ class AddressTable:
 
     def owns_on(self, address: bytes, interface: int) -> bool:
         """Whether this node answers for the address on the interface, and is not handing it over."""
-        # A responder that is not in a ring has no claims, so the table alone decides.
+        # Without a claim (as when this speaker is in no ring), an address is owned if it is in the table.
         owned = self._claims.announces(address) if address in self._claims else address in self._table
         return owned and self._neighbours.selection.allows(interface, address)
 
@@ -142,8 +142,8 @@ class AddressTable:
                     if state is State.IDLE:
                         self._priorities.forget(address)
                     elif state is State.HANDING_OVER:
-                        # The successor's announcement must be reported, even if it is the former owner
-                        # and one of its frames arrived after this node took over.
+                        # Forget who last announced the address. If that was the successor, its takeover would be
+                        # suppressed as a repeat instead of being reported.
                         self._sightings.forget(address)
                     if self._groups is not None:
                         (self._groups.leave if state is State.IDLE else self._groups.join)(address)

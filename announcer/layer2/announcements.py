@@ -86,7 +86,7 @@ class Announcements:
                 )
 
     def tell_members(self, address: bytes, now: float) -> None:
-        """Add frames to the burst that began at `now`, to reach a member whose link is briefly down."""
+        """Send extra gratuitous frames for a newly announced address, to reach members whose link is briefly down."""
         for index in self._neighbours.selection.home(address):
             self._schedule.tell_members(address, index, now=now)
 
@@ -156,7 +156,7 @@ class Announcements:
         return hosts
 
     def _frames(self, due: Due, view: InterfaceView) -> list[bytes]:
-        """Encode a scheduled frame. A frame for the members gets one copy for each signing key that they use."""
+        """Encode a scheduled announcement. With `due.for_members`, return a copy for each signing key in use."""
         wire = self._neighbours.sender.wire
         if due.to is not None:
             host, address = due.to

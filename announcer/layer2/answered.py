@@ -37,7 +37,7 @@ class AnsweredRequests:
         self._since = 0.0
 
     def add(self, interface: int, request: bytes, now: float, *, success: bool) -> bool:
-        """Record a request. True if so many wait that `count` is due at once."""
+        """Queue an answered request for counting. Return True if the queue is full, so `count` must run now."""
         if not self.uncounted:
             self._since = now
         self.uncounted.append((interface, request, success))

@@ -95,7 +95,7 @@ class ConflictDetector:
         self._events: list[ForeignAnswer] = []
         self._defended: list[bytes] = []
 
-    # Received frames
+    # The methods below process received frames that may show an address conflict.
 
     def alarm(self, alarm: Alarm, now: float) -> None:
         """Record that another host uses a claimed address, and begin to identify that host."""
@@ -128,7 +128,7 @@ class ConflictDetector:
             for response in Contest:
                 self._limiter.forget((address, contest.mac, response))
 
-    # Timers
+    # The methods below run the timers and periodic probes, and return their results.
 
     def next_deadline(self) -> float | None:
         """When `handle_timer` has something to do. Probes need no deadline, because `ask` is called periodically."""
@@ -166,7 +166,7 @@ class ConflictDetector:
         defended, self._defended = self._defended, []
         return defended
 
-    # Probing and classification
+    # The methods below choose which addresses to probe for, and classify the hosts that reply.
 
     def _next(self, announced: Collection[bytes], now: float) -> bytes | None:
         """Choose the next address to probe for. While there are conflicts, every second probe is for one of them."""

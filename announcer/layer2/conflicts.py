@@ -15,7 +15,7 @@ class Who(IntEnum):
     EVERYTHING = 3
     """A host that answers even for unused addresses (proxy ARP)."""
     PLAIN = 4
-    """A speaker that does not sign its frames (MetalLB). While such a member's MAC is unknown, any host may be it."""
+    """A member that does not sign its frames (MetalLB), or an unknown host while such a member's MAC is unknown."""
 
 
 class Contest(IntEnum):

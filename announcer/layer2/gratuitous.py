@@ -30,11 +30,11 @@ second. If the node cannot detect it, announcer/layer2/claims/healprobes.py noti
 """
 MEMBERS_FOR_S: Final = 2.4
 MEMBERS_AT_ONCE: Final = 16
-"""The most addresses that use the denser schedule MEMBERS_S at a time. Each counts for MEMBERS_FOR_S."""
+"""The most addresses that may start the denser announcement schedule MEMBERS_S within MEMBERS_FOR_S seconds."""
 DIRECTED_S: Final = (0.0, 1.0)
 """When unicast updates are sent, in seconds after a burst's start. Only hosts that did not reply get the second."""
 _DIRECTED_STEP: Final = 1
-"""The queue position of unicast updates: after every address's first broadcast, together with the second ones."""
+"""The sort key of unicast ARP or NDP updates in the send queue. They rank with a burst's second broadcast."""
 
 
 class Due(NamedTuple):
@@ -159,8 +159,8 @@ class GratuitousSchedule:
         if before is not None and before.waits:
             return
         priority = before.priority if before is not None else LAST_TURN
-        # A burst whose last frame only waits for the rate limit counts as finished.
-        # Otherwise two repeats in quick succession would start a whole burst.
+        # Restart the whole burst only if the running one has frames scheduled after `now`. If a frame that just waits
+        # for the rate limit counted, two quick repeats would start a whole burst.
         begins_again = before is not None and before.next_at(now) is not None
         burst = _Burst(now if begins_again else now - FRAMES_S[-1], priority)
         self._begin(address, interface, burst, now, directed)

@@ -82,7 +82,7 @@ class Links:
         self._interfaces.clear()
         self._interfaces.update(wanted)
         if any(self._neighbours.members.members_on(index) for index in before.keys() - wanted.keys()):
-            # Clients may have learnt the MAC of the interface that is gone, and another may be on their segment.
+            # Announce again on the remaining interfaces, because clients may have cached the removed one's MAC.
             self._claims.repeat(self._table, now)
         # `_neighbours` is updated before the other parts, because it selects the interfaces for each address.
         self._neighbours.set_interfaces(wanted, now)
@@ -93,8 +93,8 @@ class Links:
             self._requesters.stop_interface(index)
         self._outputs += self._announcements.set_interfaces(wanted, self._table.keys(), now)
         self._outputs.append(InterfacesChanged(tuple(wanted.values())))
-        # Report the links even if none came or went, because an interface may have taken another's name.
-        # Lost links come first, so that this node never seems eligible in between.
+        # Report each link's state, because an interface may have taken another's name. Report lost links first, so that
+        # the speaker never briefly considers this node eligible to own their addresses.
         for index, view in sorted(wanted.items(), key=lambda item: not self._link_check.is_lost(item[0])):
             self._outputs += self._lost.report(view.name, proven=not self._link_check.is_lost(index))
         self._outputs += self._lost.report_down()
@@ -120,7 +120,10 @@ class Links:
         self._outputs += self._lost.report_ports(self._link_check.is_lost)
 
     def members_joined(self) -> None:
-        """Report links again after a join: a vanished interface counts as lost once one of its members is alive."""
+        """Report the links' states again after members have joined the ring.
+
+        A vanished interface counts as a lost link once a member that was heard on it is alive.
+        """
         self._lost.refresh()
         self._report_vanished_links()
         self._outputs += self._lost.report_ports(self._link_check.is_lost)

@@ -22,7 +22,10 @@ class LostLinks:
         self._reported: dict[str, tuple[Network, ...]] = {}
         """The names of the links that were reported as lost, each with the prefixes that this node cannot serve."""
         self.left: frozenset[str] = frozenset()
-        """The vanished interfaces on which a member was heard that has been alive at some time since they vanished."""
+        """The names of the vanished interfaces that count as lost links, because they led to a live member.
+
+        An interface stays in the set if that member dies later.
+        """
         self.unusable: Mapping[str, PortState] = {}
         """The kernel's links that cannot be used."""
         self._ports: tuple[Port, ...] = ()

@@ -63,7 +63,7 @@ class MemberFrames:
         own addresses tests whether the member is alive, so it is answered only if `speaker_alive` is true.
         """
         target = self._neighbours.sender.wire.target_ip(frame)
-        # Test the claim first: most probes are for other members' addresses, for which `is_home` has no cache.
+        # Test `_claims` first, because `is_home` is slow for unclaimed addresses, which most probes are for.
         claimed_here = target in self._claims and self._neighbours.selection.is_home(view.index, target)
         if isinstance(reply, bytes):
             go = claimed_here and self._claims.asked(target, trailer, now)
@@ -72,7 +72,7 @@ class MemberFrames:
             return reply
         own = {address.packed for address in self._neighbours.sender.own_addresses(view.index)}
         if not own and frame[:6] == view.mac:
-            # The hellos of an interface without an address have the sender address zero, so members probe for that.
+            # This interface has no IP address, so members know it by 0.0.0.0 or ::. Answer probes for that.
             own = {self._neighbours.sender.unspecified}
         if target not in own:
             if claimed_here:
@@ -103,8 +103,8 @@ class MemberFrames:
                 self._neighbours.repeated.remember(interface, trailer.name, frame)
             return busy
         else:
-            # Verifying this frame may have changed which key this node uses for the member.
-            # So the member's next hello must be verified too, which restores its preferred key.
+            # Drop the member's cached hello, so that its next one is verified in full. That restores the signing key
+            # recorded for the member, which verifying this frame may have changed.
             self._neighbours.repeated.forget(trailer.name)
             self._receive_news(interface, heard, trailer, now)
         return True
@@ -115,14 +115,15 @@ class MemberFrames:
         The result is False only for a routine hello on a large segment, where dozens arrive each second.
         """
         hellos, name = self._neighbours.hellos, trailer.name
-        # A starting speaker ignores FLAG_STARTING. Otherwise neither of two speakers that start together would
-        # re-announce after a partition.
+        # FLAG_STARTING suppresses the re-announcement that follows a partition. Ignore it while this speaker is
+        # starting too, or neither of the two would re-announce.
         starting = trailer.flags & FLAG_STARTING and not hellos.is_starting(now)
         if starting:
             self._heal_probes.started(name, now)
         silent = self._heal_probes.greeted(name, now)
         missed = hellos.receive(interface, name, heard, welcome=bool(trailer.flags & FLAG_GO), now=now)
-        # A new member's join may arrive before its hello. In a large ring, that order is no sign of a partition.
+        # In a large ring, do not take a starting member's late first hello for a healed partition. The gossip about its
+        # join may simply have arrived sooner.
         new = starting and self._neighbours.ring.living > MANY
         if silent or (missed and not new):
             self._claims.partition_healed(now)
@@ -146,8 +147,8 @@ class MemberFrames:
             self._neighbours.link_probes.prove(interface, heard, now)
         else:
             self._neighbours.link_probes.hear(interface, heard, now)
-            # A member's reply may sign a probe that is no longer outstanding. It was late, or one of the two nodes has
-            # two interfaces on the segment. Only one MAC of a member is known, so the recent nonces are tried too.
+            # The reply matches no outstanding probe, but it may be a member's late or duplicate reply, which is no
+            # conflict. Recognise that by the member's MAC or, for its other interfaces, by a recent nonce.
             of_member = self._neighbours.members.is_at(interface, name, heard.sender_mac) or any(
                 signer.verifies(heard, trailer, nonce) for nonce in self._claims.recent_nonces(address)
             )

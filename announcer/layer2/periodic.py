@@ -10,10 +10,11 @@ INTERVAL_S_ALLOWED: Final = 0, 2**31 - 1
 
 
 class PeriodicAnnouncements:
-    """Rounds of one frame of each of the `forms`, for each address and interface. Times are monotonic seconds.
+    """Periodically announces each address on each interface, once in each of the `forms` (request, reply).
 
-    The frames use only the rate that the bursts of `schedule` leave over. `addresses` is a live view of the responder's table.
-    `may_send(address, interface)` is asked just before each frame, so a handover silences a round that has already begun.
+    The frames use only the rate that the bursts of `schedule` leave over. `addresses` is a live view of the
+    responder's table. `may_send(address, interface)` is called just before each frame, so a handover also affects a
+    round that has already begun. Times are monotonic seconds.
     """
 
     def __init__(
@@ -61,7 +62,7 @@ class PeriodicAnnouncements:
         return frames
 
     def _frames(self, addresses: tuple[bytes, ...], interfaces: tuple[int, ...]) -> Iterator[Due]:
-        # The step selects the signing key, so it changes with each round.
+        # Start `step` at the round's number. It selects the signing key, so the rounds rotate through the keys.
         return (
             Due(address, interface, form, step, periodic=True)
             for address in addresses

@@ -139,7 +139,7 @@ class ResponderCore:
         self._neighbours = neighbours = Neighbours(wire)
         self._groups = None
         if wire.version == 6:
-            # The ARP responder does not load the code for IPv6.
+            # Import the IPv6 modules only here, to keep them out of the ARP responder's memory.
             from announcer.layer2.segment.groups import Groups
             from announcer.layer2.wire.mld import parse_query
 
@@ -246,7 +246,8 @@ class ResponderCore:
             self._member_probes.restart(now)
             self._claims.fence(now)
             self._drain_outputs(now)
-            # Without a ring there are no claims, so nothing was fenced.
+            # Restart the announcements that the stall has discarded. A speaker outside a ring has no claims that would
+            # do so.
             self._announcements.resume(now)
 
     def receive_command(self, command: Command, *, now: float) -> None:
@@ -259,7 +260,7 @@ class ResponderCore:
                 self._set_members(command, now)
             case Able(able=able, names=names, prefixes=prefixes):
                 self._neighbours.ring.set_able(names, able=able, lost=prefixes)
-            # The addresses of vipring speakers are needed only if signatures can be stripped.
+            # Store the node addresses only of members whose frames may arrive unsigned, to identify those frames.
             case Locate(plain=plain, places=places) if plain or self._wire.loses_trailers:
                 self._places.locate(places, plain=plain)
             case Lose() | ForgetMembers() | ForgetAddresses():
@@ -390,7 +391,7 @@ class ResponderCore:
                 or (self._has_echoes and frame[_SENDER_IP] >= MULTICAST)
             ):
                 reply = self._slow_path(interface, frame, reply, now)
-        # A test for DropReason would be slower: it goes through the metaclass of enums.
+        # Test for `bytes`, because `isinstance` with the enum DropReason is slower.
         if isinstance(reply, bytes):
             return reply
         if view is None or not self._hear_query(interface, frame, now):
@@ -556,7 +557,7 @@ class ResponderCore:
         trailer = self._members.trailer(frame)
         if trailer is not None:
             if trailer.kind is Kind.QUESTION:
-                # Members constantly probe for the addresses that they own. That needs work only if this node claims one too.
+                # Members' probes are frequent, so run the timers early only if this node claims the probed address.
                 self.busy |= heard.target_ip in self._claims
                 if self._counts.of(heard.target_ip) is None:
                     self._link_probe = frame
@@ -603,7 +604,7 @@ class ResponderCore:
     def _renew(self, command: Renew | Add | Remove | HandOver, now: float) -> bool:
         """Extend the lease by a command. Return False if the lease is not running afterwards."""
         self._members.sightings.expire(now)
-        # An empty table needs no lease, and only `Add` fills it.
+        # Only `Add` may start a stopped lease, because no lease is needed until there is an address to answer for.
         renewed = self._lease.renew(command.at, start=isinstance(command, Add))
         if command.at > self._lease.ends:
             self._expire(now)

@@ -135,7 +135,8 @@ class ClientListSize(NamedTuple):
 class Origin(NamedTuple):
     """Maps a verified neighbour's node number to its address `via`. Key: IP version, number.
 
-    A relayed packet whose connection no node has is sent back by it, to the node that began the search.
+    If no node has a relayed packet's connection, the rules use this to return the packet to the node that first
+    relayed it.
     """
 
     number: Annotated[int, NODE_NUMBERS]
@@ -402,7 +403,7 @@ class Reason(StrEnum):
     CALICO = "CalicoEBPF"
     RELAY_OFF = "RelayOff"
     NO_RING = "NoRing"
-    """RELAY_OFF and NO_RING are only used to explain why connection resets are unavailable."""
+    """The speaker is in no gossip ring. Like RELAY_OFF, this only explains why connection resets are unavailable."""
 
 
 OTHER_PROXIES: Final = frozenset({Reason.CILIUM, Reason.ANTREA, Reason.CALICO})

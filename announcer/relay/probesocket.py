@@ -74,7 +74,7 @@ class ProbeSocket:
                 )
             sends.insert(0, (self._packets, probes.firewall_test(probe.service or probe.address)))
         for sender, data in sends:
-            # A packet that the rules drop or replace gives EPERM.
+            # Ignore send errors. EPERM is normal here, when the relay's nftables rules drop or replace the packet.
             with contextlib.suppress(OSError):
                 sender.sendto(data, target)
 

@@ -60,7 +60,10 @@ COUNTERS_GAP_S: Final = 1.0
 """The minimum interval between automatic counter reads. Derived: with CHECK_S, counters are at most 5 s old."""
 QUICK_COUNT_S: Final = 0.3
 COUNT_SHARE: Final = 0.1
-"""If a count of connections takes longer than QUICK_COUNT_S, requests are skipped so that counting takes this share of the time."""
+"""The largest fraction of time spent counting connections, if a count takes longer than QUICK_COUNT_S.
+
+The speaker's requests for further counts are ignored to stay within it.
+"""
 
 
 def main(link: Link | None = None) -> None:
@@ -194,7 +197,7 @@ class _Shell:
 
     def _check(self) -> None:
         tables, now = self._tables.values(), monotonic()
-        # Skip the query if all tables have failed: without nf_tables, each one would run the node's modprobe.
+        # Do not query nftables for changes if all tables have failed. Without nf_tables, each query runs modprobe.
         may_ask = not all(table.has_failed for table in tables)
         changed = may_ask and self._changes.take(sum(table.element_writes for table in tables))
         self._check_at = math.inf

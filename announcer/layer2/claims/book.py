@@ -29,9 +29,11 @@ CONTEST_S: Final = 0.12
 """How long to back off when a higher-ranked member probes for the same address.
 It must outlast that member's probe window of 60 ms. A higher value delays the claim if that member gives up."""
 SUCCESSORS_FIRST_S: Final = 0.7
-"""After a shutdown begins, only members that are alive in this speaker's ring may take over for this long.
-With a lower value, a member outside the ring could take addresses before their successors have probed. It must
-stay below the second after which the speaker exits, or no other member gets a handover."""
+"""For how long after a shutdown begins addresses are handed over only to live members of this speaker's ring.
+
+With a lower value, a node outside the ring could take addresses before their successors have probed. The value must be
+below 1 s, when the speaker exits, or such a node never gets a handover.
+"""
 LET_GO_S: Final = 1.0
 """How long to keep answering after telling the successor to take over.
 With a lower value, a slow successor leaves the address unanswered. With a higher one, both nodes answer for
@@ -74,7 +76,7 @@ class ClaimBook:
         self._sole_homes: set[int] = set()
         self._sole_homes_of = self._revisions()
 
-    # Commands
+    # The methods below apply the speaker's commands and local events to the claims.
 
     def want(self, address: bytes, now: float, *, known: bool) -> None:
         """Start claiming an address for which this node was elected, or cancel its handover.
@@ -91,7 +93,8 @@ class ClaimBook:
         claim.successor = b""
         if claim.state is State.HANDING_OVER:
             self._machine.set_state(address, claim, State.ANNOUNCING, Reason.WANTED)
-            # The successor may have announced the address and died unnoticed. Hosts would keep sending there.
+            # The handover is cancelled, so announce again: the successor may already have attracted the hosts' traffic,
+            # and then died.
             self._machine.outputs.append(Reannounce(address))
             self._machine.outputs.append(TellMembers(address))
 
@@ -104,7 +107,8 @@ class ClaimBook:
         claim = self._claims.get(address)
         if claim is None:
             return
-        # A probing claim without a successor was elected. One with a successor resumes a handover after a stall.
+        # Note whether a handover was already under way. If so, the claim may be kept although it is not answering, for
+        # example while it probes again after a stall.
         yielding = bool(claim.successor)
         if claim.successor != to:
             claim.successor, claim.give_up_at = to, now - waited_s + HANDOVER_S
@@ -158,7 +162,7 @@ class ClaimBook:
                 self._machine.start_fresh(address, claim, now, Reason.LINK_NOT_PROVEN)
 
     def sole_homes(self) -> set[int]:
-        """Return each interface on which some claimed address depends, because it has no other on its segment."""
+        """Return the interfaces that are this node's only link to the segment of some claimed address."""
         # This is called every second, so the result is cached to keep an idle responder from scanning all addresses.
         if self._sole_homes_of != self._revisions():
             self._sole_homes_of = self._revisions()
@@ -174,7 +178,7 @@ class ClaimBook:
         self._machine.clear()
         self._reannouncements.clear()
 
-    # Received frames
+    # The methods below update the claims from received ARP or NDP frames.
 
     def asked(self, address: bytes, trailer: Trailer, now: float) -> bool:
         """Handle a member's probe. Return True if the reply must allow that member to take the address over."""
@@ -191,7 +195,7 @@ class ClaimBook:
         return False
 
     def heard_unknown_speaker(self, interface: int, now: float) -> None:
-        """Handle a hello that has lost its signature, and whose sender the ring does not identify."""
+        """Record a hello from an unidentified speaker. It extends handovers, because the sender may be the successor."""
         self._machine.unknown_hellos[interface] = now
 
     def _hears_signatures(self, address: bytes) -> bool:
@@ -215,7 +219,7 @@ class ClaimBook:
         return (trailer.rank, trailer.name) < (rank(signer.name, address), signer.hash)
 
     def nonces(self, address: bytes, name: bytes) -> Iterable[bytes]:
-        """The nonces that this member's reply for this address may sign."""
+        """Yield the nonces of the outstanding probes for the address, to verify a reply from the member `name`."""
         claim = self._claims.get(address)
         if claim is not None and claim.state in (State.ASKING, State.HANDING_OVER):
             yield claim.nonce
@@ -240,7 +244,8 @@ class ClaimBook:
         if claim.state is State.ASKING:
             self._machine.hold(address, claim, name, Reason.HOLDER_ANSWERS, now)
             if not self._neighbours.ring.is_alive(name):
-                # A member that is dead in the ring has replied, so a partition has healed. The ring may never notice.
+                # A reply from a member that was declared dead shows a healed partition. Handle it here, because the
+                # gossip ring may stay partitioned.
                 self.partition_healed(now)
 
     def partition_healed(self, now: float) -> None:
@@ -248,10 +253,9 @@ class ClaimBook:
         self._reannouncements.repeat_all(now)
 
     def gateway_back(self, interface: int, now: float) -> None:
-        """The gateway replies after a silence. Schedule a re-announcement.
+        """Schedule a re-announcement of the addresses, because an unreachable gateway replies again.
 
-        If the gateway was partitioned from all members, so were other hosts. They have missed the announcements
-        of that time.
+        Other hosts may have been cut off together with the gateway, and have missed announcements meanwhile.
         """
         self._reannouncements.gateway_back(interface, now)
 
@@ -271,17 +275,16 @@ class ClaimBook:
         ):
             self._machine.end(address, claim, Reason.TAKEN_OVER)
         elif claim.state in ANSWERING and now - claim.contested >= OFFER_S / 2:
-            # A partition has healed unnoticed. The other member keeps answering until it hears this node.
+            # Both nodes answer for the address, as after a partition. Announce it again, so that the other one stops.
             claim.contested = claim.taken = now
             self._machine.outputs.append(Reannounce(address))
 
     def offered_elsewhere(self, interface: int, address: bytes, name: bytes, now: float) -> None:
-        """Handle a member's verified offer on an interface that is not on the address's segment.
+        """Handle a member's handover offer that arrived on an interface outside the address's segment.
 
-        The member hears this node there, so it waits. It may not hear the announcements, so it gets its own.
-
-        This node's hellos there extend the handover. A successor before 0.4.0 does not reply to such an offer,
-        so a missed announcement leaves two owners until that speaker is updated.
+        This node's hellos on that interface keep the member waiting, but the broadcast announcements may not reach it.
+        So it gets a unicast announcement. Releases before 0.4.0 send none, which can leave two owners until the
+        successor is updated.
         """
         claim = self._claims.get(address)
         if claim is None:
@@ -312,8 +315,8 @@ class ClaimBook:
             claim.state is State.HANDING_OVER and claim.due == claim.since and claim.release_at is None
         )
         if unoffered and not outranked and claim.successor == trailer.name:
-            # Keep answering: the successor may have yielded to this node since it sent this announcement.
-            # The offer that is about to be sent decides who owns the address.
+            # Ignore a successor's announcement that arrives before this node has offered it the address. The frame may
+            # be outdated, so this node keeps answering until the offer settles the ownership.
             return
         if claim.state is State.HANDING_OVER and (outranked or claim.successor in (trailer.name, ANYONE)):
             self._machine.end(address, claim, Reason.TAKEN_OVER)
@@ -364,7 +367,7 @@ class ClaimBook:
             claim.back_off = min(claim.back_off * 2, MARKED_BACK_OFF_S if soon else BACK_OFF_S[1])
 
     def _may_be_unknown_member(self, claim: Claim, now: float) -> bool:
-        """Whether the reply may come from a member whose MAC will be known shortly."""
+        """Whether to delay reporting a conflict, because an unsigned reply may be from a member with an unknown MAC."""
         first = claim.back_off == BACK_OFF_S[0]
         return first and now - claim.since < UNKNOWN_S and self._neighbours.members.misses_members()
 
@@ -412,7 +415,7 @@ class ClaimBook:
             if claim.state is State.CONFLICTED:
                 self._machine.start_probing(address, claim, now, Reason.WANTED)
 
-    # Timers
+    # The methods below run the claims' timers, and return their pending outputs.
 
     def next_deadline(self) -> float | None:
         """When `handle_timer` has something to do."""

@@ -46,7 +46,7 @@ class Claim:
         self.reason: Reason | None = None
         self.due: float | None = None
         self.fresh = False
-        """Whether the claim is in its first probe window, perhaps together with many others."""
+        """Whether the claim is in its first round of probes, in which the rate limiter uses the address's priority."""
         self.since = 0.0
         self.started = 0.0
         self.probes = 0
@@ -58,7 +58,7 @@ class Claim:
         self.holder = b""
         self.successor = b""
         self.give_up_at = 0.0
-        """When the handover times out, unless a hello of the successor extends it. Probing again does not."""
+        """When the handover times out. A hello frame from the successor can postpone this deadline."""
         self.release_at: float | None = None
         """When to stop answering. It is set once the successor was told to take over."""
         self.back_off = BACK_OFF_S[0]

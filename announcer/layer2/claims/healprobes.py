@@ -31,15 +31,20 @@ RESTARTED_S: Final = 15.0
 """A member that left gracefully and replies again within this time was restarted, not partitioned.
 With a lower value, a rolling update re-announces all addresses. A higher one notices a healed partition later."""
 REBOOTED_S: Final = 300.0
-"""A member that left gracefully and rejoins the ring within this time was not partitioned.
-With a lower value, a node's reboot makes the others re-announce all their addresses."""
+"""If a member rejoins within this time after a graceful leave, it is assumed to have rebooted.
+
+A later return may count as a healed partition, which makes the others re-announce all their addresses.
+"""
 MAX_LEFT: Final = 4_096
 """How many graceful leaves, deaths and speaker starts are remembered, of each kind.
 A member whose leave or start exceeds this limit causes a re-announcement when it joins the ring.
 """
 JOINS_WITHIN_S: Final = 10.0
-"""A new member that joins the ring within this time after its start was heard was not partitioned.
-With a lower value, a slow join re-announces all addresses. With a higher one, a partition is more likely to fit in between."""
+"""The time that a speaker may take from its first hello frame to joining the ring, to count as newly started.
+
+A later join may count as a healed partition, which re-announces all addresses. With a higher value, a real partition
+is more likely to be missed.
+"""
 KEPT_S: Final = 86_400.0
 """How long a dead member is probed. Derived: the ring pings it equally long (gossip/fastlane/healing.py)."""
 
@@ -153,7 +158,8 @@ class HealProbes:
             return False
         lost.nonce, lost.greeted = b"", False
         if lost.misses >= SILENT and now - self._left.get(name, float("-inf")) < RESTARTED_S:
-            # Assume an ordinary restart. If the member was partitioned too, a reply after RESTARTED_S reports that.
+            # The member has just left gracefully, so take its silence for a restart and not a partition. `misses` is
+            # kept, so a further reply after RESTARTED_S still reports a healed partition.
             return False
         misses, lost.misses = lost.misses, 0
         return misses >= SILENT

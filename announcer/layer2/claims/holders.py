@@ -85,7 +85,7 @@ class Holders:
         self._holders.clear()
 
     def nonces(self, address: bytes, name: bytes) -> Iterable[bytes]:
-        """The nonce that the member's reply for the address may sign, if a poll is open."""
+        """Yield the nonce with which to verify the member's reply, if it is being polled for the address right now."""
         holder = self._holders.get(name)
         if holder is not None and holder.polling and address in holder.probed:
             yield holder.nonce
@@ -146,6 +146,6 @@ class Holders:
             return list(holder.addresses)
         if not holder.answered:
             return []
-        # The owner replied for only some addresses. It has dropped the others, or frames were lost.
-        # A new probe window shows which.
+        # Return the polled addresses for which the owner did not reply. Probing for them again shows whether it has
+        # released them, or frames were lost.
         return [a for a in holder.probed if a in holder.addresses and a not in holder.answered]

@@ -61,7 +61,7 @@ class ClaimMachine:
         self.steps.clear()
         self._unanswered.clear()
 
-    # Transitions
+    # The methods below move a claim from one state to another.
 
     def set_state(
         self,
@@ -106,14 +106,14 @@ class ClaimMachine:
         self.open_window(address, claim, now)
 
     def start_fresh(self, address: bytes, claim: Claim, now: float, reason: Reason) -> None:
-        """Start probing with the address's priority, because many other claims may start at the same time."""
+        """Start probing for the address, and let the rate limiter order its first probes by the address's priority."""
         self.start_probing(address, claim, now, reason)
         claim.fresh = True
 
     def announce(
         self, address: bytes, claim: Claim, reason: Reason, now: float, previous_owner: bytes = b""
     ) -> None:
-        """The address is free or released. Answer for it, as its owner or until the successor takes over."""
+        """Start answering for an address that is free or was released. If the claim has a successor, hand it over."""
         claim.known = True
         claim.back_off = BACK_OFF_S[0]
         self._retry_unanswered(self._neighbours.selection.home(address), now)
@@ -159,7 +159,7 @@ class ClaimMachine:
         del self.claims[address]
         self.revision += 1
 
-    # Timers
+    # The methods below run when a claim's timer expires.
 
     def handle_timer(self, now: float) -> None:
         """Run the steps and polls that are due, within the rate limit."""
@@ -197,7 +197,7 @@ class ClaimMachine:
         A successor that sends hellos is only late with its election, and no other node would answer for the address.
         """
         hellos = [(index, member.heard) for index, member in self._neighbours.members.find(claim.successor)]
-        # An unidentified speaker may be the successor.
+        # Hellos from unidentified speakers extend the handover too, because one of them may be the successor.
         for index, heard in (*hellos, *self.unknown_hellos.items()):
             if index in self._neighbours.selection.home(address):
                 claim.give_up_at = max(claim.give_up_at, heard + UNHEARD_S)
@@ -205,7 +205,7 @@ class ClaimMachine:
         return not told and now >= claim.give_up_at
 
     def _offer(self, address: bytes, claim: Claim) -> None:
-        """Send an offer to the successor. If that is ANYONE, probe whether a member already has the address."""
+        """Ask the successor to take the address over. Without a specific one (ANYONE), probe for a new owner."""
         if claim.successor != ANYONE:
             self._neighbours.sender.offer(address, claim.successor)
             return
@@ -221,7 +221,7 @@ class ClaimMachine:
             claim.due = None
         self.outputs.append(Reannounce(address))
 
-    # Probe windows
+    # The methods below run a probe window: a few ARP or NDP probes for an address, and the wait for a reply.
 
     def open_window(self, address: bytes, claim: Claim, at: float) -> None:
         """Begin a probe window with a new nonce at `at`."""

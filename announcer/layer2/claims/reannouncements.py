@@ -45,7 +45,7 @@ class Reannouncements:
         self._members = members
         self._last = float("-inf")
         self._all_due: float | None = None
-        """When all addresses are re-announced."""
+        """When the next re-announcement of all addresses is due, or None if none is scheduled."""
         self._repeats: dict[bytes, None] = {}
         """The addresses that the speaker wants re-announced, at `_repeat_due`."""
         self._repeat_due: float | None = None
@@ -65,7 +65,10 @@ class Reannouncements:
             self._repeat_due = max(now, self._last + REANNOUNCE_S)
 
     def gateway_back(self, interface: int, now: float) -> None:
-        """Schedule all addresses if one depends on this interface, whose gateway replies after a silence."""
+        """Schedule a re-announcement of all addresses, because the interface's gateway is reachable again.
+
+        Nothing happens unless this node answers for an address on that interface's segment.
+        """
         if self._all_due is None and any(
             claim.state in ANSWERING and interface in self._selection.home(address)
             for address, claim in self._claims.items()

@@ -29,7 +29,8 @@ def reason_to_announce(
     if proven and expected <= proven:
         return Reason.SILENCE
     if waited and proven:
-        # One of several interfaces is cut off. An owner that is reachable at all would reply on the others.
+        # Announce although only some of the interfaces are known to work. A reachable owner would have replied on
+        # those.
         return Reason.LINK_NOT_PROVEN
     if (waited and not expected) or (
         now - claim.since >= LONELY_S and _hears_only_hosts(members, link_probes, expected, now)

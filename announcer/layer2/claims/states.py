@@ -39,7 +39,7 @@ class Reason(IntEnum):
     SILENCE = 1
     """Nobody replied for the address, and a neighbour proved that the link works."""
     ALONE = 2
-    """Nobody replied, and there is no neighbour that could prove the link."""
+    """Nobody replied for the address, and no member or gateway is available to confirm that the link works."""
     TOLD_TO = 3
     """The previous owner released the address to this node."""
     HOLDER_ANSWERS = 4
@@ -96,7 +96,7 @@ class Reannounce(NamedTuple):
 
 
 class TellMembers(NamedTuple):
-    """Repeat a new announcement for a while, because the previous owner's link may be down briefly."""
+    """Requests extra gratuitous frames for the address, to reach a previous owner whose link is briefly down."""
 
     address: bytes
 

@@ -52,7 +52,7 @@ TRANSITIONS: Final[Mapping[State, Mapping[State, tuple[Reason, ...]]]] = {
             Reason.TAKEN_OVER,
             Reason.NOT_TAKEN,
             Reason.SUCCESSOR_UNHEARD,
-            # A speaker that is shutting down does not probe again.
+            # The next three reasons normally restart probing, but end the claim if the speaker is shutting down.
             Reason.FENCED,
             Reason.LINK_DOWN,
             Reason.LINK_NOT_PROVEN,

@@ -199,7 +199,7 @@ class Responder:
 
     def ask(self, name: str, address: Address) -> None:
         """Probe a member by ARP or NDP at its ring address. The result arrives as a MemberEvidence event."""
-        # If the socket is full, the responder is stalled. The failure detector then decides without this probe.
+        # Drop the command if the socket to the responder is full. The failure detector then decides without the probe.
         self._child.try_send(Ask(*self._stamp(), name_hash(name), address.packed))
 
     def name_of(self, hashed: bytes) -> str:
@@ -209,7 +209,7 @@ class Responder:
     def renew(self) -> None:
         """Renew the lease of the address table. The decision loop calls this every 0.3 s."""
         self._push()
-        # If the socket stays full, the lease expires, and the responder reports LeaseExpired.
+        # Drop the renewal if the socket is full. If it stays full, the responder's lease expires (LeaseExpired).
         self._child.try_send(Renew(*self._stamp()))
 
     def events(self) -> list[ResponderEvent]:
@@ -223,7 +223,8 @@ class Responder:
             events.append(Exited(f"the responder process {describe_exit(self._child.status)}"))
         for index, event in enumerate(events):
             if isinstance(event, LeaseExpired):
-                # The epoch changes only now: the caller's earlier commands were meant for the old table.
+                # Adopt the new epoch only when the caller learns of the expiry, so that the responder ignores the
+                # address changes that were requested before.
                 self._epoch = event.epoch
                 self._intents.clear()
                 self._dirty.clear()

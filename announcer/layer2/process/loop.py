@@ -34,7 +34,10 @@ _RETRY_S = 1.0
 """The pause after a socket or the list of interfaces has failed. A higher value leaves an interface unused for
 longer."""
 _ROUTES_S = 5.0
-"""The interval between two readings of the routes, where an interface depends on them. A lower value costs CPU time."""
+"""The interval between reads of the routing table, while routes affect an interface's usability or subnets.
+
+A lower value costs CPU time.
+"""
 _COMMANDS_A_PASS = 4
 """The most reads of the speaker's commands per loop iteration. With a higher value, requests wait longer."""
 _FRAMES_A_PASS = 32
@@ -57,7 +60,7 @@ def run(link: socket.socket, *, exclude: Sequence[str] | None, version: int) -> 
         loop = _Loop(link, compile_exclude(DEFAULT_EXCLUDE if exclude is None else exclude), version)
         loop.run()
     except Exception as error:  # noqa: BLE001 - the speaker logs it, whatever it is
-        # If the socket is full, the speaker sees only the exit status.
+        # Try to send the error to the speaker. If the socket is full, the speaker sees only the exit status.
         last = Exited(f"the responder process failed: {type(error).__name__}: {error}")
         Channel(link, EVENTS, COMMANDS).send(*fit([last]))
         return 1
@@ -187,7 +190,7 @@ class _Loop:
         return True
 
     def _send_events(self) -> None:
-        # While the socket is full, new events stay in the core.
+        # Fetch new events only after all earlier ones were sent to the speaker.
         if self._channel.flush() and (events := self._core.take_outputs()):
             self._channel.send(*fit(events))
         self._poll.modify(self._channel, select.POLLOUT if self._channel.congested else select.POLLIN)
@@ -199,7 +202,8 @@ class _Loop:
         except OSError as error:
             self._close_routes()
             if error.errno == errno.ENOBUFS:
-                # The kernel drops notifications until the backlog is read. Only a new subscription misses none.
+                # The netlink socket has overflowed. Open a new one at once, because the old one would drop
+                # notifications until its backlog is read.
                 self._retry(now)
                 return
             self._report_failure("*", f"the list of interfaces cannot be read: {error}")
@@ -242,7 +246,8 @@ class _Loop:
         ]
         wanted = {view.index: view for view in views if self._version == 4 or has_ipv6(view)}
         for index, opened in list(self._sockets.items()):
-            # A socket is unbound when its interface is deleted, even if a new interface gets the same index.
+            # Close unwanted sockets, and those whose interface was deleted (empty name). They stay unbound even if a
+            # new interface gets the same index.
             if index not in wanted or not opened.getsockname()[0]:
                 self._close_socket(index)
         for index, view in wanted.items():
@@ -260,7 +265,7 @@ class _Loop:
         try:
             opened = open_socket(view, self._version)
         except OSError as error:
-            # A deleted interface is no failure. Its netlink notification may still be unread.
+            # Report no error if the interface has just been deleted, before netlink could notify this process.
             if not is_deleted(view.index):
                 self._report_failure(view.name, f"no packet socket: {error}")
             return False

@@ -32,8 +32,11 @@ _IFLA_WIRELESS = 11
 _IFA_ADDRESS = 1
 _IFA_LOCAL = 2
 _GROUPS = 0x1 | 0x10 | 0x40 | 0x100 | 0x400 | 0x800000
-"""RTMGRP_LINK, RTMGRP_IPV4_IFADDR, RTMGRP_IPV4_ROUTE, RTMGRP_IPV6_IFADDR, RTMGRP_IPV6_ROUTE,
-and RTNLGRP_IPV4_NETCONF for `rp_filter`."""
+"""The netlink multicast groups to subscribe to, for changes of links, addresses, routes and `rp_filter`.
+
+They are RTMGRP_LINK, RTMGRP_IPV4_IFADDR, RTMGRP_IPV4_ROUTE, RTMGRP_IPV6_IFADDR, RTMGRP_IPV6_ROUTE and
+RTNLGRP_IPV4_NETCONF.
+"""
 _KERNEL = 0
 
 _LINK = struct.Struct("=BxHiII")
@@ -146,7 +149,7 @@ def _link_notice(body: bytes, *, deleted: bool) -> Notice | None:
     fields = netlink.attributes(body[_LINK.size :])
     name = fields.get(_IFLA_IFNAME)
     if name is None or _IFLA_WIRELESS in fields:
-        # Events of wireless drivers have only a few attributes, and do not describe the link's state.
+        # Ignore events of wireless drivers, which do not describe the link's state.
         return None
     text = name.rstrip(b"\0").decode(errors="backslashreplace")
     mac = fields.get(_IFLA_ADDRESS, b"")
@@ -159,7 +162,7 @@ def _address_notice(body: bytes, *, deleted: bool) -> Notice | None:
     if family not in (socket.AF_INET, socket.AF_INET6):
         return None
     fields = netlink.attributes(body[_ADDRESS.size :])
-    # On a point-to-point link IFA_ADDRESS is the far end.
+    # Prefer IFA_LOCAL, because on a point-to-point link IFA_ADDRESS is the peer's address.
     packed = fields.get(_IFA_LOCAL, fields.get(_IFA_ADDRESS))
     if packed is None:
         return None

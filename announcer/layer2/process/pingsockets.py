@@ -73,7 +73,7 @@ class PingSockets:
             for index, other in wanted[0].items():
                 self._open(index, other.getsockname()[0])
         except OSError:
-            # Usually an interface was deleted, and its notification is still unread. The next loop iteration retries.
+            # Close all ping sockets, so that the next loop iteration retries. Usually an interface was just deleted.
             self.drop()
 
     def read(self, ready: AbstractSet[int]) -> bool:

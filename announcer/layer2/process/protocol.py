@@ -80,7 +80,7 @@ def split(command: _Command) -> list[_Command]:
     items, size = getattr(whole, field), _LISTS[field]
     parts = [whole._replace(**{field: items[at : at + size]}) for at in range(0, len(items), size)]
     if isinstance(command, Ping):
-        # The first part replaces the networks, even with none. The others add to them.
+        # A Ping command replaces the list of networks, so send it even if empty. Its later parts append (`more`).
         return parts[:1] + [part._replace(more=True) for part in parts[1:]] or [whole]
     return parts
 

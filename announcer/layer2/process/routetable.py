@@ -24,7 +24,7 @@ _NETLINK_GET_STRICT_CHK: Final = 12
 _RTA_OIF, _RTA_GATEWAY, _RTA_PRIORITY = 4, 5, 6
 _RTA_MULTIPATH, _RTA_TABLE, _RTA_VIA = 9, 15, 18
 _UNUSED: Final = 0x1 | 0x200
-"""RTNH_F_DEAD and RTM_F_CLONED."""
+"""The flags of routes that are ignored: a dead next hop (RTNH_F_DEAD), or a cached route (RTM_F_CLONED)."""
 _LINK_LOCAL: Final = b"\xfe\x80" + bytes(14)
 _NEXT_HOP: Final = struct.Struct("=H2xi")
 _RECEIVE_BYTES: Final = 65_536
@@ -76,7 +76,8 @@ def read_routes(version: int) -> list[Route] | None:
 
 
 def _dump(opened: socket.socket, version: int) -> list[Route] | None:
-    # With this option the kernel filters by type. IPVS mode has a local route for each Service.
+    # Enable strict checking, so that the kernel dumps only the requested unicast routes. In IPVS mode it would
+    # otherwise add a local route for each Service.
     opened.setsockopt(netlink.SOL_NETLINK, _NETLINK_GET_STRICT_CHK, 1)
     wanted = ROUTE.pack(socket.AF_INET if version == 4 else socket.AF_INET6, 0, _RTN_UNICAST, 0)
     opened.send(netlink.message(RTM_GETROUTE, wanted, netlink.NLM_F_DUMP))

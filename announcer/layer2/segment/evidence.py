@@ -13,14 +13,14 @@ PROBES_PER_WINDOW: Final = 2
 APART_S: Final = 0.03
 """The seconds between the probes of a probe window, and from the last probe to the window's end."""
 MAX_OPEN: Final = 256
-"""The most members that are probed at once. Further ones get NO_WIRE, which only delays a failure declaration."""
+"""The most members that are probed at once. Further ones are not probed, which only delays declaring them dead."""
 
 
 class Answer(IntEnum):
     """The result of the probes. The values are part of the events' encoding."""
 
     NO_WIRE = 0
-    """The member was never heard on an interface of this node, or its signatures get lost there."""
+    """The member cannot be probed: its signed frames do not reach this node, or too many probes are running."""
     SILENT = 1
     ANSWERED = 2
 

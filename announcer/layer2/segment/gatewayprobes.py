@@ -74,9 +74,9 @@ class GatewayProbes:
         self.probed: list[bytes] = []
 
     def next_target(self, now: float) -> bytes | None:
-        """The MAC to probe now, or BROADCAST if the gateway may have any MAC.
+        """Return the destination MAC for the next gateway probe, or BROADCAST if the MAC is unknown or may be stale.
 
-        None while the last broadcast is unanswered and the former MAC was not probed again.
+        None means that no probe should be sent, because a recent broadcast probe is still unanswered.
         """
         misses, seconds = GATEWAY_MOVED
         if not self.unanswered:

@@ -26,9 +26,11 @@ ONE_HELLO_S: Final = 0.05
 """A member's hellos within this time count as one, because it sends one copy for each key.
 With a lower value, each copy may get a greeting. With a higher one, a repeated request may get none."""
 SEEK_S: Final = 0.3
-"""The interval between extra hellos while a live member was never heard. They request no greeting from others.
-Both nodes may have announced the same address while the link between them was dead. With a higher value, both
-keep answering for longer after the link is back."""
+"""The interval between extra hello broadcasts while no frame of some live member has reached this node.
+
+The link to that member may be dead, so both nodes may announce the same address. With a higher value, both keep
+answering for longer after the link is back. These hellos request no reply from other members.
+"""
 SOUGHT_S: Final = 10.0
 """For how long extra hellos are sent every SEEK_S, to find a live member that was never heard.
 A link that returns later is noticed only at a regular hello. A higher value costs broadcasts wherever members are on
@@ -39,8 +41,10 @@ YOUNG_S: Final = 60.0
 Without this limit, each speaker that starts on another segment would make all speakers on this one search. With
 a lower value, a speaker whose link comes up late may not request the others' greetings."""
 CALL_S: Final = 1.0
-"""The minimum interval between the hellos that `call` sends.
-Every member answers each of them, so a lower value lets a conflicting host cause more traffic."""
+"""The minimum interval between the hello broadcasts that check whether an unknown host is a member.
+
+Every member answers each of them, so a lower value lets a conflicting host cause more traffic.
+"""
 REUNITED_S: Final = 1.0
 """The minimum interval between hellos for dead members that reply again.
 After a partition there may be many, so a lower value causes a burst of broadcasts."""
@@ -60,8 +64,10 @@ It must be below MEET_S, or the receiver repeats its request.
 _GREETINGS_AT_ONCE: Final = 32
 """The most delayed greetings (unicast replies to hellos) that are sent before pending requests are read again."""
 MEETERS: Final = 8
-"""On a large segment, about this many members send early hellos for a member that they have never heard.
-That member may be on another segment. If it is not, its own hellos reach the others."""
+"""On a large segment, about this many nodes send an extra hello to discover a new member's MAC.
+
+A few are enough: if the member is on this segment, its own hellos reach the other nodes.
+"""
 
 
 class Hellos:
@@ -122,7 +128,7 @@ class Hellos:
         self._sender.hello(interface, None, welcome=True, starting=self.is_starting(now))
 
     def reunited(self, interface: int, now: float) -> None:
-        """A dead member has replied. Broadcast a hello, because the other members may not have probed it yet."""
+        """Broadcast a hello after a member declared dead has replied, so that others notice the healed partition too."""
         if now - self._last_heal_hello >= REUNITED_S:
             self._last_heal_hello = now
             self._send_hello(interface, welcome=False)
@@ -154,9 +160,10 @@ class Hellos:
         return (int.from_bytes(own) ^ int.from_bytes(name)) / 2**32
 
     def call(self, interfaces: Iterable[int], now: float) -> None:
-        """An unknown host replies on these interfaces. Request greetings from all members, but only within YOUNG_S.
+        """Ask all members to reply with a hello, to find out whether an unknown host is one of them.
 
-        The host may be a member whose link was dead when this speaker started.
+        It may be a member whose link was dead when this speaker started. Does nothing once this speaker has been a
+        member for YOUNG_S.
         """
         if now - self._introduced < YOUNG_S and now - self._last_call >= CALL_S:
             self._last_call = now
@@ -188,7 +195,7 @@ class Hellos:
             return False
         if signs:
             self._witnesses.heard_hello(interface, now)
-        # A node that was away may have a new speaker, which has never heard this one.
+        # Reply to a member that has rejoined or was long silent: it may have restarted, and lost this node's MAC.
         away = self._ring.take_rejoined(name) or recorded.silence_s > YOUNG_S
         # A hello arrives once for each signing key, so copies within ONE_HELLO_S get no further reply.
         if (welcome and recorded.silence_s > ONE_HELLO_S) or recorded.first or away:

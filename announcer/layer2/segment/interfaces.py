@@ -41,7 +41,7 @@ These are Calico, Cilium, Antrea, kube-router, OVN-Kubernetes, Kube-OVN and Weav
 br-ex, may lead to clients, so no pattern matches those.
 """
 
-# linux/if.h
+# The flags of a network interface, from linux/if.h.
 IFF_UP = 0x1
 IFF_BROADCAST = 0x2
 IFF_LOOPBACK = 0x8

@@ -54,7 +54,7 @@ class LinkProbes:
         self._noticed: dict[int, float] = {}
         self._rotation: Counter[int] = Counter()
 
-    # Input
+    # The methods below record changes of gateways and interfaces, and received frames.
 
     def set_gateways(self, gateways: Mapping[int, Gateway], now: float) -> None:
         """Set the default gateway of each interface that has one.
@@ -175,7 +175,7 @@ class LinkProbes:
         gateway = self._gateways.get(interface)
         return gateway is not None and bool(gateway.mac)
 
-    # Probes
+    # The methods below send ARP or NDP probes to test whether a link works.
 
     def probe_neighbours(
         self,

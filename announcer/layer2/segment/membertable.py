@@ -17,8 +17,10 @@ HELLO_S: Final = 30.0
 """The interval between periodic hellos. A lower value costs a broadcast from every member more often.
 With a higher one, UNHEARD_S and the claims' HANDOVER_S must grow too, or healthy members count as unreachable."""
 EXPECTED_S: Final = 60.0
-"""How long an interface's earlier neighbours are expected after it comes back.
-Derived: twice the 30 s that a switch may need to forward again."""
+"""How long to wait, after an interface comes back up, for hellos from the members that were known on it.
+
+Derived: twice the 30 s that a switch may need to forward again.
+"""
 SEVERAL: Final = 2
 """How many neighbours must be silent before this node blames its own link.
 Of two nodes, neither knows whose link failed."""
@@ -69,7 +71,7 @@ class MemberTable:
         """
         self._successors: Mapping[str, str] = {}
         self._expected: dict[int, tuple[float, set[bytes]]] = {}
-        """For an interface that came back: the deadline for its earlier neighbours, and those not heard yet."""
+        """For each interface that came back up: a deadline, and its former members that have sent no hello since."""
         self._indexes: dict[int, MemberIndex] = {}
         self._unheard = set(ring.alive)
         """The live members that were heard on no interface in use."""
@@ -134,7 +136,7 @@ class MemberTable:
         return member
 
     def interface_gone(self, index: int, interface_name: str) -> None:
-        """An interface is no longer in use. Its neighbours are kept under its name, or its successor's."""
+        """Set aside the members of an interface that is no longer in use, until it or its replacement comes up."""
         members = self._heard.pop(index, {})
         self._set_aside(self._successors.get(interface_name, interface_name), members)
         self._indexes.pop(index, None)
@@ -143,7 +145,7 @@ class MemberTable:
         self._second_ports.pop(index, None)
 
     def interface_used(self, index: int, interface_name: str, now: float) -> None:
-        """An interface is in use. If it has come back, its earlier neighbours are expected."""
+        """Restore the members known on an interface that comes back up. They have EXPECTED_S to send a hello."""
         if interface_name in self._heard_before:
             self._heard[index] = self._heard_before.pop(interface_name) | self._heard.get(index, {})
             self._expected[index] = now + EXPECTED_S, set(self._heard[index])
@@ -166,10 +168,10 @@ class MemberTable:
             del self._heard_before[oldest]
 
     def expire_expected(self, proven: Container[int], now: float) -> None:
-        """Forget earlier neighbours that were not heard within EXPECTED_S. The interface may be on another segment now.
+        """Forget the members that sent no hello within EXPECTED_S after their interface came back up.
 
-        They are kept if several are missing and the interface is not `proven`, because this node's own link is
-        then dead.
+        The interface may be on another segment now. They are kept if several are missing and the link is not known to
+        work (`proven`), because this node's own link is then probably dead.
         """
         for index, (until, names) in list(self._expected.items()):
             if now >= until and (index in proven or len(names) < SEVERAL):

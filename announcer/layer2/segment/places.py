@@ -51,7 +51,7 @@ class Places:
 
     def _forget_address(self, member: bytes) -> None:
         address = self._addresses.pop(member, b"")
-        # Another member may have taken the address since.
+        # Delete the address's entry only if no other member has taken the address since.
         if self._at.get(address) == member:
             del self._at[address]
 
@@ -64,7 +64,10 @@ class Places:
         return member
 
     def plain_with(self, mac: bytes) -> bytes | None:
-        """The non-vipring member with this MAC. Otherwise empty if such a member's MAC is still unknown, or else None."""
+        """Return the hashed name of the non-vipring member (such as a MetalLB speaker) that has this MAC.
+
+        Without a match, return b"" if the MAC of some non-vipring member is still unknown, and otherwise None.
+        """
         found = None
         for member, known in self._plain.items():
             if known == mac:

@@ -58,7 +58,8 @@ def interface_roles(address: Address, ports: Iterable[Port], named: Collection[s
     inside = [port for port in allowed if any(address in subnet for subnet in port.subnets)]
     bare = [port for port in allowed if not port.subnets and port.state is not PortState.DOWN]
     expected = inside or (allowed if named else bare)
-    # Interfaces in the address's subnet are redundant. Without one, any lost interface may be the one with clients.
+    # Interfaces in the address's subnet (`inside`) can replace each other, so losing one is harmless. If there are
+    # none, each lost interface counts, because it may be the one that leads to the clients.
     lost = [] if inside else [port for port in expected if port.state is PortState.LOST]
     return InterfaceRoles(
         home=_up(inside or allowed),

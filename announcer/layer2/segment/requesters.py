@@ -36,7 +36,7 @@ class Requesters:
 
     def share(self, address: bytes) -> None:
         """Start recording requests for an address that this node or another member announces."""
-        # Moving the address to the end each time would make the dict twice as large.
+        # Leave a known address in place. Reinserting it for LRU order would double the dict's memory.
         if address not in self._shared:
             if len(self._shared) >= MAX_SHARED:
                 del self._shared[next(iter(self._shared))]

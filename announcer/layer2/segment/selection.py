@@ -42,7 +42,7 @@ class InterfaceSelection:
                 self._remember(view, returned=index not in before)
 
     def learn(self, down: Iterable[InterfaceView]) -> bool:
-        """Store the prefixes of interfaces that are down, unless they are known from their use. True if any is new."""
+        """Store the prefixes of those `down` interfaces that are not recorded yet. Return True if any was added."""
         before = len(self._prefixes)
         for view in down:
             if view.name not in self._prefixes and len(self._prefixes) < MAX_INTERFACES:
@@ -93,9 +93,9 @@ class InterfaceSelection:
         return home
 
     def is_home(self, interface: int, address: bytes) -> bool:
-        """Whether an address from a received frame belongs on the interface.
+        """Whether the interface is on the segment of an address from a received frame.
 
-        Not cached, because other hosts send many.
+        The result is not added to the cache, because other hosts' frames can name any number of addresses.
         """
         return interface in (self._homes.get(address) or self._compute_home(address))
 

@@ -93,10 +93,10 @@ class Sender:
         seeks: bool = False,
         starting: bool = False,
     ) -> None:
-        """Broadcast a hello that the `listeners` can verify, or any member.
+        """Broadcast a hello, signed so that the members `listeners` can verify it. None means all members.
 
-        `welcome` requests greetings, and `seeks` requests them only where signatures are stripped.
-        `starting` sets FLAG_STARTING.
+        `welcome` requests a hello in return, and `seeks` does so only on networks that strip signatures. `starting`
+        sets FLAG_STARTING.
         """
         if self.signer is None:
             return

@@ -11,8 +11,10 @@ from announcer.layer2.segment.sender import GREET_ME
 from announcer.layer2.wire.frame import BROADCAST, REQUEST, Said
 
 SLOT_S: Final = 0.5
-"""Arrival times are rounded to this, and an interval may be off by one slot.
-A shorter slot misses delayed hellos, and a longer one takes more hosts for speakers."""
+"""The time resolution for recognising unsigned hellos by their regular interval, which may be off by one slot.
+
+A shorter slot misses delayed hellos, and a longer one mistakes more hosts for speakers.
+"""
 MAX_REMEMBERED: Final = 4_096
 """The most frames that are remembered. Any host can send more."""
 _INTERVAL: Final = round(HELLO_S / SLOT_S)
@@ -24,7 +26,7 @@ class StrippedHellos:
 
     def __init__(self) -> None:
         self._frames: OrderedDict[tuple[int, bytes, int], bool] = OrderedDict()
-        """By interface, MAC and slot, oldest first: whether the frame was taken for a hello."""
+        """Whether each recent gratuitous ARP counted as a hello, by interface, MAC and arrival time, oldest first."""
 
     def hear(self, interface: int, frame: Said, now: float) -> bool:
         """Handle an unsigned frame of an unknown host. True if it is probably a speaker's periodic hello."""
@@ -37,8 +39,8 @@ class StrippedHellos:
         def earlier(hellos: int) -> set[bool | None]:
             return {frames.get((interface, mac, slot - hellos * _INTERVAL + off)) for off in (-1, 0, 1)}
 
-        # Other software often repeats frames with the target MAC GREET_ME, but a periodic hello never has it.
-        # Once a sender is recognised, up to two of its hellos in a row may be lost.
+        # The frame is a hello if its sender sent one like it an interval ago, or a recognised hello two or three
+        # intervals ago. Exclude the target MAC GREET_ME, which other software often uses and periodic hellos do not.
         is_hello = frame.target_mac != GREET_ME and (earlier(1) != {None} or True in earlier(2) | earlier(3))
         frames[interface, mac, slot] = is_hello or frames.get((interface, mac, slot), False)
         return is_hello

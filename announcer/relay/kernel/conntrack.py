@@ -112,7 +112,7 @@ def count_connections(
 ) -> Generator[None, None, Connections]:
     """Count the established TCP connections to these addresses, which are given by IP version."""
     count = 0
-    # IPVS writes its backend into an entry's reply tuple without setting the DNAT status bit.
+    # With IPVS, do not filter by the DNAT status bit, because IPVS does not set it on its conntrack entries.
     status = _ASSURED if kubeproxy.uses_ipvs() else _DNAT | _ASSURED
     try:
         for version, known in addresses.items():

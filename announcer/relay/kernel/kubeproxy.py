@@ -42,7 +42,7 @@ def proxy_mode(kernel: Netfilter, version: int) -> str | None:
         return IPVS_MODE
     if rules_of(kernel, version, "kube-proxy", "services"):
         return "nftables"
-    # IPVS mode has KUBE-SERVICES too, but no KUBE-NODEPORTS.
+    # Recognise iptables mode by KUBE-SERVICES together with KUBE-NODEPORTS. IPVS mode creates only the first chain.
     hooked = any(b"KUBE-SERVICES\0" in rule for rule in rules_of(kernel, version, "nat", "PREROUTING"))
     if hooked and has_chain(kernel, version, "nat", "KUBE-NODEPORTS"):
         return "iptables-nft"

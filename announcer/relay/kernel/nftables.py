@@ -114,7 +114,7 @@ def write(
         jumps = change.jumps or change.name.endswith(CHAIN_MAPS)
         requests += _about(_ADD_ELEMENTS, version, change.name, _encoded(change.add, jumps=jumps))
     for set_name, seconds in timeouts.items():
-        # Older kernels do not renew the timeout of an element that is added again.
+        # Flush the set first, because older kernels do not renew the timeout of an element that is added again.
         requests.append(Request(_DELETE_ELEMENTS, version, OWN_TABLE + name(2, set_name)))
         requests += expiring(version, set_name, {PACKET_HOST: round(seconds * 1000)})
     kernel.transaction(requests)

@@ -33,7 +33,7 @@ _COPY_PREFIX: Final = "notify_"
 With a longer prefix, a full batch of map elements would not fit into one netlink message.
 """
 _COPIED: Final = "iif_next_hops"
-"""The only gateway map that is used by `dup` rules which keep the original packet."""
+"""The name of the nftables map in which rules look up the next hop when they copy a packet and keep the original."""
 _LOOPBACK: Final = {4: bytes([127, 0, 0, 1]), 6: (1).to_bytes(16)}
 _KEY_TYPES: Final = {
     "iif_next_hops": "type ifname . {address}",
@@ -64,7 +64,8 @@ class Tee:
         """Rewrite an nft script of announcer/relay/ruleset/rules.py so that it uses TEE chains instead of `dup`."""
         words = WORDS[self._version]
         ip, table = words.ip, f"{words.ip} {TABLE}"
-        # "flush table" would empty the gateways' chains too, and nothing would be relayed until the next transaction.
+        # Flush the chains one by one, except the TEE chains. "flush table" would empty those too, and stop relaying
+        # until the next transaction.
         others = (each for each in self._with_rules if not each.startswith((_PREFIX, _COPY_PREFIX)))
         flush = "".join(f"add chain {table} {each}\nflush chain {table} {each}\n" for each in others)
         if f"delete table {table}\n" in text:
@@ -112,7 +113,7 @@ class Tee:
         table, *rules = found
         with_tee = sorted(_chain_of(rule) for rule in rules if _TARGET in rule)
         return [
-            # The table's use count includes its chains.
+            # Leave out the table's use count, which changes with the number of per-gateway chains.
             *(value for kind, value in attributes(table).items() if kind != _TABLE_USE),
             *(rule for rule in rules if _TARGET not in rule),
             b"intact" if with_tee == sorted(self._chains) else b"damaged",

@@ -163,7 +163,7 @@ class Resetter:
             with suppress(OSError), closing(Netfilter()) as kernel:
                 nftables.write(kernel, version, [added, deleted], {})
 
-    # Jobs
+    # The methods below do the slow work as generators, which yield often to let other jobs run.
 
     def _list(self) -> Job:
         """Take the conntrack snapshots that were requested. Node failures that are reported together share one scan."""
@@ -248,7 +248,8 @@ class Resetter:
                 if connection is None:
                     yield None
                 elif not nftables.has_element(kernel, version, resetrules.SET, connection.key):
-                    # A missing element means that the client was reset, unless the element may simply have expired.
+                    # The rules delete a connection's set element when they reset it. So count it as reset, unless the
+                    # element may have expired by now.
                     answered += [connection] if monotonic() < expires else []
             yield from self._finish(kernel, answered, were_reset=True)
 

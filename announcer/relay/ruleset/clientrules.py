@@ -26,10 +26,10 @@ _REPEATED: Final = "repeated_notes"
 _FEW_REPEATED: Final = 256
 """The capacity of the set of retransmitted SYN-ACKs while client lists are smaller than FULL_LIST_SIZE."""
 _UNNUMBERED: Final = f"{TAGS.start:#x}"
-"""The temporary urgent pointer of a packet while it is copied for a neighbour's client list.
+"""The TCP urgent pointer value that marks a packet while it is copied, to report its connection to a neighbour.
 
-It is the tag of node number 0, which no node has. The copies that release 0.6.0 sends keep this value. They are
-addressed like the client's packets, and their acknowledgement number holds a `key_prefix`.
+It encodes node number 0, which no node has. Release 0.6.0 sends its copies with this value, addressed like the
+client's packets, and with the node's `key_prefix` as the acknowledgement number.
 """
 
 

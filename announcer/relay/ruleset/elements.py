@@ -213,7 +213,8 @@ class Entries:
         for name, committed in self._committed.items():
             staged, self._staged[name] = self._staged[name], {}
             if name == FEW_NODES:
-                # `search_origins` was committed earlier in this loop. It has two elements for each neighbour.
+                # Count the neighbours by the map `search_origins`, which has two elements for each. This loop has
+                # already committed that map.
                 few = 0 < len(self._committed["search_origins"]) // 2 < SMALL_GROUP
                 staged = {PACKET_HOST: b"" if few else None}
             if replace:

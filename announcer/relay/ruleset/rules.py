@@ -243,8 +243,8 @@ def _relay_probe(words: Words, version: int, clients: clientrules.Entries) -> st
     is_relay_probe = f"{icmp} type echo-request {tag} 0x{probes.Kind.PROOF.value.hex()}"
     path_tag = f"0x{probes.Kind.PATH.value.hex()}"
     is_path_probe = f"{icmp} type echo-request {tag} {path_tag}"
-    # The offsets at which an ICMPv6 redirect quotes a relay probe, after one option or two. Only IPv6 sends redirects
-    # out of another interface.
+    # To drop the ICMPv6 redirects that our probes cause, match the quoted probe at these byte offsets (after one option
+    # or two). IPv4 needs no such rule, because it sends no redirects out of another interface.
     starts = (88, 96) if version == 6 else ()
     no_redirect = "".join(
         f"\nicmpv6 type nd-redirect @th,{(start + probes.TAG_OFFSET) * 8},64 {path_tag} drop"

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 SMALL_GROUP: Final = 4
 LARGE_GROUP: Final = 16
-"""The most nodes in a relay group: SMALL_GROUP for a layer 2 address, and LARGE_GROUP for a BGP address."""
+"""The most nodes in the relay group of a BGP address. SMALL_GROUP is the limit for a layer 2 address."""
 
 
 class Band(NamedTuple):

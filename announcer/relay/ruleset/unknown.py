@@ -37,9 +37,9 @@ MISMATCH_SETS: Final = ("invalid_packets", "ignored_packets")
 _TAGGABLE: Final = "tcp flags & (syn | urg) == 0"
 TAGGED: Final = f"{_TAGGABLE} tcp urgptr >= {TAGS.start:#x}"
 _RETURNED_TTL: Final = (BUCKET_SEARCH.top + BUCKET_SEARCH.floor) // 2
-"""Below this TTL, a relayed packet has visited all nodes of a bucket's relay group of up to 8 nodes.
+"""The TTL below which a relayed packet that returns to this node is taken to have visited its whole relay group.
 
-Its return alone does not show that, because it can pass a node twice.
+That holds for groups of up to 8 nodes. The return alone is no proof, because a packet can pass a node twice.
 """
 _JUST_NOW_MS: Final = 250
 
