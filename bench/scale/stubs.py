@@ -25,7 +25,6 @@ from announcer.layer2.segment.membertable import HELLO_S
 from announcer.layer2.wire import arp, signed
 from announcer.layer2.wire.frame import BROADCAST, REPLY, REQUEST, Said
 from bench.scale.results import BASELINE
-from bench.scale.results import BASELINE
 from bench.scale.site import HTTP_PORT
 from bench.scale.stubpages import Pages
 from gossip.config import SwimConfig
