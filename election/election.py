@@ -19,10 +19,11 @@ Rank: TypeAlias = tuple[int, int, bytes]
 CORDON: Final = 1
 MAINTENANCE: Final = 2
 ENDING: Final = 4
-"""CORDON, MAINTENANCE and ENDING are additive penalties: a node wins only if no candidate has a lower sum.
+"""The ranking penalty for a node on which all of a Service's endpoints are terminating.
 
-A node with only terminating endpoints (ENDING) is the worst choice. A cordoned node is preferred to one with the
-maintenance label, which may be switched off without further notice.
+A node's penalties are added up, and the lowest sum ranks first. The smaller penalties are CORDON for a cordoned node,
+and MAINTENANCE for a node with the maintenance label. The label weighs more, because such a node may be powered off
+without further notice.
 """
 
 
@@ -188,7 +189,7 @@ class Election:
         return any(prefix is None or not self._lost.covers(other, prefix) for other in others)
 
     def admits(self, address: Address, node: str) -> bool:
-        """Whether the Services of an address allow a node to announce it, eligible or not."""
+        """Whether an address's Services allow a node to announce it. The node's health is not considered."""
         nodes = self._entries[address].rule.nodes
         return nodes is None or node in nodes
 
@@ -371,7 +372,7 @@ class Election:
         return dataclasses.replace(rule, nodes=frozenset(homes if rule.nodes is None else rule.nodes & homes))
 
     def _reindex(self, key: str, before: set[Address], after: set[Address]) -> None:
-        """Bring the entries of a changed Service's addresses up to date."""
+        """Update the election after the addresses of the Service `key` have changed from `before` to `after`."""
         for address in before | after:
             entry = self._entries.get(address)
             keys = [other for other in entry.keys if other != key] if entry else []

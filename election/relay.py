@@ -129,13 +129,13 @@ class Shortlist:
         self._rule, self._former = rule, former
         self._by_digest_alone = not (rule.weights or former) and rule.candidates is None
         self._visits: tuple[str, ...] = ()
-        """A cache of the listed nodes sorted by hash, so that `group` need not hash them again."""
+        """A cache of the shortlist's nodes sorted by hash, so that `group` need not hash them again."""
         self._nodes = self._uncounted = frozenset[str]()
         self._ranked: tuple[str, ...] = ()
         self._hashed: tuple[str, ...] = ()
-        """`_ranked` as of the last sort, including nodes removed since. A returning node is placed without hashing."""
+        """The node ranking as of the last sort, kept so that a removed node can be reinserted without hashing."""
         self._exhaustive = True
-        """Whether `_ranked` has every node that the rule admits."""
+        """Whether the cached ranking (`_ranked`) has all possible group members, rather than just the top ones."""
 
     def update(self, nodes: frozenset[str], uncounted: frozenset[str]) -> int:
         """Update the shortlist for a new set of `nodes`. Return the approximate number of hashes computed.
@@ -173,8 +173,8 @@ class Shortlist:
         if self._by_digest_alone:
             return members
         if (candidates := self._rule.candidates) is not None:
-            # Pad with non-candidates only up to SMALL members. Earlier releases put only candidates into a group, and
-            # limit the hops in a small group accordingly.
+            # Nodes that may not announce the address fill the relay group only up to SMALL members. Earlier releases
+            # leave such nodes out, and their hop limit would be too low for a larger group.
             ranked = sorted(members, key=lambda node: node not in candidates and node in self._uncounted)
             members = tuple(ranked[: max(SMALL, len(candidates.intersection(members)))])
         former = (node for node in self._former if node in self._nodes and node not in members)
@@ -192,7 +192,7 @@ class Shortlist:
         """
         rule = self._rule
         if node in group or (self._by_digest_alone and (rule.nodes is None or node in rule.nodes)):
-            # A non-member ranks after the last member here, so no hash is needed to find its position.
+            # No hash is needed: `node` is either a group member, or follows the last member in hash order.
             return next_hop(group, node)
         place = bisect(group, digest(node, rule.text), key=lambda each: digest(each, rule.text))
         return group[place % len(group)] if group else None
@@ -214,9 +214,10 @@ class Shortlist:
         return self._rule.candidates_among(_difference(self._nodes, nodes)[0])
 
     def _length(self) -> int:
-        """Return the relay group's target size, plus one for each member in `_uncounted`, up to LARGE.
+        """Return how many top-ranked nodes form the relay group, at most LARGE.
 
-        The result exceeds `len(_ranked)` if too few nodes are ranked.
+        It is the rule's group size, plus one for each member that announces nothing (`_uncounted`). The result exceeds
+        `len(_ranked)` if too few nodes are ranked.
         """
         length = self._rule.size
         if self._uncounted:

@@ -104,7 +104,7 @@ def spread_of(elected: Sequence[ServiceView], routed: Sequence[ServiceView]) -> 
     limited = [nodes for _, nodes in taken if nodes is not None]
     allowed = None
     if len(limited) == len(taken):
-        # Use a single set without copying it, because thousands of addresses share it.
+        # If there is just one node set, reuse it instead of copying it, because thousands of addresses share it.
         allowed = limited[0] if len(limited) == 1 else frozenset[str]().union(*limited)
     keys = frozenset(service.key for service, _ in taken)
     return Spread(SpreadRule(allowed, pods), keys, any(service.affinity for service, _ in taken))
@@ -195,7 +195,11 @@ def buckets(weights: Mapping[str, int], holders: Mapping[str, int], part: int, n
 def _scores(
     draws: Mapping[str, Sequence[int]], names: Sequence[str], weights: Mapping[str, int]
 ) -> list[tuple[float, ...]]:
-    """For each bucket, the scores of these nodes. They are exponentially distributed, with the weight as the rate."""
+    """Return the rendezvous hashing scores of the nodes in `names`, as one tuple per bucket. The lowest wins.
+
+    `draws` has each node's random value per bucket. If the weights differ, the values are converted to an exponential
+    distribution with the node's weight as the rate.
+    """
     if len(set(weights.values())) == 1:
         return list(zip(*[draws[name] for name in names], strict=True))  # Equal weights need no logarithms.
     columns = (

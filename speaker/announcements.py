@@ -65,14 +65,16 @@ class Announcements:
             self._offers.setdefault(offer.ip, {})[offer.service] = offer
             self._why.pop(ServiceAddress(offer.service, offer.ip), None)
         for offer in decisions.withdrawn:
-            # Report the withdrawal now if other Services keep the address announced, or if it is not announced at all.
+            # A Service normally counts as withdrawn when the announcer reports that it has released the address. No
+            # such report will come if the address is still needed here, or is not announced, so do not wait for one.
             if offer.ip in self._offers or offer.ip not in self._interfaces:
                 notices += self._withdraw([ServiceAddress(offer.service, offer.ip)])
         for offer in decisions.offered:
             if offer.ip in self._interfaces:
                 notices += self._announce(offer)
         for address in dict.fromkeys(offer.ip for offer in decisions.offered if offer.ip in self._shown):
-            # The address stays on this node after all, so report the withdrawals that were waiting for its handover.
+            # This node keeps the address, so no release will be reported. Mark the Services for which it is no longer
+            # announced as withdrawn now.
             stale = self._shown[address].keys() - self._offers[address].keys()
             notices += self._withdraw(ServiceAddress(service, address) for service in sorted(stale))
         return notices

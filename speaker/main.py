@@ -274,7 +274,7 @@ class Speaker:
         """The body of /journal. Raises ValueError for a bad parameter."""
         return self.state.journal.page(params, self._instance, time.monotonic(), time.time())
 
-    # Start and shutdown
+    # Starting and stopping the speaker
 
     def stop(self) -> None:
         """Leave the ring, hand the addresses over, and then end `run`."""
@@ -461,7 +461,7 @@ class Speaker:
                 {prefix for report in reports for prefix in report.lost},
             )
 
-    # The main loop
+    # The main loop, which applies queued inputs, runs the election and passes the results to the announcers
 
     def _put(self, call: Callable[[], None]) -> None:
         self._inbox.append(call)
@@ -490,7 +490,7 @@ class Speaker:
             if self._may_own != self.state.may_own():
                 self._may_own = not self._may_own
                 self._update_eligibility()
-            # Before it has joined the ring, this node would elect itself for every address.
+            # Decide nothing before joining the ring: knowing no other member, this node would win every address.
             if self.state.joined and not self._leaving:
                 self._boot.update(now, tick=tick)
                 if self.state.decider.pending:

@@ -74,8 +74,8 @@ def first_reason(
             yield NotReady(Unready.NO_RING_PODS, state.ring_selector)
         if not state.joined:
             yield NotReady(Unready.RING)
-        # Skip both kube-proxy reasons. The relay reports the startup wait for kube-proxy itself. A later loss of
-        # kube-proxy's rules has no timeout, so failing readiness for it would block every rollout.
+        # Ignore the wait reasons KUBE_PROXY and KUBE_PROXY_LOST here. The relay's own readiness check reports the
+        # first. The second has no timeout, so failing readiness for it would block every rollout.
         if state.wait is not None and state.wait.reason in (SERVICE_PROXY, POD_NETWORK):
             yield NotReady(Unready(state.wait.reason))
         # The announcers are checked in order: ARP, NDP, and then the relay.

@@ -86,7 +86,8 @@ class RingEventHandler:
             if ring.ring is self._synced_with:
                 self._own_eligibility_changed(ring)
                 return
-            # The relay ignores members whose Node it does not know, so it needs them again after the first lists.
+            # Until the initial API sync is done, leave this unset so that the next call passes on all members again.
+            # The relay ignores members whose Node it does not know yet.
             self._synced_with = ring.ring if ring.api_synced else None
             state.ring_counters = ring.ring.counters
         self._resync()
@@ -228,7 +229,7 @@ class RingEventHandler:
                 advertiser.reannounce()
 
     def _note_missing(self, now: float) -> None:
-        # Until the ring runs, every listed Pod would count as missing.
+        # Skip the check while the ring has no members yet, because every speaker Pod would count as missing from it.
         if self.ring is not None and self.ring.table.present.values:
             self._reminders.set_members(self.ring.table, self._state.peers, now)
 

@@ -72,7 +72,7 @@ LOOP_DEAD_AFTER_S = 5.0
 With a lower value, the kubelet may restart a speaker that only lacks CPU time."""
 
 MAX_LAST_EVENTS = 16_384
-"""With more entries than this, the last events of former members are dropped."""
+"""The size of the table of each member's last event above which the entries of former members are dropped."""
 
 
 class LastEvent(NamedTuple):
@@ -301,7 +301,8 @@ class SpeakerState:
 
     def _member(self, view: MemberView) -> MemberStatus:
         meta = Meta.decode(view.meta)
-        # A member that waits for its service proxy or Pod network also lists prefixes in `lost`, but its links work.
+        # Show no failed links for a member that waits for its service proxy or Pod network. It uses `meta.lost` to give
+        # up addresses although its links work.
         lost = meta.lost if meta is not None and view.state.present and not meta.waiting else None
         event, moment = self.last_events.get(view.name, ("", None))
         return MemberStatus(

@@ -97,7 +97,7 @@ class Bgp(Announcer, Advertiser):
         """The sorted names of the BGPPeers that have a route to the address over an established session."""
         return sorted({self.routers[name].config.name for name in self._advertised_to(address)} - {""})
 
-    # Decisions
+    # Applying the election's decisions to the BGP sessions and routes
 
     @override
     def decided(self, decisions: Decisions) -> list[Notice]:
@@ -223,7 +223,7 @@ class Bgp(Announcer, Advertiser):
             if any(prefix in router.advertised for prefix in prefixes)
         ]
 
-    # Events of the sessions
+    # Handlers for the events that the BGP sessions report
 
     def _heard(self, name: str, news: News) -> None:
         from announcer.bgp.session import Changed, Oddity, State, Told
@@ -260,7 +260,7 @@ class Bgp(Announcer, Advertiser):
         if len(part) == SLICE:
             self._loop.put(partial(self._record_advertised, name, prefixes))
 
-    # State
+    # BGP state for /status and the metrics
 
     @override
     def status(self, address: Address, wall: Callable[[float], str]) -> WireStatus:
@@ -304,7 +304,7 @@ class Bgp(Announcer, Advertiser):
             self.routers, self._routers.watch.reports() if self._routers is not None else {}
         )
 
-    # Start and shutdown
+    # Starting and stopping the BGP announcer
 
     @override
     async def run(self) -> None:

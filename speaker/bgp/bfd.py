@@ -49,7 +49,10 @@ class BfdMonitor:
         self._routers: Mapping[str, PeerSession] = {}
         self._watched: dict[PeerSession, _Watched] = {}
         self._retiring: dict[PeerSession, _Watched | None] = {}
-        """The BFD sessions of stopped BGP sessions. Each runs until the TCP connection closes, then is None for SETTLE_S."""
+        """The BFD session of each stopped BGP session, kept running until BGP's TCP connection has closed.
+
+        The entry then stays for SETTLE_S with the value None, which delays the next connection to that router.
+        """
         self._starting: list[PeerSession] = []
         self._tasks: TaskGroup | None = None
         self._closed = False
@@ -89,7 +92,7 @@ class BfdMonitor:
             finally:
                 self._tasks = None
 
-    # Status
+    # BFD state for /status and the metrics
 
     def reports(self) -> dict[str, SessionReport]:
         """The state and counters of each session, by router."""
@@ -104,7 +107,7 @@ class BfdMonitor:
         """The last error for a router's status: BGP's, or why BFD is not up although BGP is."""
         if why := self._why_not_up(router):
             return f"BFD: {why}"
-        # BIRD keeps BFD up while it refuses BGP.
+        # If BGP is down while BFD is up, add a hint that the router may have locked this node out, as BIRD does.
         refused = router.state is not State.ESTABLISHED and router.last_ending is not Ending.OTHER
         locked_out = refused and self.state(router) == Path.UP
         return f"{router.last_error}; {LOCKED_OUT}" if locked_out else router.last_error
@@ -115,7 +118,7 @@ class BfdMonitor:
             return BfdFault.NOT_UP
         return BfdFault.ENDED_SESSION if router.last_ending is Ending.BFD_DOWN else ""
 
-    # Internals
+    # Private helper methods of this class
 
     def _report(self, router: PeerSession) -> SessionReport | None:
         if router.config.bfd is None:
@@ -131,7 +134,7 @@ class BfdMonitor:
         return report.reason if report.path in (Path.ADMIN_DOWN, Path.UNKNOWN) else report.problem
 
     def _want(self) -> None:
-        # If two profiles share a session, the faster one wins.
+        # Sort in reverse, so that the faster timers win if peers with different BFD profiles share a BFD session.
         sessions = dict(sorted(self._watched.values(), reverse=True))
         self._bfd.want(sessions | dict(filter(None, self._retiring.values())))
 

@@ -63,7 +63,8 @@ def speaks(table: str, local: Address, peer: Address, port: int, own: Collection
     `own` has the inodes of this process's sockets. Either side may have opened the connection. See proc(5).
     """
     if local == peer:
-        # The peer is on this node, and its own end of our session would look like another speaker.
+        # Skip the check for a peer on this node: its end of our own session would look like another daemon's
+        # connection.
         return False
     here, there = _spelt(local), _spelt(peer)
     # In /proc/net/tcp, the columns after the state are: queues, timer, retransmits, user, timeout, inode.

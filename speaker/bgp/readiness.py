@@ -60,7 +60,11 @@ class Expectation:
             if not any(version in each.versions and _is_with(each, needed) for each in stable):
                 routers.update(map(place_of, needed))
         self._lacking = [peer for peer in self._peers if place_of(peer) in routers]
-        """The peers, of any node, whose router this node needs for an IP version without a stable session."""
+        """The configured peers whose routers this node still needs a BGP session with.
+
+        A router counts if it could get this node's routes of an IP version that no stable session carries yet. Peers
+        that select other nodes are included, so that those nodes' sessions with the router are recognised.
+        """
         self._routed: dict[str, bool] = {}
 
     @property
@@ -87,7 +91,8 @@ class Expectation:
         if self._config_error and (lost := sorted(key for key in other.services if not self._has_route(key))):
             return f"the speaker on {other.node} has a route for {few(lost)}"
         if self._config_error and self._unadvertised:
-            # Under policy Local only this node's former speaker may have had the route.
+            # Stay unready even though the other speaker lacks these routes too. Under externalTrafficPolicy Local, this
+            # node's previous speaker may have been the only one to advertise them.
             return f"nobody announces {few(self._unadvertised)} by the valid objects"
         return None
 
@@ -138,6 +143,6 @@ class Expectation:
 
 
 def _is_with(session: OwnSession | OtherSession, peers: Iterable[Peer]) -> bool:
-    # A session's name may end in "@" and its VRF, and in its source address if the router has several sessions.
+    # Strip the optional suffixes from the session's name: the source address after a space, and the VRF after "@".
     router = session.peer.partition(" ")[0].partition("@")[0]
     return any(router in (peer.name, place_of(peer)) for peer in peers)

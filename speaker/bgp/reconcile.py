@@ -104,7 +104,7 @@ class PeerSessions:
         for router in list(self.by_name.values()):
             await router.closed()
 
-    # Internals
+    # Private helper methods of this class
 
     def _begin(self, name: str, peer: Peer) -> None:
         log.info("peerAdded", peer=name, localASN=peer.shown_asn, peerASN=peer.peer_asn)
@@ -140,7 +140,7 @@ class PeerSessions:
         )
 
     def _heard(self, name: str, news: News) -> None:
-        """Called at any time by the event loop; defers the event to the main loop."""
+        """Queue an event of the BGP session `name` for the speaker's main loop. It may be called at any time."""
         self._put(partial(self._on_news, name, news))
 
     def _lost(self, name: str) -> None:

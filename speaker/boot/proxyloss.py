@@ -15,8 +15,11 @@ from speaker.logevents import Line
 from speaker.ring.eligibility import FlapDamper
 
 SILENT_S: Final = 1.0
-"""How long kube-proxy gets to write its rules again, and another proxy to answer a SYN. A higher value prolongs the outage.
-With a lower one, a lost packet or a change of kube-proxy's mode moves the addresses away for AGAIN_S."""
+"""How long kube-proxy's rules may be missing, with no reply from another proxy, before the proxy counts as down.
+
+A higher value prolongs the outage. With a lower one, a lost packet or a change of kube-proxy's mode moves this node's
+addresses away for AGAIN_S.
+"""
 AGAIN_S: Final = 5.0
 """The initial hold-down time before a node takes its addresses back after its service proxy has recovered.
 

@@ -117,8 +117,8 @@ class BootKeeper:
         missing = next(filter(None, (each.missing_rules() for each in self._prerequisites)), None)
         if self._at_rest and missing is None:
             return
-        # The ClusterIP must be of an IP version whose rules are missing, or kube-proxy's remaining rules would serve
-        # it.
+        # Probing the ClusterIP can confirm the loss of kube-proxy's rules only if its IP version is affected. Otherwise
+        # the remaining rules would make the probe succeed.
         can_probe = missing is not None and self._proxy.version in missing.versions
         loss.set_missing(missing, now, can_probe=can_probe)
         needs_members = self.probing
@@ -154,7 +154,7 @@ class BootKeeper:
                 self._write(output)
             else:
                 with suppress(OSError):
-                    # An IPv4 ProbeSocket can send IPv6 SYNs too.
+                    # Open just one ProbeSocket: although it is created for IPv4, it sends SYNs of both IP versions.
                     self._socket = self._socket or ProbeSocket(4)
                     self._socket.send(output)
 
@@ -175,8 +175,8 @@ class BootKeeper:
         members = self._ring.table
         self._up = frozenset(members.present.values)
         self._seen_waiting = self._seen_waiting | members.waiting if self._wait.probing else set()
-        # Skip nodes whose boot wait timed out during ours: they are no healthier, and only booted earlier. A node that
-        # timed out before our wait began has been serving, so it can take over.
+        # Choose the nodes that can take over addresses. Exclude those that still wait for their service proxy or Pod
+        # network, and those whose wait timed out while this node was waiting: they are no healthier than this node.
         others = members.eligible.difference(members.waiting, members.gave_up & self._seen_waiting)
         # Yield nothing if MetalLB is in the ring: it ignores our metadata, and would not take the addresses over.
         self._others = frozenset(() if members.plain else others)
@@ -195,7 +195,8 @@ class BootKeeper:
         for each in self._prerequisites:
             each.set_wait(held=bool(wait.leaves_to), expired=wait.expired)
         inputs = unproven, wait.gave_up, loss.unproven, leaves_to, decider.batches if leaves_to else 0
-        # A freshly booted node yields all addresses until the decisions show which ones only it can announce.
+        # Update the ring's metadata only once the election shows which addresses no other node can announce. Until
+        # then, a freshly booted node leaves all addresses to the others.
         decided = decider.config is not None and not (leaves_to and decider.pending)
         if self._ring is not None and inputs != self._applied and decided:
             self._applied = inputs

@@ -110,8 +110,8 @@ class BootWait:
         if now >= pods.round_at and (found := self._targets()) is not None:
             self._outputs += pods.probe(found, now)
             self._had_no_target |= not found
-        # A node that had nothing to probe already announces. It yields only if probes time out, not whenever a new
-        # endpoint appears.
+        # If there was once no Pod to probe, this node may already announce addresses. So require a probe timeout, or it
+        # would give them up whenever a new endpoint appears.
         return pods.is_overdue(now) if self._had_no_target else True
 
     def _log_beginning(self, now: float) -> None:

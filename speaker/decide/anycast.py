@@ -32,7 +32,7 @@ class AnycastAddresses:
         self._announcer: dict[Address, str] = {}
         """For each address that this node does not announce, one node that does. The inverse of `_left_to`."""
         self._known: set[Address] = set()
-        """Addresses that some node has announced since a Service got them."""
+        """The addresses that have had an announcing node at some time since they were assigned to a Service."""
         self.nobodys: Final[set[Address]] = set()
         """Addresses that no node may announce."""
         self.leaves_to = frozenset[str]()
@@ -93,7 +93,10 @@ class AnycastAddresses:
             yield from announcing_nodes(self._election, service, address, self._election.eligible)
 
     def count_if_first(self, address: Address, services: Collection[ServiceView], text: str) -> int:
-        """Return how many nodes announce the address, or 0 unless this node ranks first among them by hash of `text`."""
+        """Return how many nodes announce the address, if this node is the one chosen to report that. Else return 0.
+
+        The chosen node is the announcing node with the lowest hash of its name and `text`.
+        """
         if not ranks_first(self._node, self._announcers(address, services), text):
             return 0
         nodes = set(self._announcers(address, services))

@@ -225,10 +225,10 @@ class Decider(DecisionState):
         for key in self._views:
             self._dirty.setdefault(key, cause)
 
-    # Input from the announcers' outputs
+    # Feedback from the announcers on what they have announced
 
     def announced(self, address: Address) -> None:
-        """Record that this node has announced the address, so that later owner changes set `owned_before`."""
+        """Record that this node has announced the address, so that later elections do not treat it as never owned."""
         if address in self._users:
             self._owned_once.add(address)
 
@@ -265,7 +265,7 @@ class Decider(DecisionState):
         """Set the relay state that each member advertises, including this node. `changed` limits which are read."""
         self._relayed.set_reports(reports, changed)
 
-    # Results
+    # Computing the decisions, and explaining them
 
     @property
     def pending(self) -> bool:
@@ -298,7 +298,8 @@ class Decider(DecisionState):
         """
         self._now = now
         self.batches += 1
-        # BGP peers and next hops depend on the same inputs (configuration, Nodes, rules), so one flag covers both.
+        # Reuse the flag for outdated BGP next hops: the peers depend on the same inputs, such as configuration and
+        # Nodes.
         peers_changed = self._next_hops_due
         touched = self._settle()
         before = self._offered(touched)
@@ -335,7 +336,7 @@ class Decider(DecisionState):
         """The sorted keys of the Services that have addresses, but no advertisement or peer for any of them."""
         return unadvertised(self)
 
-    # Internals
+    # Private helper methods of this class
 
     def _moved(self, addresses: Iterable[Address], cause: str) -> None:
         for address in addresses:

@@ -40,7 +40,10 @@ class NextHops:
         self._slots: dict[Given, Mapping[str, Address]] = {}
         self._addresses: frozenset[Address] = frozenset()
         self._views: list[tuple[ServiceView, frozenset[str]]] = []
-        """Each next hop's pseudo-Service and its segment's nodes, before the penalty for nodes without a relay."""
+        """For each floating next hop, the pseudo-Service that represents it in the election, and its candidate nodes.
+
+        The weights do not yet rank the nodes without a working relay last.
+        """
         self._segments: dict[Given, HopSegment] = {}
         self._reports: RelayReports = {}
         self._lacking: dict[int, frozenset[str]] = {}

@@ -41,7 +41,7 @@ class EndpointWarmup:
         """The Services whose kube-proxy health check is polled. True once a check has shown that kube-proxy lags."""
         self._since: dict[str, dict[str, float]] = {}
         self._outgoing: set[str] = set()
-        """The Services whose terminating endpoints count as ready, until kube-proxy no longer lags."""
+        """The Services whose terminating endpoints count as ready while the local kube-proxy programs a new endpoint."""
         self._newly_cluster: dict[str, float] = {}
         self.newly_spread: Final[dict[str, float]] = {}
 
@@ -78,8 +78,8 @@ class EndpointWarmup:
         if outgoing:
             self._outgoing.add(view.key)
         elif fresh.keys() == ready:
-            # All ready nodes are new, so end the earliest one's warm-up. In a rolling update, its kube-proxy has seen
-            # the endpoint by now.
+            # All nodes with a ready endpoint are still warming up, but one must announce, so end the earliest one's
+            # warm-up. In a rolling update, its kube-proxy has seen the endpoint by now.
             first = min(fresh.values(), default=now)
             fresh = {node: at for node, at in fresh.items() if at > first}
         if not fresh:
@@ -112,7 +112,10 @@ class EndpointWarmup:
         return not all(self._lags.values())
 
     def keeps_outgoing(self, key: str) -> bool:
-        """Whether the Service's address is held on a terminating Pod's node, and must move once kube-proxy is ready."""
+        """Whether the election counts the Service's terminating endpoints as ready, to delay a move to this node.
+
+        The old Pod's node then keeps the address while this node's kube-proxy programs the new Pod's endpoint.
+        """
         return key in self._outgoing
 
     def stop_waiting(self, keys: Iterable[str]) -> list[str]:
@@ -141,10 +144,10 @@ class EndpointWarmup:
         return warm + [key for key, at in edits if now - at >= self._settle_s]
 
     def _wait_s(self, *, lags: bool | None) -> float:
-        """Return the warm-up time, which is longer while this node's kube-proxy lags.
+        """Return how long a node with a newly ready endpoint ranks last. It is longer if the local kube-proxy `lags`.
 
-        It applies to all of a Service's new nodes, so that this node sees an owner change only if the owner can no
-        longer serve.
+        The longer time applies to other nodes' new endpoints too. Otherwise this node would elect one of them in the
+        meantime, and mistake that owner change for a failure of the current owner.
         """
         return LAG_S if lags else self._settle_s
 

@@ -63,7 +63,10 @@ _OF_RING: Final = ("joined", "memberJoined", "memberAlive", "memberUpdated")
 _OF_GONE: Final = {"memberDead": Cause.NODE_DEAD, "memberLeft": Cause.SPEAKER_LEFT}
 
 OF_PREVIOUS: Final = frozenset({Cause.NODE_DEAD, Cause.SPEAKER_LEFT, Cause.LINK_LOST, Cause.MAINTENANCE})
-"""The causes that describe the previously elected owner. They do not apply if another node really had the address."""
+"""The causes that attribute an address's move to the state of its previously elected owner.
+
+Such a cause is discarded if ARP or NDP replies show that a different node was answering for the address.
+"""
 
 INTERRUPTED: Final = {
     "fenced": Cause.STALLED,

@@ -32,9 +32,10 @@ With a lower value, such a move is recorded without its cause. A higher one dela
 LAST_SEEN_KEPT_S: Final = 60.0
 """How long the last sign of life of a member that missed heartbeats is kept, in case it is declared dead."""
 DEAF_S: Final = 0.4
-"""The margin added before and after a period in which this node may have missed frames.
+"""The margin added before and after a period in which this node may have missed other nodes' ARP or NDP frames.
 
-After a link loss, the first inconclusive ARP or NDP probe occurs within this time, and so does each next one.
+A link loss is noticed through ARP or NDP probes to which no host replies. The margin covers the time until the first
+such probe, and the gaps between later ones.
 """
 MAX_DETAIL: Final = 200
 CLAIM_WAITS: Final = frozenset(
@@ -104,7 +105,7 @@ class Journal:
         self._deaf_until: float | None = None
         self._waiting = ""
 
-    # The ring and BGP
+    # Recording events of ring members, BGP sessions and this node
 
     def joined(self, now: float) -> None:
         """Record when the speaker joined the ring, or started to run without one."""
@@ -176,7 +177,7 @@ class Journal:
             self._note("local", start - DEAF_S, "deaf", self._node)
         self._deaf_until = end + DEAF_S
 
-    # Addresses
+    # Recording the owner changes, announcements and withdrawals of addresses
 
     def decided(self, decisions: Decisions, now: float) -> None:
         """Remember the cause of each change of owner, until the new owner announces the address."""
@@ -217,7 +218,8 @@ class Journal:
         if silent is not None:
             arrival = arrival._replace(cause=Cause.NODE_DEAD, silent=silent)
         elif holder:
-            # ARP or NDP replies identify the former owner better than the election does, and show that it is not dead.
+            # `holder` still answers ARP or NDP for the address, so it is the real former owner, and is alive. Discard a
+            # recorded cause that blames another node, or a node's death.
             another = holder != arrival.previous and arrival.cause in OF_PREVIOUS
             cause = Cause.UNKNOWN if another or arrival.cause is Cause.NODE_DEAD else arrival.cause
             arrival = arrival._replace(previous=holder, cause=cause, silent=None)
@@ -262,7 +264,8 @@ class Journal:
         if not self._is_expected(address, node):
             self._unexplained.setdefault(address, []).append((node, at))
             return
-        # Frames that were read at once have the same time, so only the log's order shows which came last.
+        # Record the address's queued announcements before this one. Frames that were read together have equal
+        # timestamps, so only the order of the entries shows which came last.
         for sighting in (*self._unexplained.pop(address, ()), (node, at)):
             self._add_sighting(address, *sighting)
 
@@ -290,7 +293,7 @@ class Journal:
             }
             self._delays = {name: self._delays[name] for name in self._last_seen}
 
-    # /journal
+    # Serving the HTTP endpoint /journal
 
     def page(self, params: Mapping[str, str], instance: str, now: float, wall: float) -> bytes:
         """The body of /journal. `instance` names this process. Raises ValueError with a line for the client."""
@@ -308,7 +311,7 @@ class Journal:
         )
         return msgspec.json.encode(page)
 
-    # Internals
+    # Private helper methods of this class
 
     def _on_wire(self, change: OwnerChange, now: float) -> OwnerChange:
         """Correct `change.previous` to the last real owner, if the node elected in between never announced."""

@@ -142,7 +142,7 @@ class Layer2(
         self._leaving = False
         self._handed_over = anyio.Event()
 
-    # Decisions
+    # Passing the election's decisions to the responder, and periodic work
 
     @override
     def decided(self, decisions: Decisions) -> list[Notice]:
@@ -188,7 +188,8 @@ class Layer2(
         if outputs := self._resumption.tick(now):
             self._loop.emit(outputs)
         if self.facts.interfaces_known and self._restrictions_due:
-            # The check scans every address that is restricted to certain interfaces, so run it only after a change.
+            # Look for missing interfaces only after a change, because that scans every address that is restricted to
+            # certain interfaces.
             self._restrictions_due = False
             self._warn_of_missing_interfaces()
         if self.facts.lost_links or not self.facts.interfaces:
@@ -261,7 +262,7 @@ class Layer2(
             self._responder.repeat_every(self._interval_s)
             self.claims.wake(self._responder)
 
-    # The ring
+    # Passing the ring's members, keys and probe requests to the responder
 
     @override
     def set_members(self, views: Iterable[MemberView]) -> None:
@@ -299,7 +300,7 @@ class Layer2(
         if addresses := self.announced.addresses():
             self._responder.repeat(addresses)
 
-    # State
+    # Layer 2 state for link monitoring, /readyz, /status and the metrics
 
     @override
     def links(self) -> Links:
@@ -325,7 +326,8 @@ class Layer2(
         if not self._awake:
             # The NDP responder is not started while nothing uses IPv6, so it cannot block readiness.
             return None
-        # A node without IPv6 still announces IPv4 addresses, and must not block a rolling update.
+        # Having no IPv6 interface does not fail readiness: the node still announces IPv4 addresses, and must not block
+        # a rolling update.
         if not self.facts.interfaces and (self.version == 4 or not self.facts.interfaces_known):
             return NotReady(Unready.NO_INTERFACE)
         if missed := self.facts.missed(self._decider.has_address_in):
@@ -372,7 +374,7 @@ class Layer2(
 
         yield from layer2_metrics(self.claims, self.facts, self._decider)
 
-    # Start and shutdown
+    # Starting and stopping the layer 2 announcer
 
     @override
     async def run(self) -> None:
@@ -400,7 +402,7 @@ class Layer2(
         """End the responder."""
         self._responder.close()
 
-    # The responder's reports
+    # Handlers for the events that the ARP or NDP responder process reports
 
     def heard(self, event: ResponderEvent) -> None:
         """Handle one report of the responder."""

@@ -177,7 +177,7 @@ class Claims:
         cluster.
         """
         if self._node not in nodes:
-            # The Nodes have not been read yet.
+            # Even this node is missing, so the Nodes have not been listed yet. Do not treat them as deleted.
             return
         for name in set(self._nodes.values()).difference(nodes):
             del self._nodes[name_hash(name).hex()]
@@ -219,7 +219,7 @@ class Claims:
     @property
     def ring_is_here(self) -> bool:
         """Whether the ring has members with addresses of this IP version, which may need to be probed."""
-        # Non-vipring members (`_plain`) are in `_located` regardless of their IP version, so they do not count.
+        # Discount the non-vipring members (`_plain`): the address table `_located` has them whatever their IP version.
         return len(self._located) > len(self._plain)
 
     def set_members(self, views: Iterable[MemberView]) -> None:
@@ -281,7 +281,8 @@ class Claims:
                 if not place.plain:
                     self._lose([view.name])
                     continue
-                # This non-vipring member's address is of the other IP version, so any MAC seen here may belong to it.
+                # This non-vipring member's ring address has the other IP version, so its MAC cannot be identified. Pass
+                # the unspecified address, which means that any MAC may belong to it.
                 place = _Location(_UNSPECIFIED[self._version], plain=True)
             if self._located.get(view.name) != place:
                 self._located[view.name] = place
@@ -337,7 +338,7 @@ class Claims:
     def _takes_part(view: MemberView) -> bool:
         return Meta.decode(view.meta) is not None
 
-    # Decisions
+    # Claiming and releasing addresses according to the election's decisions
 
     def decided(
         self,
@@ -365,7 +366,8 @@ class Claims:
             self._successors.pop(address, None)
         for address in lost:
             self._priorities.pop(address, None)
-        # A MetalLB member may own any gained address until it learns of this speaker, so treat all as previously owned.
+        # Find the newly won addresses that may have had an owner. With MetalLB in the ring that is all of them, because
+        # it may announce any address until it learns of this speaker.
         known = gained if self._plain else gained & owned_before
         self._known = (self._known - lost) | known
         self._release(lost, owner)
@@ -425,7 +427,7 @@ class Claims:
         if dropped:
             self._responder.drop(dropped)
 
-    # The responder's reports
+    # Tracking the claim states and address conflicts that the responder reports
 
     def changed(self, event: ClaimChanged, now: float) -> Line | None:
         """Record a claim's new state or reason. Return a log line if the change matters to an operator."""
@@ -456,7 +458,8 @@ class Claims:
             should_log = event.state in (State.HELD, State.HANDING_OVER)
             if should_log or event.state in (State.ANNOUNCING, State.IDLE):
                 self._conflicts.pop(event.address, None)
-        # The responder reports a conflict's end only if it began while this node answered for the address.
+        # Forget the address conflict unless this node keeps announcing without interruption. In the other cases the
+        # responder would not report the conflict's end.
         if event.state is not State.ANNOUNCING or before is None or not before.answering:
             self._contested.pop(event.address, None)
         if not should_log and event.reason not in _WARNED:
@@ -532,6 +535,7 @@ class Claims:
         `addresses` is the number of elected addresses, and those without a claim are idle.
         """
         counted = Counter(view.state for view in self._views.values())
-        # An address that is no longer elected keeps its claim until the responder reports the release.
+        # Clamp the idle count at 0. Claims can briefly outnumber the addresses, because a removed address keeps its
+        # claim until the responder has released it.
         counted[word_of(State.IDLE)] = max(0, addresses - len(self._views))
         return {state: counted[state] for state in STATES}

@@ -41,12 +41,12 @@ class InterfaceRestrictions:
         return gone
 
     def missing(self) -> dict[str, tuple[str, ...]]:
-        """Return the required interfaces of each address that had none available at the last call of `stranded`."""
+        """Map each owned address that had no usable interface at the last check to the interfaces it is restricted to."""
         found = (each for each in self._stranded if each in self._restricted)
         return {str(each): tuple(sorted(self._restricted[each])) for each in found}
 
     def stranded(self, interfaces: Collection[str]) -> set[Address]:
-        """Return the owned addresses that are allowed on none of `interfaces`, except those found by the last call."""
+        """Find this node's addresses that may be announced on none of `interfaces`, and return the newly affected ones."""
         decider, before = self._decider, self._stranded
         self._stranded = {
             address

@@ -54,7 +54,8 @@ class Journaling:
                 return lambda journal: journal.sighted(address, self._claims.name_of(name), at)
             case ClaimChanged():
                 return lambda journal: self._changed(journal, event, now)
-            # If the address has a claim, a ClaimChanged event follows, and records the withdrawal with its reason.
+            # Record a withdrawal here only for an address without a claim. Otherwise a ClaimChanged event follows,
+            # which records it with the exact reason.
             case Withdrawn(address) if self._claims.view(address) is None:
                 return lambda journal: journal.withdrawn(address, "notOurs", now)
             case LeaseExpired(at):

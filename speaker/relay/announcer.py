@@ -207,7 +207,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeMonitor, Spre
                 watch.subscribe(SEGMENTS, self._segments_changed, at_once=True)
             self._read_filters()
 
-    # State
+    # The relay's state for the startup wait, /readyz, /status and the metrics
 
     @override
     def is_prepared(self) -> bool:
@@ -286,7 +286,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeMonitor, Spre
             kube_proxy_version=self._proxy.budget.version or "",
         )
 
-    # Tasks
+    # The relay's background tasks: its timer, and the I/O with the probe sockets and the child process
 
     @override
     async def run(self) -> None:
@@ -417,7 +417,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeMonitor, Spre
     def _emit(self, output: Output) -> None:
         self._loop.put(partial(self._loop.emit, [output]))
 
-    # Events of the relay process
+    # Handlers for the events of the child process that writes the nftables rules
 
     def _heard(self, event: Event, tasks: TaskGroup) -> None:
         self._quiet_checks = 0
@@ -459,7 +459,8 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeMonitor, Spre
         return event
 
     def _set_availability(self, event: messages.Available | messages.Unavailable) -> None:
-        # Handle the report in the main loop, which may be waiting for it before the first announcement.
+        # Queue the event for the main loop, to wake it: it may be delaying announcements until the relay's state is
+        # known.
         self._loop.put(partial(self._note_availability, event))
 
     def _note_availability(self, event: messages.Available | messages.Unavailable) -> None:

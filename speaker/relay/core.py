@@ -92,7 +92,7 @@ class RelayCore:
         self._work_due: float | None = None
         self._commands: list[Command] = []
 
-    # Input
+    # Inputs: election results, cluster and network changes, probe replies and timer events
 
     def decided(self, decisions: Decisions, now: float) -> None:
         """Queue the addresses that a batch of election results has changed, so that their rules are planned again."""
@@ -258,7 +258,7 @@ class RelayCore:
                 self._node_probes.table.check_earlier_deaths(now)
             self._schedule(now)
 
-    # Results
+    # Outputs: the probes and commands to send, and queries about the relay's state
 
     def first_commands(self) -> list[Command]:
         """Return the commands that make a new relay process write its base rules, which relay probes need."""
@@ -356,7 +356,7 @@ class RelayCore:
         """Whether a node is outside the ring, so that failed pings alone make the relay avoid its endpoints."""
         return self._node_probes.watches(node)
 
-    # Internals
+    # Private helper methods of this class
 
     def _needs(self, *, resets: bool) -> Needs:
         dependencies = self._planner.dependencies
@@ -364,8 +364,8 @@ class RelayCore:
             always=dependencies.is_peer,
             at_join=dependencies.may_become_peer,
             outside_ring=lambda node: dependencies.is_host(node) or self._resets.has_targets_on(node),
-            # With resets, probe every dead node at once. The reporter marks its Pods only later, and the grace period
-            # must not start that late.
+            # With --reset-connections, probe a node as soon as the ring declares it dead. Waiting until the reporter
+            # marks its Pods as not ready would start the grace period, and so the resets, too late.
             at_death=lambda _: resets or dependencies.any_routed,
             while_down=self._namespaces.has_endpoint_on,
         )

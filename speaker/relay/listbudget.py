@@ -56,7 +56,7 @@ class ListBudget:
         if not self.needs_version or self.version is None:
             return None
         found = _VERSION.match(self.version)
-        # A build without a version calls itself v0.0.0.
+        # Treat major version 0 as unknown, because a kube-proxy built without version information reports v0.0.0.
         if found is None or not int(found[1]):
             return BudgetReason.UNKNOWN_VERSION
         minor, patch = (int(found[1]), int(found[2])), int(found[3])

@@ -254,7 +254,8 @@ class SpeakerIndex:
     ) -> CompatibilityMode:
         """Compute the election rules that all speakers can follow. `compatibility_mode` documents the arguments."""
         running, silent, findings = self._running.groups, self._silent.groups, self._settings.groups
-        # vipring's first release advertises metadata without `order`. MetalLB advertises no metadata at all.
+        # Detect members that run vipring's first release: they advertise metadata, unlike MetalLB, but it lacks
+        # `order`.
         released = any(not meta.order for meta in findings)
         plain = any(not program.ours for program in silent) or bool(self._plain)
         order, because, against = _order(flag, running, findings, before)

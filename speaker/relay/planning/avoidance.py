@@ -83,7 +83,7 @@ def avoided_endpoints(
                     # allow it.
                     _, may_drop, may_reject = found.get(packed, _ANY)
                     found[packed] = node, dropped and may_drop, may_reject and node not in in_grace
-    # A Pod on another node may get an address while the old endpoint is still listed.
+    # Do not avoid an IP that a live Pod on another node has reused while the dead endpoint is still in its slice.
     reused = set(living)
     if not reused.isdisjoint(texts):
         for text in reused.intersection(texts):
@@ -152,7 +152,7 @@ class Avoidance:
         """
         former, before = self._by_address.pop(address, _NOTHING)
         after: Found = {}
-        # Each namespace avoids a subset of the default's nodes, so an empty default means that nothing is avoided.
+        # Skip the scan if the default probe results avoid no node: no namespace's own results avoid more than they do.
         if results.default.avoided:
             after, living = avoided_endpoints(users, results, _FAMILIES[len(address)])
             if before:
@@ -197,8 +197,8 @@ class Avoidance:
                 entries.append(Dropped(address, endpoint, dropped))
             if rejected != was_rejected:
                 entries.append(Rejected(endpoint, rejected, address))
-            # Deleting a flow makes kube-proxy pick again. That helps only once the dead endpoint is dropped, and cannot
-            # get it back.
+            # Delete the conntrack entries of unreplied UDP flows, so that kube-proxy picks an endpoint again. Do so
+            # only once packets to the dead endpoint are dropped, or the flows could be bound to it again.
             unreplied_udp = dropped and not was_dropped
             spared = spare_new if old is None else was_dropped and was_rejected
             every_flow = dropped and rejected and not spared

@@ -44,7 +44,7 @@ class ClientLists:
         if namespace:
             if not self._uses[namespace]:
                 self._numbers[namespace] = self._free_number(namespace)
-            # All addresses of a namespace share one string.
+            # Intern the namespace's name to save memory, because many addresses may store it.
             self._namespaces[address] = sys.intern(namespace)
             self._uses[namespace] += 1
             changes.append(ClientList(address, self._numbers[namespace]))

@@ -65,7 +65,10 @@ class Origins:
         )
 
     def _write(self, nodes: Collection[str]) -> list[Origin]:
-        """Recompute the `Origin` entries of these nodes, and return the removals and additions."""
+        """Update the nftables entries that map these nodes' numbers to their IPs, and return the changed entries.
+
+        The rules use them to send a relayed packet back to the node that first received it. Removals come first.
+        """
         before = {self._written.pop(key) for key in product((4, 6), nodes) if key in self._written}
         entries = {
             (link.version, node): Origin(self._numbers[node], self._proven[link][node])

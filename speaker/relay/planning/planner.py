@@ -146,9 +146,9 @@ class Planner:
         self.dependencies: Final = Dependencies(view)
         self._lists_clients = client_lists
         self._unproven = _NOBODY
-        """The unreachable nodes that may still return, but were not verified neighbours and so were in no relay group.
+        """The unreachable nodes that may still return, and to which relaying was not verified before they failed.
 
-        The relay cannot reach their connections, but a reset would still end them.
+        They were in no relay group, but may have open connections. They are tracked so that those are not reset early.
         """
         self._spreading = SpreadPlanner(view.node)
         self._spread_ports = SpreadPorts(view)
@@ -163,7 +163,7 @@ class Planner:
         self._serial = 0
         self._start_slices = 0
 
-    # Input
+    # Inputs: setters that record changes, and queue planning work
 
     def touch(self, addresses: Iterable[Address]) -> None:
         """Queue these addresses for replanning, because their Services may have changed."""
@@ -240,8 +240,8 @@ class Planner:
         # Commit even if no group changes: the speaker publishes its verified neighbours to the ring only after a
         # Commit.
         self._uncommitted |= before.proven != results.proven
-        # When a dead node's grace period ends, delete closed conntrack entries. One with the same ports as a connection
-        # of that node would prevent its reset.
+        # When a dead node's grace period ends, delete the conntrack entries of closed connections. Such an entry could
+        # match a connection of the dead node that uses the same ports, and keep it from being reset.
         self._delete_closed |= bool((before.in_grace - results.in_grace) & results.avoided)
         unproven = (results.awaited - before.awaited).difference(*before.proven.values())
         self._unproven = self._unproven & results.awaited | unproven
@@ -250,7 +250,7 @@ class Planner:
         elif ended := before.awaited - results.awaited:
             self._to_regroup += (each for each in self._planned.values() if each.awaited & ended)
 
-    # Results
+    # Outputs: computing the rule changes, and queries about the planned rules
 
     @property
     def pending(self) -> bool:
@@ -280,8 +280,8 @@ class Planner:
         the first Commit waits for them.
         """
         work, paths = 0, self.networks.paths
-        # Skip the look-up per address if nothing is spread: hashing an address is slow, and a node's death regroups
-        # them all.
+        # Check once whether any address is spread, to spare the loop a slow dict lookup per address. After a node's
+        # death, the loop visits all addresses.
         any_spread = bool(self._spreading)
         while self._to_regroup and work < WORK_PER_SLICE:
             planned = self._to_regroup.pop()
@@ -290,7 +290,7 @@ class Planner:
         urgent = self.committed and work > 0 and not self._to_regroup
         while self._to_read and work < WORK_PER_SLICE and not urgent:
             work += self._read(self._to_read.popitem()[0])
-        # The first Commit waits for the relay probes of new secondary networks, and of newly needed nodes.
+        # Delay the first Commit of the rules if planning has found more secondary networks or nodes to probe first.
         may_commit &= self.committed or (paths == self.networks.paths and not self.dependencies.added)
         if self.committed:
             urgent |= not self.maps_wait and self._spreading.step(WORK_PER_SLICE) and not self._to_regroup
@@ -357,7 +357,7 @@ class Planner:
         """The number of endpoints that get no new connections, because their node is unreachable."""
         return len(self._avoidance)
 
-    # Internals
+    # Private helper methods of this class
 
     def _pending(self, *, maps: bool) -> bool:
         work = self._to_read or self.behind or self._commands
@@ -446,7 +446,8 @@ class Planner:
         owner, edited = self._view.owner(address), rule != before
         local = rule.candidates is not None
         ending = (self._view.ending_nodes(address) or _NOBODY) if local else _NOBODY
-        # Until the first Commit, rules and owners change because the speaker is still reading the cluster.
+        # Record former owners only after the first Commit. Earlier owner changes are not real moves: the speaker is
+        # still loading the cluster's state.
         if before is not None and self.committed:
             moved = {planned.owner} if planned.owner is not None and planned.owner != owner else _NOBODY
             if edited:
@@ -490,7 +491,7 @@ class Planner:
         if self._unproven and planned.rule is not None:
             awaited |= planned.rule.candidates_among(self._unproven)
         for hop in planned.hops:
-            # A link that has gone is removed by `_read`.
+            # Skip a link that no longer exists. `_read` removes its entries when it replans the address.
             if (members := self._links.get(hop.link)) is None:
                 continue
             shortlist, nodes = hop.shortlist, members.nodes

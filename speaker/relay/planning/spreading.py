@@ -65,11 +65,11 @@ class _Map:
     number: int = 0
     wanted_by: set[Address] = field(default_factory=set)
     namespaces: Counter[str] = field(default_factory=Counter)
-    """How many addresses of `wanted_by` each namespace has."""
+    """For each namespace, the number of its Service addresses that need this bucket map."""
     used_by: set[Address] = field(default_factory=set)
     """The addresses whose rule entries refer to this map. An address keeps its old map until the new one is ready."""
     ready: bool = False
-    """Whether the map has been computed for `rule`. Until then, `written` may be inherited from the map that it replaces."""
+    """Whether this bucket map has been computed. Until then, its slot may still hold the map that it replaces."""
     written: _Inputs | None = None
     computing: _Inputs | None = None
     hops: array[int] = field(default_factory=lambda: array("I"))
@@ -118,7 +118,7 @@ class SpreadPlanner:
         """The round-robin queue of namespaces that wait for a map to be computed. The last one is being served."""
         self._commands: list[Command] = []
 
-    # Input
+    # Inputs: setters that record changes, and queue bucket maps for computation
 
     def set_time(self, now: float) -> None:
         """Advance the clock, and forget the addresses that stopped being spread more than LINGER_S ago."""
@@ -183,7 +183,7 @@ class SpreadPlanner:
             self._number_neighbours()
         self._admit_waiting()
 
-    # Results
+    # Outputs: computing the bucket maps and rule changes, and queries about spread addresses
 
     def __bool__(self) -> bool:
         """Whether any address is spread, or was within the last LINGER_S."""
@@ -251,7 +251,7 @@ class SpreadPlanner:
         known = self._addresses.get(address) if address not in self._lingering else None
         return known is not None and not all(each.number for each in known.wanted.values())
 
-    # Internals
+    # Private helper methods of this class
 
     def _map(self, link: Link, rule: SpreadRule) -> _Map:
         if (link, rule) not in self._maps:

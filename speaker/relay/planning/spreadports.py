@@ -34,7 +34,8 @@ class SpreadPorts:
                 service = self._view.services.get(key)
                 ports = service.spec.ports if service is not None else []
                 if len(ports) > MAX_PORTS:
-                    # The speaker truncates such a long port list, so it must assume that any port may be open.
+                    # The speaker truncates port lists above MAX_PORTS, so remove the entry that marks the list as
+                    # complete. The rules then assume that any port may be open.
                     wanted.discard(PortsListed(address.packed))
                 for each in ports:
                     if each.protocol in _PROTOCOLS and 0 < each.port <= 0xFFFF:

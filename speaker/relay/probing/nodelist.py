@@ -34,7 +34,8 @@ class NodeList:
 
     def set_nodes(self, nodes: Mapping[str, NodeAddresses], now: float) -> None:
         """Replace the list of Nodes."""
-        # A new Node with a deleted one's name has no address at first.
+        # Treat a Node without addresses as deleted, so that its old addresses are still probed. A Node that is
+        # recreated under the same name has none at first.
         addressed = {name for name, node in nodes.items() if node.addresses}
         for name in self.current.keys() - addressed - {self._node}:
             if self.current[name].addresses:
@@ -69,9 +70,10 @@ class NodeList:
                 self.places.setdefault(place.node, []).append(place)
 
     def _kept(self, found: Iterable[Place], segments: Collection[LocalSegment]) -> list[Place]:
-        """Return the addresses that two Nodes list, and that stay with their previous Node while its speaker restarts.
+        """Return the probe addresses to add to `found`, which omits an IP if it is unclear which of two Nodes has it.
 
-        An address changes hands only when the other Node's speaker has joined the ring.
+        Ring membership normally decides that. While neither Node is a member, as during a speaker restart, the IP is
+        still attributed to the Node for which it was last probed.
         """
         taken = {place.address for place in found}
         holders = {place.node for place in chain(*self.places.values()) if place.address not in taken}

@@ -47,7 +47,10 @@ HOST_S: Final = 1.0
 SILENT_S: Final = 0.5
 """The initial ping interval for an unreachable node. It backs off to STEADY_S."""
 SLOW_REPLY_S: Final = 0.4
-"""Losing the majority of nodes for less than this is ignored: their replies were only slower than three rapid pings."""
+"""How long this node may fail to reach a majority of nodes without concluding that it was isolated.
+
+A shorter gap may just mean that the replies took longer than three rapid pings.
+"""
 STEADY_S: Final = 10.0
 """The steady-state interval for pinging ring members, and for relay probes.
 
@@ -76,10 +79,10 @@ REBOOT_S: Final = 10.0
 Its endpoints then stay avoided for all of BOOT_S, because it has no speaker to end that wait early.
 """
 LATE_S: Final = 0.05
-"""A timer that is later than this shows a stall. Replies may be waiting, so the probe gets more time."""
+"""If a probe's timer fires later than this, the process has stalled. The timeout is extended for unread replies."""
 BURST: Final = 32
 BURST_GAP_S: Final = 0.002
-"""At most BURST nodes are probed at once, so that the replies fit the socket's buffer."""
+"""The pause between bursts of probes. A burst covers at most BURST addresses, so that replies fit the socket buffer."""
 _REPLY_WINDOW: Final = 64
 """A reply is accepted only if it answers one of the last this many probes to its address."""
 
@@ -121,7 +124,7 @@ class NodeProbes:
         self._results: ProbeResults | None = None
         self._outputs: list[Probe | NeighbourChanged] = []
 
-    # Input
+    # Inputs: changes of nodes and ring members, probe replies and timer events
 
     def set_nodes(self, nodes: Mapping[str, NodeAddresses], now: float) -> None:
         """Replace the list of Nodes."""
@@ -300,7 +303,7 @@ class NodeProbes:
                 self._send(target, now)
         self._follow_majority(now)
 
-    # Results
+    # Outputs: the probes to send, and queries about their results
 
     def next_deadline(self) -> float | None:
         """When `handle_timer` is due."""
@@ -414,7 +417,7 @@ class NodeProbes:
             for node, address, link in [each.place]
         ]
 
-    # Internals
+    # Private helper methods of this class
 
     def _targets_changed(self) -> None:
         self._results, self._unpinged, self._recount, self._host_addresses = None, None, True, None
@@ -569,7 +572,10 @@ class NodeProbes:
         return min(max(least_s, (target.sent - target.failing_since) * BACKOFF), self.steady_s())
 
     def _next_round(self, after: float) -> float:
-        """Return the time of the last probe round within one steady-state interval. Rounds let probes share a wakeup."""
+        """Return when the next routine probe is due: at most one steady-state interval later than `after`.
+
+        The time is rounded down to a fixed grid, so that many probes share one process wake-up.
+        """
         rounds = math.ceil(self.steady_s() / STEADY_S)
         gap_s = self.steady_s() / rounds
         return (math.floor(round(after / gap_s, 6)) + rounds) * gap_s

@@ -51,7 +51,10 @@ class NamespaceResults(NamedTuple):
     Empty while this node reaches no majority of nodes.
     """
     in_grace: frozenset[str] = frozenset()
-    """The avoided nodes that are in a grace period, their own or their endpoints'. Nodes without a speaker always are."""
+    """The nodes whose Pods get no new connections, but whose open connections must not be reset yet.
+
+    Either the grace period of the node or of its endpoints is still running, or the node has no speaker.
+    """
     disputed: frozenset[str] = frozenset()
     """The dead nodes whose failure is uncertain: they have no speaker, or another namespace's endpoint answers there.
 
@@ -139,7 +142,7 @@ class PodProbes:
         self._results: tuple[ProbeResults, ResultsByNamespace] | None = None
         self._outputs: list[Probe] = []
 
-    # Input
+    # Inputs: changes of nodes and endpoints, SYN probe replies and timer events
 
     def follow(self, now: float) -> None:
         """Start probing the Pods of nodes that miss pings, and stop when the nodes answer.
@@ -153,7 +156,8 @@ class PodProbes:
         )
         for node in self._missing_from_ring - before:
             for check in self._by_node[node].values():
-                # These SYN probes have backed off, so the Pods may have recovered since the last one.
+                # Forget a long run of unanswered SYNs: probes are infrequent by then, so the Pods may have recovered
+                # since the last one.
                 if check.misses >= PATIENT_MISSES:
                     self._start_over(check, now)
             self.probe_now(node, now)
@@ -210,7 +214,7 @@ class PodProbes:
             self._count_miss(check, now)
             self._send(check, now)
 
-    # Results
+    # Outputs: the SYN probes to send, and their results
 
     def next_deadline(self) -> float | None:
         """When `handle_timer` is due."""
@@ -245,7 +249,7 @@ class PodProbes:
             self._results = nodes, ResultsByNamespace(self._own(nodes, (), ()), own)
         return self._results[1]
 
-    # Internals
+    # Private helper methods of this class
 
     def _follow_pings(self, now: float) -> None:
         before, self._unpinged = self._unpinged, self._node_probes.unpinged()

@@ -80,7 +80,8 @@ class Selection:
         members, places = self._members, self._nodes.places
         before, self.partial = self.partial, members.ring and len(places) >= ALL_UP_TO
         if self.partial and not before:
-            # At this speaker's start, other speakers may be restarting too.
+            # A speaker that has a Pod but was never seen in the ring may just be restarting, with its nftables rules
+            # still in place. So assume for RESTART_S that its node can relay packets.
             for name in sorted(members.never_seen()):
                 self._assume(name, until=now + RESTART_S)
         sizes = Counter(place.link for found in places.values() for place in found)
@@ -104,7 +105,7 @@ class Selection:
         """Set whether a member runs MetalLB, or a release that may lack the relay. If so, it is always probed."""
         (self._foreign.add if foreign else self._foreign.discard)(name)
 
-    # The sample
+    # Choosing the sample of nodes that a speaker probes in a large cluster
 
     @property
     def samples_majority(self) -> bool:
@@ -112,7 +113,10 @@ class Selection:
         return len(self._circle) >= ALL_UP_TO
 
     def voters(self, count: int) -> Sequence[str]:
-        """This node's sample of the speakers' nodes. A larger sample contains every smaller one."""
+        """Return a sample of up to `count` other speakers' nodes, to ping for the check that a majority is reachable.
+
+        A larger sample contains every smaller one.
+        """
         if count not in self._voters:
             self._voters[count] = self._nearest(count)
         return self._voters[count]
@@ -137,7 +141,7 @@ class Selection:
         sides = self._circle.before(self._node), self._circle.after(self._node)
         return sorted({name for side in sides for name in islice(filter(fits, side), count // 2)})
 
-    # Starting and ending probes
+    # Deciding when to start and stop probing a node
 
     def wants(self, name: str) -> bool:
         """Whether a node of `NodeList.places` is probed even while it is healthy."""

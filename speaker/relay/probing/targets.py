@@ -23,7 +23,7 @@ class Target:
     place: Place
     due: float
     failing_since: float
-    """The start of the backoff: for pings while the address is unreachable, and for relay probes otherwise."""
+    """The time from which the retry backoff grows: that of pings if the address is unreachable, else of relay probes."""
     state: State = State.PROBING
     shown: State = State.PROBING
     """The state for logs and /status. Unlike `state`, it is ALIVE instead of PROBING or SILENT while a Pod answers."""

@@ -14,8 +14,10 @@ from speaker.relay.probing.targets import Target, answering_links, assumed_targe
 from speaker.relay.topology import Link
 
 MOST_NODES: Final = 384
-"""With this many probed nodes, further deaths are confirmed only if this node's own packets depend on them.
-An isolated node sees all others die, and probing them all would fill the kernel's neighbour table."""
+"""The number of probed nodes from which on a dead node is probed only if this node's own traffic depends on it.
+
+An isolated node sees all others die, and probing them all would fill the kernel's neighbour table.
+"""
 
 
 class TargetTable:
@@ -89,7 +91,7 @@ class TargetTable:
         return not full and name not in self.by_node and name in self.nodes.places
 
     def _start(self, names: Collection[str], now: float) -> None:
-        """Start probing these nodes. What was assumed about each holds until its probes have a result."""
+        """Start probing these nodes. One that was assumed to work without probes keeps that state until it has a result."""
         if not names:
             return
         working, answering = (

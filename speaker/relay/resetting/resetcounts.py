@@ -16,7 +16,7 @@ EXPECTED_S: Final = 120.0
 """How long after the latest reset command the relay process's replies are still counted."""
 
 Order: TypeAlias = tuple[int, bytes, int]
-"""The (death, endpoint, port) that match a `ConnectionsReset` event to the command that caused it."""
+"""The key that matches a `ConnectionsReset` event to its command: (ID of the node failure, packed endpoint IP, port)."""
 
 
 class ResetKind(StrEnum):

@@ -156,7 +156,7 @@ class Resets:
         self._due = math.inf
         self._outputs: list[Probe | ResetCommand | ApiServerDead] = []
 
-    # Input
+    # Inputs: changes of API servers, Pods and dead nodes, probe replies and timer events
 
     def set_versions(self, versions: Collection[int], now: float) -> None:
         """Set the IP versions in which the rules can reset connections."""
@@ -223,7 +223,7 @@ class Resets:
             self._sweep_at = now + SWEEP_GAP_S if swept else math.inf
         self._plan()
 
-    # Results
+    # Outputs: the probes and reset commands to send, and queries about pending work
 
     def next_deadline(self) -> float | None:
         """When `handle_timer` is due."""
@@ -246,7 +246,7 @@ class Resets:
         outputs, self._outputs = self._outputs, []
         return outputs
 
-    # Targets
+    # Tracking the API servers and Pods on dead nodes whose connections may have to be reset
 
     def _boot(self, node: str) -> str:
         return self._node_object(node).status.node_info.boot_id
@@ -314,7 +314,7 @@ class Resets:
         rounds = [self._round.due] if self._round else [target.due for target in self._by_sequence.values()]
         self._due = min(self._sweep_at, math.inf, *ends, *rounds)
 
-    # Rounds
+    # Rounds of SYN probes, which confirm that an API server or Pod is dead before its connections are reset
 
     def _begin_round(self, now: float) -> None:
         due = [target for target in self._by_sequence.values() if target.due <= now]
