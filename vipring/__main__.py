@@ -21,7 +21,7 @@ def main() -> None:
 
         entry.leave_out_uvicorn_cli()
         sys.exit(getattr(entry, argv[0])(argv[1:]))
-    # Imports create no garbage, yet garbage collection during them takes a tenth of a short command's run time.
+    # Pause garbage collection during the imports. It finds nothing there, yet takes a tenth of a short command's time.
     gc.disable()
     from vipring.group import command_first
 
@@ -59,7 +59,7 @@ def complete() -> None:
     try:
         app(prog_name="vipring")
     finally:
-        # Cobra's directive that lets the shell offer files if nothing else fits.
+        # End with ":0", the default directive of kubectl's completion protocol: offer file names if nothing matches.
         sys.stdout.write(":0\n")
 
 

@@ -28,7 +28,10 @@ With more, unauthenticated clients can put more load on the API server.
 """
 REVIEWS_OF_CLIENT: Final = Rate(per_s=0.2, burst=5)
 REVIEWS: Final = Rate(per_s=1.0, burst=10)
-"""The rate limit on reviews of unknown tokens, for all clients together. An attacker can reach it on every speaker."""
+"""The rate limit on API server reviews of unknown tokens, for all clients of one process together.
+
+An attacker can cause this rate on each speaker, so the API server's load multiplies by the number of nodes.
+"""
 KNOWN_S: Final = 900.0
 """How long a client address is exempt from the global rate limits after an authorized request.
 

@@ -124,7 +124,7 @@ class Certificates:
 
     def _self_signed(self) -> ssl.SSLContext:
         context = new_context(self._options)
-        # Python loads keys only from files, and the container's root is read-only.
+        # Use an in-memory file: Python loads keys only from files, and the container's file system is read-only.
         with memory_file("certificate", self_signed()) as file:
             context.load_cert_chain(f"/proc/self/fd/{file.fileno()}")
         return context

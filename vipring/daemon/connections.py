@@ -25,8 +25,11 @@ IDLE_S: Final = 10.0
 With a higher value, idle clients hold more of MAX_CONNECTIONS."""
 MAX_REQUEST_BYTES: Final = 32 * 1024
 MAX_REQUEST_LINES: Final = 128
-"""The most that a client may have sent and that is not parsed yet, including pipelined requests.
-A token may have 16 KiB. With higher values, each connection holds more memory, and one request can delay the heartbeats."""
+"""MAX_REQUEST_BYTES and MAX_REQUEST_LINES limit a connection's unparsed input, including pipelined requests.
+
+They must leave room for a bearer token of 16 KiB. With higher values, each connection holds more memory, and parsing
+one request can delay the heartbeats.
+"""
 
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
@@ -114,7 +117,7 @@ class Connection(H11Protocol):
         self._seen: object = None
         self._used = self.loop.time()
         self._unsent = 0
-        # A TLS transport forgets its socket before it reports the connection's end.
+        # Keep a reference to the socket, because a TLS transport drops its own before `connection_lost` is called.
         self._socket = transport.get_extra_info("socket")
         self._next_check: asyncio.TimerHandle | None = None
         client, server = (self.client or ("", 0))[0], (self.server or ("", 0))[0]
@@ -202,7 +205,8 @@ class Connection(H11Protocol):
         before, self._unsent = self._unsent, self.transport.get_write_buffer_size()
         if closing and not self._unsent:
             return
-        # A connection that uvicorn is closing waits until all data is sent, so it must be checked for progress too.
+        # A busy or closing connection counts as active, unless its unsent data has not changed in size since the last
+        # check. Closing waits until all data is sent, so a client that stops reading could block it for ever.
         moves = (self.busy or closing) and not 0 < self._unsent == before
         if moves or self.cycle is not self._seen:
             self._seen, self._used = self.cycle, now

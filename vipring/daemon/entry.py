@@ -42,10 +42,11 @@ def tune_garbage_collector() -> None:
 
     A full collection stalls the event loop, for about 50 ms with 5000 Services.
     """
-    # What is imported lives for ever, so no collection needs to walk it.
+    # Collect once, then freeze the surviving objects: imported modules live for ever, and need no further scans.
     gc.collect()
     gc.freeze()
-    # Python 3.13's default. With the earlier 700, every other large change of the relay's rules caused a full collection.
+    # Use Python 3.13's threshold. The older default of 700 caused a full collection at every second large update of the
+    # relay's nftables rules.
     gc.set_threshold(2000)
 
 

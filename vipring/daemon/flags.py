@@ -48,7 +48,8 @@ from vipring.daemon.secureflags import TLS_FLAGS, SecureOptions, add_secure_flag
 ORDERS = ("current", "v0.9")
 LOG_LEVELS: Final = {"all": 10, "debug": 10, "info": 20, "warn": 30, "error": 40, "none": 50}
 
-# MetalLB's flags and variables for what vipring does not have: Go's profiler, webhooks, FRR.
+# The _IDLE constants list MetalLB's flags and environment variables that vipring accepts but ignores. They configure
+# features that it lacks, such as Go's profiler, webhooks and FRR.
 _IDLE: Final = ("disable-epslices", "enable-pprof", "pprof-bind-address")
 _IDLE_OF_SPEAKER: Final = ("bgp-debounce-timeout", "frrk8s-namespace", "frrk8s-secret-passthrough")
 _IDLE_OF_CONTROLLER: Final = (

@@ -217,7 +217,7 @@ class SecureMetrics(Collector):
             try:
                 connection, peer = listener.accept()
             except OSError:
-                # The client has disconnected, or the process is out of file descriptors.
+                # Pause before retrying `accept`, so that the loop does not spin if file descriptors have run out.
                 await anyio.sleep(1 / HANDSHAKES.per_s)
                 continue
             client, now = _name(peer[0]), time.monotonic()
@@ -252,7 +252,7 @@ class SecureMetrics(Collector):
                     ssl_shutdown_timeout=HANDSHAKE_S,
                 )
         except OSError as error:
-            # The traceback is part of a cycle, which would hold the buffers until a full garbage collection.
+            # Drop the traceback: its reference cycle would keep the TLS buffers until a full garbage collection.
             error.__traceback__ = None
         except Exception as error:  # noqa: BLE001  (the other connections go on)
             self._report(error, "a connection was dropped")

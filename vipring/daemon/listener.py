@@ -45,8 +45,8 @@ class ProbeListener(socket.socket):
         accepted, self._accepted = self._accepted, 0
         if accepted == ACCEPTS_PER_ITERATION:
             raise BlockingIOError
-        # Reaching the last accept of this loop iteration means a backlog, so skip connections that their clients have
-        # closed. Earlier accepts skip none, because a client may only have half-closed.
+        # The last accept allowed per loop iteration indicates a backlog, so it discards connections that their clients
+        # have closed. Earlier accepts keep them, because a half-closed client may still await its response.
         connection, peer = (
             self._accept_waiting() if accepted == ACCEPTS_PER_ITERATION - 1 else super().accept()
         )
@@ -54,13 +54,13 @@ class ProbeListener(socket.socket):
             self._accepted = accepted + 1
             return connection, peer
         with connection, contextlib.suppress(OSError):
-            # Closing with unread data would send a reset.
+            # Read the request first, because closing a socket with unread data sends a TCP reset.
             connection.recv(_REQUEST_BYTES)
             connection.send(_PASSED)
         raise BlockingIOError
 
     def _accept_waiting(self) -> tuple[socket.socket, object]:
-        """The next connection that its client has not closed. Those before it are closed unread."""
+        """Accept connections until one is found that its client has not closed, and discard the others unread."""
         for _ in range(_DROPS_PER_ITERATION):
             connection, peer = super().accept()
             closed = select.poll()

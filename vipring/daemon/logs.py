@@ -16,7 +16,7 @@ from typing import Any, BinaryIO, Final, cast
 
 import msgspec
 
-# structlog imports rich, if it is installed, to colour tracebacks. That would cost a daemon 6 MB for nothing.
+# Keep structlog from importing rich, which would cost a daemon 6 MB for coloured tracebacks that it never prints.
 sys.modules.setdefault("rich", None)  # type: ignore[arg-type]  # None forbids the import
 # Keep structlog from loading greenlet, and with it the C++ runtime library.
 sys.modules.setdefault("structlog._greenlets", None)  # type: ignore[arg-type]  # None forbids the import

@@ -93,7 +93,7 @@ def _secret(source: Source) -> tuple[bytes, str | None]:
     text, name = source.text("ml-secret-key", "METALLB_ML_SECRET_KEY")
     path, path_name = source.text("ml-secret-key-path", "METALLB_ML_SECRET_KEY_PATH")
     if text:
-        # Bytes of the environment that are not UTF-8 come as surrogates; the key is made of the original bytes.
+        # `fsencode` restores the secret's original bytes, even if they are not valid UTF-8.
         return _sized(os.fsencode(text), name), None
     if path:
         return _sized(_read_secret(Path(path), path_name), f"{path_name} {path}"), path

@@ -54,7 +54,7 @@ PIECE_BYTES: Final = 64 * 1024
 END_S: Final = 1.0
 """The longest wait for open requests at the shutdown."""
 BACKLOG: Final = 256
-"""Connections that wait to be accepted."""
+"""The listen backlog: the maximum number of connections that wait to be accepted."""
 
 Build = Callable[[], Awaitable[bytes]]
 
@@ -115,7 +115,7 @@ async def metrics_page(request: Request, registry: CollectorRegistry, kept: Page
 def application(pages: Pages) -> Starlette:
     """The ASGI application."""
 
-    # A scrape must not wait behind a queue of other pages.
+    # Give /metrics its own cache: a cache builds one page at a time, and a scrape must not queue behind other pages.
     kept, scrapes = PageCache(), PageCache()
 
     async def metrics(request: Request) -> Response:
@@ -265,7 +265,7 @@ class _Server(uvicorn.Server):
         finally:
             for each in self.servers:
                 each.close()
-            # A request that still waits ends with its connection. If its task were cancelled, uvicorn would log an error.
+            # End pending requests by aborting their connections. Cancelling their tasks makes uvicorn log an error.
             for connection in list(self.server_state.connections):
                 connection.transport.abort()
             if self.server_state.tasks:

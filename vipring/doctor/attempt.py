@@ -38,7 +38,7 @@ _EXTENDED_ERROR: Final = struct.Struct("=4xBBB9x")
 _SENDER: Final = {socket.AF_INET: slice(4, 8), socket.AF_INET6: slice(8, 24)}
 _ICMP, _ICMP6 = 2, 3
 _REASONS: Final[dict[tuple[int, int, int], Reason]] = {
-    # Destination Unreachable: RFC 792, RFC 1812 5.2.7.1 and RFC 4443 3.1.
+    # The keys are (origin, type, code) of ICMP Destination Unreachable: RFC 792, RFC 1812 5.2.7.1 and RFC 4443 3.1.
     (_ICMP, 3, 1): "hostUnreachable",
     (_ICMP, 3, 9): "prohibited",
     (_ICMP, 3, 10): "prohibited",

@@ -113,7 +113,7 @@ def _product(container: Container) -> str:
     ):
         return VIPRING
     product = next((name for name, image in _PRODUCTS.items() if re.search(image, container.image)), "")
-    # Many clusters use kube-vip for the API server's address alone.
+    # Ignore kube-vip unless it handles Services. Many clusters use it only for the API server's address.
     return "" if product == _KUBE_VIP and container.variable("svc_enable") != "true" else product
 
 
@@ -172,7 +172,7 @@ def validating_webhooks(configurations: Iterable[Tree]) -> Iterator[Webhook]:
         if any(hook.get("failurePolicy") != "Ignore" for hook in hooks):
             service = at(hooks[0], "clientConfig", "service")
             namespace = service.get("namespace", "")
-            # Match the name too, to skip policy engines that validate metallb.io with their own webhooks.
+            # Require "metallb" in a name, to skip policy engines whose own webhooks validate metallb.io objects.
             named = "metallb" in f"{name} {service.get('name')}"
             if named and webhooks({Ref(WEBHOOKS, "", name): tree}, namespace, GROUP):
                 yield Webhook(name=name, namespace=namespace)
@@ -237,8 +237,8 @@ def unplanned_moves(timeline: Timeline) -> tuple[Flapping, ...]:
     losses: dict[str, list[tuple[str, str]]] = {}
     services: dict[str, tuple[str, ...]] = {}
     for move in timeline.moves:
-        # Count a stall only if the address stayed with its node or got no owner. A move back from another node follows
-        # a failover that is already counted.
+        # Count a speaker's stall only if the address stayed on its node or got no owner. If the address returns from
+        # another node after the stall, the failover to that node has already been counted.
         paused = move.cause == Cause.STALLED and move.owner in {move.previous, None}
         if move.previous and (paused or move.cause in _FAILURES):
             losses.setdefault(move.address, []).append((move.previous, move.cause))

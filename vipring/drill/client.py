@@ -25,9 +25,9 @@ from vipring.drill.replies import ANSWER, TIMEOUT, UNFOLLOWED, Answers, Wait
 from vipring.drill.target import DrillPort
 
 LATE_S: Final = 0.02
-"""A tick that is later than this counts as a stall of this process.
+"""If the client's send loop wakes up later than planned by more than this, it records a stall of this process.
 
-With a lower value, ordinary jitter would count too.
+With a lower value, ordinary jitter would count as a stall.
 """
 MOST_FOLLOWED: Final = 400
 """The maximum number of timed-out requests that are kept open to record their final outcome.

@@ -70,6 +70,6 @@ def _fate(held: socket.socket) -> str:
     state, unanswered = _TCP_INFO.unpack(held.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size))
     if state == _ESTABLISHED:
         return "broken" if unanswered > MAX_UNANSWERED else "survived"
-    # A reset that follows the server's orderly close is reported as EPIPE.
+    # EPIPE means that the server closed in order before the reset, so that connection does not count as broken.
     reset = state == _CLOSED and held.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) != errno.EPIPE
     return "broken" if reset else "closed"

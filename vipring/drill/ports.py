@@ -26,7 +26,7 @@ class SourcePorts:
         with suppress(OSError, ValueError):
             first, last = map(int, _RANGE.read_text(encoding="ascii").split())
         self._ports = deque(range(first, last + 1))
-        # A drill that follows another must not begin with the same ports.
+        # Start at a random port, because the ports of an earlier drill may still have stale conntrack entries.
         self._ports.rotate(random.SystemRandom().randrange(len(self._ports)))
 
     def bind(self, sock: socket.socket) -> None:

@@ -83,7 +83,7 @@ def document(
     gap = played.gap
     if gap is not None and (held_up := played.answers.held_up_s(gap)):
         notes.append(f"this machine was busy: the gap may be up to {_ms(held_up * 1000)} too long")
-    # The first request after a failure period is sent at about the period's end. A margin keeps it out of the count.
+    # Half a request interval is the margin that keeps the first request after a failure period out of its count.
     half = played.answers.interval_s / 2
     gap_ms = None if gap is None else round(gap.seconds * 1000, 1)
     failing_ms = round(sum(each.seconds for each in played.failing) * 1000, 1)
@@ -234,7 +234,7 @@ def _unnoticed(found: DrillDocument, *, near: bool) -> list[str]:
     """Return lines that explain why this client saw no outage, and how long other clients would have waited."""
     who = "this machine" if near else "the router on the way"
     if ":" in found.address:
-        # For IPv6, the message does not rely on `near` (whether this machine is on the address's segment).
+        # For IPv6, name both machines that may have cached the MAC address, even if this one is on the segment.
         who = "this machine, or the router on the way,"
     lines = [
         f"{who} still knew the MAC address of {found.owner}, and that node forwards without its speaker too: no gap"

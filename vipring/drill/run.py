@@ -134,7 +134,7 @@ async def play(cluster: Cluster, aim: Target, how: DrillOptions, tell: Tell) -> 
             recovered = await recovery(client, how.served_within_s, tell)
             await anyio.sleep_until(judged)
         until, connections = client.settled, held.outcome()
-        # The outage is measured up to here, however long the pending requests take.
+        # Stop sending requests: the measurement ends here, even if pending requests finish much later.
         client.stop_asking()
         answers = client.snapshot()
         if how.by_hand and (first := answers.first_gap(since, moved)) is not None:

@@ -146,7 +146,7 @@ class ServiceFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     gateway: str = ""
     """The Gateway for which the Service was created, if any."""
     proxied: tuple[str, ...] = ()
-    """Those of `addresses` that have `ipMode: Proxy`."""
+    """The addresses in the Service's status that have `ipMode: Proxy`."""
 
 
 class Difference(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

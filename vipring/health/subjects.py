@@ -26,7 +26,8 @@ def about_services(
     """The findings that name one of these Services, and those about what all Services depend on."""
     shared = Subject.RING | Subject.CONFIG | (Subject.BGP if by_bgp else Subject.NONE)
     shared |= Subject.ALLOCATION if pending else Subject.NONE
-    # These findings list only the Services whose findings they absorbed, but they block every pending Service.
+    # Without a leading controller no Service gets an address, so show these two findings for any pending Service, even
+    # one that they do not name.
     stopping = ("ControllerAbsent", "NoLeader") if pending else ()
     return [
         each

@@ -225,7 +225,7 @@ def _of_interruption(interruption: Interruption, moves: Sequence[Move], speakers
     words = {"its": "their", "s": "s"} if len(nodes) > 1 else {"its": "its", "s": ""}
     what, why = (each.format_map(words) for each in _SILENCES[interruption.kind])
     subject = f"{_nodes(nodes)}: {what}"
-    # Require more than two nodes: with only two, one lost link isolates both.
+    # Say that all nodes lost their links only if there are more than two. With two, one lost link isolates both.
     if interruption.all_nodes and len(nodes) == speakers > 2:
         subject = f"all {len(nodes)} nodes lost their links"
     length = _roughly(interruption.seconds)
@@ -275,7 +275,10 @@ def _addresses(moves: Sequence[Move]) -> str:
 def _of_members(
     events: Sequence[MemberEvent], unrecovered: Container[MemberEvent], died: set[str]
 ) -> Incident:
-    """Describe simultaneous equal events. They are not routine if `unrecovered`, or if one of their nodes `died`."""
+    """Build one timeline line for a membership event that one or more nodes had at the same time.
+
+    The line is not marked as routine if the first event is in `unrecovered`, or one of the nodes is in `died`.
+    """
     first, nodes = events[0], tuple(each.node for each in events)
     if first in unrecovered:
         return Incident(first.at, "member", f"{_nodes(nodes)}: {_UNRECOVERED[first.event]}", nodes=nodes)
@@ -286,7 +289,10 @@ def _of_members(
 
 
 def _of_sessions(events: Sequence[SessionEvent], failed: Container[tuple[str, str]]) -> Incident:
-    """Describe simultaneous equal events. No event is routine for a session whose node and peer are in `failed`."""
+    """Build one timeline line for a BGP session event that one or more nodes had at the same time.
+
+    The line is not marked as routine if one of its (node, peer) pairs is in `failed`.
+    """
     first = events[0]
     why = f": {first.detail}" if first.detail else ""
     what, nodes = f"BGP session with {first.peer} {first.event}{why}", tuple(each.node for each in events)
@@ -303,7 +309,7 @@ def _of_report(report: DeathReport) -> Incident:
             end += ", so the marks were removed"
         if report.ended_at is not None:
             end = f"after {_seconds(report.ended_at - report.at)} {end}"
-    # A report always follows the failure declaration, even if clock skew suggests otherwise.
+    # Date the reporter's death report no earlier than the ring's failure declaration, whatever the clock skew.
     at = max(report.at, report.declared_dead_at or report.at)
     steps = ("declared dead", report.declared_dead_at), ("reported", at), ("first mark", report.marked_at)
     (first, began), *later = ((name, moment) for name, moment in steps if moment is not None)

@@ -111,8 +111,6 @@ class _Record:
             if entry.event == "lastHeard" and "kernelAnswers" in entry.detail.split():
                 self._kernel_answers[entry.name].append(started + entry.at)
 
-    # Each node's absences
-
     def own_absences(self) -> list[_Absence]:
         """Return the pauses and link losses that nodes recorded about themselves. Those of one node do not overlap."""
         signs = [(source, [*_deafness(source), *_withdrawals(source)]) for source in self._sources]
@@ -120,8 +118,8 @@ class _Record:
         found = []
         for source, own in signs:
             node, reached = source.run.node, -inf
-            # A node without addresses records a link loss only as "limited", which has other causes too. Count it only
-            # if it coincides with a carrier loss on any node, or with this node becoming unreachable.
+            # A node that owns no address logs a link loss only as a "limited" event, which can have other causes. Treat
+            # that event as a link loss if, at the same time, any node lost its carrier or this one became unreachable.
             lost = [*unplugged, *map(_silent_since, self._deaths(node))]
             own.extend(
                 _Absence(*span, node, None)
@@ -168,8 +166,6 @@ class _Record:
                 agree = {each.observer for each in self._declarations_about(node, span)}
                 if 2 * len(agree & voters) > len(voters):
                     yield _Absence(*span, node, Silence.UNREACHABLE)
-
-    # Interruptions
 
     def interruption(self, group: Sequence[_Absence], now: float) -> Interruption | None:
         """Build an interruption from simultaneous absences.
@@ -222,8 +218,6 @@ class _Record:
             and all(each.observer in nodes for each in self._declarations_about(other, span))
         }
 
-    # Look-ups
-
     def _deaths(self, node: str) -> list[Departure]:
         return [each for each in self._gone.get(node, ()) if each.event == "dead"]
 
@@ -251,7 +245,8 @@ def _deafness(source: Source) -> list[_Absence]:
     for start, heard in deaf(source):
         end = heard - DEAF_S
         if run.joined is None or start < source.started + run.joined:
-            # A speaker records no stalls before it joins the ring, so such a period cannot be classified.
+            # Skip periods before the speaker joined the ring. It logs no stalls then, so a paused process cannot be
+            # distinguished from a lost link.
             continue
         stall = next((at for at in stalled if start <= at < min(heard, start + NOTICED_S)), None)
         if stall is None:

@@ -21,7 +21,7 @@ BACKLOG_S: Final = 0.5
 
 
 class Departure(NamedTuple):
-    """A member was declared `dead`, or has `left`. `back` is when it joined or started again."""
+    """A ring member's death or graceful leave (`event` is "dead" or "left"). `back` is when it rejoined or restarted."""
 
     event: str
     at: float
@@ -75,8 +75,8 @@ def departures(sources: Iterable[Source], events: Iterable[MemberEvent]) -> dict
         for entry in source.run.local.entries:
             if entry.event == "lastHeard":
                 at = source.started + entry.at
-                # Distrust a sign of life if the monitor stopped receiving before the failure declaration. It may have
-                # missed a later sign, or read this one late.
+                # The dead node's last sign of life is reliable only until its monitoring peer stalled or was
+                # disconnected. That peer may then have missed a later heartbeat, or have read this one late.
                 valid_until = min((span.start for span in spans if span.end + BACKLOG_S > at), default=inf)
                 signs.setdefault(entry.name, []).append((at, valid_until))
     found: dict[str, list[Departure]] = {}

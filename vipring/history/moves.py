@@ -82,12 +82,10 @@ class History:
             return []
         own = any(span.start < first.at < span.end for span in self._covered.get(first.entry.previous, ()))
         if own and first.entry.cause not in (Cause.NODE_DEAD, Cause.SPEAKER_LEFT):
-            # The previous owner was elected, but its own journal shows that it never announced.
+            # Infer no ownership: the node named as previous owner has a journal for that time, with no announcement.
             return []
         start = max((span.end for span in self._blind if span.end <= first.at), default=first.at)
         return [Tenure(first.entry.previous, start, None, start)]
-
-    # The ends of ownership periods
 
     def _end(self, tenure: Tenure, after: Tenure | None) -> _End:
         successor = after.report if after is not None else None
@@ -126,8 +124,8 @@ class History:
 
         A departure is ignored as a false positive if the owner returned well before `limit`.
         """
-        # If the owner's journal is no longer available, its last copy still proves ownership up to `confirmed`.
-        # Departures that ended before then were only ring partitions.
+        # The last fetched copy of the owner's journal proves that it announced until `confirmed`. Ignore deaths from
+        # which it returned before then, because those were only ring partitions.
         kept_until = -inf if tenure.reason or tenure.confirmed == inf else tenure.confirmed
         during = [
             each
@@ -135,8 +133,6 @@ class History:
             if tenure.start < each.at and _gone_since(each) < limit and each.back >= kept_until
         ]
         return during[-1] if during and during[-1].back >= limit - DISAGREE_S else None
-
-    # Results
 
     def moves(self, now: float) -> Iterator[Move]:
         """Yield the address's owner changes in time order, including those that left it without an owner."""
@@ -153,7 +149,8 @@ class History:
         if index and self._release(self._tenures[index - 1].start, at) is None:
             before, end = self._tenures[index - 1], self._ends[index - 1]
             previous, phases = before.node, _phases(before, end)
-            # A disconnected owner's journal wrongly shows it as still announcing, so its end time is unreliable.
+            # Detect an old owner whose journal shows it announcing past this move, without a handover. It was probably
+            # disconnected, so its end time may not show when the outage began.
             unheard = end.at > at and end.silent is None and not _handed_over(before, report, end.departure)
             if end.known and not (unheard and entry.reason):
                 vacant = min(at, end.at, end.silent or inf)
@@ -185,15 +182,16 @@ class History:
         entry, at, before = report.entry, self._tenures[index].start, self._tenures[index - 1]
         if entry.previous in (None, before.node):
             return False
-        # "toldTo" means that the previous owner handed over. That proves ownership only after TAKEOVER_S, because a
-        # leaving speaker yields to any prober, even just after another node has taken the address.
+        # "toldTo" means that `entry.previous` handed the address over. Accept that as proof of its ownership only if
+        # the last known move is over TAKEOVER_S earlier: a leaving speaker also hands over an address that it just
+        # lost.
         if entry.reason == "toldTo" and at - before.start > TAKEOVER_S:
             return True
         if at - before.start < REPEATED_S or entry.previous in (
             entry.node,
             self._tenures[max(0, index - 2)].node,
         ):
-            # The speaker that wrote this entry missed the last move, so its `previous` is stale.
+            # Assume no unrecorded owner: the entry names an outdated one, because its speaker missed the last move.
             return False
         return any(before.confirmed < span.end and span.start < at for span in self._blind)
 
@@ -205,10 +203,12 @@ class History:
         entry, at = report.entry, report.at
         if entry.reason:
             return inf
-        # The former owner's journal rules out only unobserved periods that ended before `confirmed`, because a
-        # disconnected owner still records itself as announcing.
+        # The move may have happened in a period that no speaker observed, if that period ends later than `after`. With
+        # an unknown cause, look back to the old owner's last confirmed announcement. Even a period that began before it
+        # counts, because a disconnected owner still records itself as announcing.
         after = min(at, before.confirmed) if entry.cause == Cause.UNKNOWN else at
-        # The move cannot precede the former owner's start, unless that is unrecorded or their frames may have crossed.
+        # The old owner's start is a lower bound for the move, if it was recorded and is at least SAME_S earlier.
+        # Gratuitous ARPs that are closer together may have been seen out of order.
         ordered = before.report is not None and at - before.start >= SAME_S
         floor = before.start if ordered else min(before.start, at - REPEATED_S)
         starts = (span.start for span in self._blind if max(after, floor) < span.end and span.start < at)
@@ -316,11 +316,11 @@ def _silent(tenure: Tenure, report: TimedEntry | None, departure: Departure | No
 def _handed_over(tenure: Tenure, successor: TimedEntry, departure: Departure | None) -> bool:
     entry = successor.entry
     if entry.reason:
-        # The successor wrote this entry, so require its confirmation of a handover ("toldTo"). A leaving speaker's
-        # responder may have exited before it was probed.
+        # An entry with a reason is from the new owner, and "toldTo" means that the old owner handed the address over. A
+        # graceful leave alone does not prove that: the old responder may have exited before it was probed.
         return entry.reason == "toldTo"
     died = departure is not None and departure.event == "dead"
-    # Trust an observer's cause only if the observer knew this node as the previous owner.
+    # The entry is from an observing speaker. Trust its cause only if it names `tenure.node` as the previous owner.
     return not died and entry.previous == tenure.node != entry.node and entry.cause in _HANDED_OVER
 
 

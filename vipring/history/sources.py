@@ -101,7 +101,8 @@ def gaps(journals: Journals, sources: list[Source], events: Iterable[MemberEvent
             own.append(Gap(start=start, end=end, node=node, reason=reason))
     watching = [each for each in sources if each.run.joined is not None and each.run.sightings.until]
     cut_off = _cut_off(events)
-    # A speaker's `sightings` log omits its own announcements, so its `claims` log must cover the period too.
+    # A period counts as observed by a speaker only if two of its logs cover it: `sightings` (other nodes'
+    # announcements) and `claims` (its own).
     watched = [
         span
         for each in watching
@@ -145,7 +146,7 @@ def limited(source: Source) -> list[Span]:
 
 
 def _own_spans(source: Source, log: Copy[NodeEntry], begins: str, ends: str) -> list[Span]:
-    """The periods between two events that a speaker has recorded of itself."""
+    """Return the periods from each `begins` event to the following `ends` event that a speaker logged about itself."""
     spans: list[Span] = []
     for entry in (each for each in log.entries if each.name == source.run.node):
         if entry.event == begins:

@@ -134,30 +134,33 @@ def tenures(
                 each.at for each in known.vacancies
             ]
             if step.entry.elected is not None:
-                # The node was elected again, so another node may have owned the address during an unobserved period.
+                # The entry records a new election, so do not extend the node's earlier ownership across a time that no
+                # speaker observed. Another node may have owned the address then.
                 breaks += (span.start for span in blind)
             _add_sighted(found, step, breaks)
             if not _is_elected(step, known):
-                # If the observer owns the address, and neither elects the rival nor yields, it sends gratuitous ARP
-                # again.
+                # The speaker that saw this announcement had not elected its sender. If that speaker owns the address
+                # and keeps it, it answers with gratuitous ARP, so record a move back to it.
                 _reclaim(found, step.source.run.node, at + _ANSWER_S, step.source)
         elif kind == 0:
             _add_reported(found, step)
         elif found and found[-1].node == step.node and found[-1].report is not None:
-            # The latest owner yielded. The address returns to an earlier owner, unless another node announces at once.
+            # The newest owner withdrew. Return the address to an earlier owner that still has it, unless another node
+            # starts announcing within SAME_S.
             starts = [(each.node, each.start) for each in known.own]
             starts += ((each.entry.node, each.at) for each in sightings)
             if not any(node != step.node and 0 <= start - at < SAME_S for node, start in starts):
                 _reclaim(found, None, at, found[-1].report.source)
     first = found[0].report if found else None
     if first is not None and first.entry.cause == Cause.UNKNOWN and not first.entry.reason:
-        # This is no move: a speaker that had just started saw repetitions of an earlier gratuitous ARP.
+        # Do not count the first entry as a move: a just started speaker saw repetitions of an earlier gratuitous ARP.
         found[0].report = None
     for one, other in pairwise(found):
         if one.report is not None and other.start - one.start < CONTESTED_S:
             one.contested = other.contested = True
     for tenure in found:
-        # Also mark periods that begin during a contest, since the rival's frames may have been dropped as repetitions.
+        # Mark an ownership period as contested if it begins while nodes compete for the address. The rival's
+        # announcements may have been filtered out as repetitions, leaving no second period to compare with.
         tenure.contested |= any(each[1].at <= tenure.start <= each[-1].at for each in contests)
     return found
 

@@ -120,5 +120,6 @@ def _steps(move: Move) -> Iterator[tuple[str, Span]]:
         vacant = max(vacant, dead)
     if "elected" in at and move.cause in _OF_NODES:
         yield "election", Span(vacant, at["elected"])
-    # Without an election time, the claim step's start is known only if the same node resumed, which needs no election.
+    # The claim step runs from the election to the announcement. Without an election time, it starts when the address
+    # lost its owner if the same node resumed, and otherwise its start is unknown (infinity).
     yield "claim", Span(at.get("elected", vacant if move.previous == move.owner else inf), move.at)

@@ -113,10 +113,10 @@ def _argument(before: str, word: str) -> str:
 
 
 class Censor:
-    """Hides secrets where a text quotes them. `names` is what the bundle shows anyway.
+    """Redacts secrets in the strings of a support bundle. `names` are strings that the bundle shows in any case.
 
-    A secret that could be an ordinary word or part of a name is hidden only behind a label such as `password=`.
-    Hiding it everywhere would give it away, as in `(hidden)-system`.
+    A secret that could be an ordinary word or part of a name is hidden only behind a label such as `password=`. Hiding
+    it everywhere would give it away, as in `(hidden)-system`.
     """
 
     def __init__(self, secrets: Collection[str], names: Iterable[str]) -> None:

@@ -91,7 +91,7 @@ def stored(trees: Iterable[Tree]) -> Store:
 
 
 def of_kind(store: Store, *kinds: str) -> Store:
-    """The objects of these kinds, kind by kind."""
+    """Return the objects of the given kinds, grouped in the order of `kinds`."""
     return {ref: tree for kind in kinds for ref, tree in store.items() if ref.kind == kind}
 
 

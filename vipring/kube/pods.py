@@ -17,7 +17,10 @@ if TYPE_CHECKING:
 SPEAKER_LABELS: Final = "app=metallb,component=speaker"
 CONTROLLER_LABELS: Final = "app=metallb,component=controller"
 REPORTER_LABELS: Final = "app=metallb,component=reporter"
-"""The Pod selectors of the plain manifests. vipring's chart and `vipring migrate` set these labels too."""
+"""The three _LABELS constants select each component's Pods.
+
+The plain manifests, vipring's chart and `vipring migrate` all set these labels.
+"""
 _COMPONENT: Final = "app.kubernetes.io/component"
 _RELEASE: Final = ("app.kubernetes.io/name", "app.kubernetes.io/instance")
 """The label keys that identify a Helm release of MetalLB's or Bitnami's chart. The user chooses their values."""
@@ -98,7 +101,7 @@ class RunningPod(Pod, frozen=True):
 
     @property
     def release(self) -> str:
-        """A selector for the Pods of its Helm release; empty without the labels of a chart."""
+        """A label selector for all Pods of this Pod's Helm release, or "" if this Pod lacks the release labels."""
         labels = self.metadata.labels
         return ",".join(f"{key}={labels[key]}" for key in _RELEASE) if labels.keys() >= {*_RELEASE} else ""
 

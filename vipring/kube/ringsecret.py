@@ -8,7 +8,7 @@ from vipring.kube.objects import Tree
 
 
 def random_key() -> str:
-    """A key like the one of the manual's `openssl rand -base64 128`."""
+    """Generate a memberlist key of 128 random bytes in base64, like `openssl rand -base64 128`."""
     return base64.b64encode(secrets.token_bytes(128)).decode()
 
 

@@ -221,7 +221,7 @@ def baseline_of(
     baseline = Baseline(
         frozenset(), lacking, excused, frozenset(skipped_peers), services, partial, _vrfs(planned)
     )
-    # A route that goes only to routers without a session is not announced.
+    # Expect a route only if it goes to at least one router whose BGP session is required to be up.
     sent = {item for item, router in _routes(planned) if not baseline.excuses(item.node, router)}
     expected = frozenset(item for item in wanted - excused if item.kind != BGP or item in sent)
     return replace(baseline, expected=expected, lacking=frozenset(lacking & (expected | excused)))
@@ -240,7 +240,8 @@ def missing(items: Iterable[Item], reports: Mapping[str, SpeakerReport]) -> Iter
     for item in items:
         report = reports.get(item.node)
         if report is None:
-            # The node has no speaker now, so another one must answer for its addresses.
+            # The node has no speaker now. Its BGP items are not checked, and its layer 2 addresses count as missing
+            # only if it is certain that no other node announces them.
             there = item.kind != LAYER2 or item.name in answered or not all_known
         elif item.kind == SESSION:
             there = report.sessions.get(item.name, SESSION not in report.complete)
@@ -293,11 +294,11 @@ def unplanned(
                 f"Service {shown(each.service)}: {addresses[0]} is announced {how} today, and vipring would not announce it ({why}): "
                 f"see `vipring plan --live`, or say --skip-address {addresses[0]}"
             )
-    # If the plan has BGP peers, it omits the nodes that announce nothing, so their sessions cannot be compared.
+    # Skip nodes that a plan with BGP peers omits because they announce nothing. Their sessions cannot be compared.
     for node in sorted(node for node in reports if node in planned.routes or not planned.routes):
         for router, up in reports[node].sessions.items():
             address = parse(router)
-            # FRR names an unnumbered peer by its link-local address, and the plan by its interface.
+            # Skip unnumbered peers: FRR names them by link-local address and the plan by interface, so none matches.
             numbered = address is not None and not address.is_link_local
             if up and numbered and router not in skipped_peers and Item(SESSION, node, router) not in items:
                 yield (

@@ -133,7 +133,7 @@ class Draft:
         return actions
 
     def give_back(self, fields: list[Action]) -> None:
-        """The last steps, after which Helm, Argo CD or Flux manage the objects again."""
+        """Add the final steps, which return the objects to Helm, Argo CD or Flux. `fields` transfers field ownership."""
         self.step(
             "Let Argo CD and Flux prune MetalLB's objects again",
             self.annotate(list(self.cluster), pruning.restoration),
@@ -230,7 +230,8 @@ class Draft:
         ring = tuple(sorted(working)) if wanted.ours and wanted.has_ring else ()
         unfinished = not covers(at(self.cluster[wanted.ref], "spec", "updateStrategy"), strategy)
         if strategy.get("type") == _BY_HAND["type"]:
-            # OnDelete usually reveals an interrupted migration. Here it is the user's own strategy, so check the Pods.
+            # A migration sets the strategy OnDelete while it runs, which normally reveals an interrupted one. This
+            # DaemonSet uses OnDelete anyway, so look for old or broken Pods instead.
             broken = any(node_of(pod) in (up - working) | (up & set(troubled)) for pod in pods.values())
             unfinished |= any_old or (broken and wanted.ours)
         unfinished |= any(map(revision_of, self._frr_pods()))

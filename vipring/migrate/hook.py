@@ -132,7 +132,8 @@ def prepare(
     if converter.get("namespace", chart.namespace) == chart.namespace:
         move.step("Turn off the conversion webhook of BGPPeers", _patched(cluster, _PEERS, _NO_CONVERSION))
     if controller and not controller.ours:
-        # MetalLB's and vipring's controllers do not coordinate, so they must never allocate addresses at once.
+        # Wait until MetalLB's controller Pods are gone. They must not allocate addresses while vipring's controller
+        # does.
         gone = [Gone(Pods(chart.namespace, controller.selector))] if controller.pods(cluster) else []
         move.step("Stop MetalLB's controller", [*_patched(cluster, controller.ref, _STOPPED), *gone])
     if left := [ref for ref in chart.leftovers if ref in cluster]:

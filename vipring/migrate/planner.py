@@ -79,7 +79,8 @@ def forward(
     taken = sorted((rbac.keys() & cluster.keys()) - replaced.keys())
     if keep_helm:
         move.refusals += release.of_keeping(cluster, metallb, speaker)
-        # An earlier migration without --keep-helm may have created vipring's own roles, so replace them too.
+        # Move vipring's RBAC rules into the Helm release's roles. Count vipring's separate roles as replaced, because
+        # an earlier migration without --keep-helm may have created them.
         replaced, rbac = replaced | rbac, release.folded(rbac, metallb)
     if not speaker.ours or not all(speaker_in(pod).ours for pod in speaker.pods(cluster).values()):
         move.refusals += routers.conflicts(cluster, metallb)
@@ -204,7 +205,7 @@ def back(
     added = [ref for ref in CRDS if ref not in kept and ref.name not in configuring]
     draft.step(
         "Take away the rights and objects that only vipring needed",
-        # With --to, vipring's roles belong to its chart, so Helm deletes them later.
+        # In a rollback to a Helm revision (--to), keep vipring's roles: Helm deletes them with vipring's chart.
         draft.narrow(stored(metallb.rbac), {} if to else _rbac(shipped, metallb, controller))
         + draft.delete([*added, Ref("Lease", namespace, lease_name(controller.setting("lb-class")))]),
     )

@@ -86,7 +86,7 @@ class Rendered(NamedTuple):
         found = MetalLB(rest.pop(speaker.ref), rest.pop(controller.ref), generations=generations(cluster))
         found.status_protocols = status_protocols(cluster, speaker)
         found.rbac = take(*of_kind(rest, *ROLES, *BINDINGS))
-        # CRDs that the release does not have stay as they are.
+        # Use the manifest's CRDs. If it has none, keep those that are in the cluster.
         found.crds = take(*(ref for ref in CRDS if ref in rest and ref != OLD_POOLS)) or [
             bare(cluster[ref]) for ref in CRDS if ref in cluster
         ]

@@ -124,8 +124,8 @@ class Script:
             expected=self._text(_expected(items, self.baseline)),
             program=shlex.quote(_MISSING),
         )
-        # A speaker stays unready while all its routers are down, so do not wait for readiness if all of them may be
-        # down.
+        # Omit the wait for readiness if the migration tolerates that all of the node's BGP sessions are down, because
+        # the speaker may then never become ready.
         excused = self.baseline.skipped_peers or any(each.node == node for each in self.baseline.excused)
         sessions = any(each.kind == SESSION for each in items)
         return check if excused and not sessions else f"{check}\n{ready}"

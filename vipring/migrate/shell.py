@@ -256,14 +256,15 @@ class Cluster:
             waits = [action for action in step.actions if isinstance(action, Ready)]
             if waits and (lost := checks.lost(before, await self._survey.addresses())):
                 raise MigrateError(lost)
-            # Verify the announcements after each speaker. If the next step only waits, one later check covers both.
+            # Verify the announcements after each node's speaker is ready. If the next step changes nothing and only
+            # waits, postpone the check, so that one check covers both steps.
             if (
                 waits
                 and waits[-1].pods.node
                 and not any(each.only_waits for each in move.steps[number : number + 1])
             ):
                 reached = nodes.index(waits[-1].pods.node) + 1
-                # Check the first and the previous node again, to catch a BGP session that fails only after a while.
+                # Besides the new nodes, recheck the first and the last verified one: a BGP session may fail late.
                 recent = {nodes[0], *nodes[max(verified - 1, 0) : reached]}
                 await self._verify(move, waits[-1], recent if reached < len(nodes) else None)
                 verified = reached
@@ -421,7 +422,7 @@ class Cluster:
                 )
             case Patch(ref, body):
                 patched = await self._client.patch(ref.path, body, Tree)
-                # For a moment after a CRD has changed, the API server still drops the new fields.
+                # Retry if the patch had no effect: just after a CRD update, the API server still drops new fields.
                 return "" if has_patch(patched, body) else f"{ref} does not take the change"
             case Delete(ref, orphan, wait):
                 policy = "Orphan" if orphan else "Background"
@@ -483,8 +484,8 @@ class Cluster:
         if not pod.ready:
             name = pod.metadata.name
             why = status.not_ready or await self._survey.page(name, wanted.port, "readyz") if status else ""
-            # Accept a speaker that is unready only for lack of BGP sessions: the check above found none of them
-            # required.
+            # Keep waiting for an unready speaker, unless it only lacks BGP sessions. `sessions_down` has shown that no
+            # required session is down.
             if not status or (status.not_ready_code or codes.unready_by_text(why)) != Unready.NO_SESSION:
                 detail = f" ({shown(why.strip(), 500)})" if why else ""
                 return f"Pod {name} is not ready{detail}: see `kubectl describe pod -n {self._namespace} {name}`, and its log"

@@ -261,8 +261,8 @@ def converted(old: Workload, shipped: Workload, image: str | None, notes: list[s
         if not new.requires_lease:
             spec["strategy"] = RECREATE
         elif not old.ours or spec.get("strategy") == RECREATE:
-            # Recreate was written by vipring 0.2.0, so replace it. Any other strategy of a vipring controller is the
-            # user's.
+            # Use the shipped update strategy in place of MetalLB's, or of the Recreate that vipring 0.2.0 set. Any
+            # other strategy of a vipring controller is the user's choice, and is kept.
             spec["strategy"] = wanted["strategy"]
     notes += [f"{old.ref}: {line}" for line in messages]
     return new
@@ -275,10 +275,10 @@ def _flags(old: Workload, shipped: Workload, messages: list[str]) -> dict[str, s
         if _FLAGS.fullmatch(name) or (name == "port" and value in (*_METALLB_PORTS, METRICS_OFF)):
             continue
         if name in TLS_FLAGS and not (old.ours or old.secure_port):
-            # Without an HTTPS metrics port, MetalLB used the TLS flags only for its webhook.
+            # Drop the TLS flags: without an HTTPS metrics port they served only MetalLB's webhook, which vipring lacks.
             continue
         if name == "host" and value in ("localhost", "127.0.0.1", "::1"):
-            # MetalLB's chart binds the metrics to loopback when kube-rbac-proxy is in front of them.
+            # Drop a loopback --host. MetalLB's chart sets it for the kube-rbac-proxy sidecar, which is removed.
             messages.append("the flag --host is left out, so its metrics can be read from the network")
         elif name.replace("-", "_") in vars(parser.parse_args([])):
             flags[name] = value

@@ -115,7 +115,7 @@ class Objects:
         yield from (_as_slice(each) for key, each in self.endpoints.items() if key not in served)
 
     def _applied(self, kind: str, tree: Tree) -> Tree:
-        """The object as the cluster would have it after this document."""
+        """Return the object that the cluster would store after `kubectl apply` of the document `tree`."""
         meta = part(tree, "metadata")
         key = kind, str(meta.get("namespace") or _NAMESPACES.get(kind, "")), str(meta.get("name"))
         present = self._trees.get(key)
@@ -344,7 +344,7 @@ def _as_stored(value: object, *, exact: bool = False) -> object:
     """
     if isinstance(value, dict):
         ours = "spec" in value and in_group(value)
-        # A comprehension would take a second frame for each level, and MAX_DEPTH levels would not fit on the stack.
+        # Use a loop: a comprehension adds a stack frame per level, and would hit the recursion limit before MAX_DEPTH.
         stored = {}
         for key, inner in value.items():
             if inner is not None:

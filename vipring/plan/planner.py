@@ -205,7 +205,8 @@ def plan(
         chosen = replace(chosen, errors=(f"{no_pool(chosen.namespace)}: nothing is allocated or announced",))
     both = configured(objects, chosen, namespace, lb_class)
     stored = isinstance(both.reading.found, Refusal) and both.reading.found.stored
-    # While the pools are invalid, an address without a pool keeps its grace period and is not released.
+    # Normally skip the grace period, so that the plan shows the release of addresses that are in no pool. Keep it if
+    # the pools are invalid and their last valid copy is used, because such addresses are not released then.
     core = Reconciler(lb_class, GRACE_S if stored else 0.0)
     core.config_name = config_name
     steps = _reconcile(core, objects, both)

@@ -129,7 +129,7 @@ def _speakers_warnings(
     """Return the speakers' warnings, worded as in `vipring explain` and Events, except for the lines in `reported`."""
     found = dict.fromkeys(decider.pools_over_nodes().values())
     if decider.addresses() and not (objects.slices or objects.endpoints):
-        # Only objects read from a cluster have a uid, so without one the input consists of manifests.
+        # If no Service has a uid, the input is not from a cluster, so the addresses already in use there are unknown.
         unknown = not any(service.metadata.uid for service in objects.services.values())
         also = ", and which addresses other Services of the cluster have is not known" if unknown else ""
         found[f"the files hold no EndpointSlices: without endpoints nobody announces an address{also}"] = None
@@ -211,7 +211,7 @@ def _in_node_subnets(decider: Decider, objects: Objects, seen: Observed) -> Iter
     for pool, subnet in (*pairs, *((config.pool_of(each.network_address), each) for each in subnets)):
         if pool is not None and subnet is not None and pool.protocols == {BGP}:
             found.setdefault(pool.name, (f'pool "{shown(pool.name)}"', subnet))
-    # A pool's L2Advertisement may select only some Services.
+    # Check each address of layer 2 pools: an L2Advertisement may select only some Services, leaving the rest to BGP.
     for address in decider.in_use():
         pool, subnet = config.pool_of(address), lookup.find(address)
         if pool and subnet and LAYER2 in pool.protocols and not decider.is_elected(address):

@@ -22,7 +22,7 @@ class Window(NamedTuple):
     end_ago_s: float = 0.0
 
     def bounds(self, now: float) -> tuple[float, float]:
-        """Start and end, in seconds since 1970. The end is now at the latest."""
+        """Return the window's start and end in Unix seconds. The end is never later than `now`."""
         end = now - self.end_ago_s if self.end is None else min(self.end, now)
         if self.start is not None:
             return self.start, end

@@ -29,7 +29,7 @@ NODE: Final = "node"
 """ADDRESS and NODE are the two kinds of detail view. Table columns with these headings refer to such views."""
 AGAIN_S: Final = 1.0
 ASKED_PER_S: Final = 10.0
-"""The most speaker queries per second that one detail view may cause. It slows the refresh beyond AGAIN_S."""
+"""The most speaker queries per second that one detail view may cause. A view that needs more refreshes less often."""
 _NOT_ASKED: Final = f"Ranks after the first {RANKED}, excluded nodes, routes and relay groups need a running speaker's answer."
 
 
@@ -137,7 +137,7 @@ def _bgp(row: AddressRow, heard: Mapping[str, SpeakerStatus], snapshot: Snapshot
     sample = []
     if is_large(len(route.nodes)):
         sample.append(f"a sample of the {len(route.nodes)} announcing nodes")
-        # Omit only the responsive speakers outside the sample. Silent ones and MetalLB's nodes stay listed.
+        # Do not show a responsive speaker's routes as unknown merely because it was outside the queried sample.
         skipped = snapshot.heard().keys() - nodes_to_ask(route.nodes)
         unknown = tuple(node for node in known.unknown if node not in skipped)
         known = msgspec.structs.replace(known, unknown=unknown)

@@ -14,7 +14,7 @@ from vipring.history.incidents import Incident, incidents
 from vipring.history.model import AddressHistory, JournalSource, Timeline
 
 HISTORY_S: Final = 86400.0
-"""The longest period that the chart offers."""
+"""The longest period that the web page's timeline chart can show."""
 
 
 class TimelineRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -75,7 +75,7 @@ def _row(incident: Incident) -> TimelineRow:
     for move in incident.moves:
         names.update(filter(None, (move.address, *move.services, move.previous, move.owner)))
     return TimelineRow(
-        # Date a combined series by its last event, so that it appears when the page shows only the last minutes.
+        # If the line combines several events, use the last one's time, so that a view of the last minutes includes it.
         at=incident.until or incident.at,
         kind=incident.kind,
         text=incident.text,

@@ -23,7 +23,7 @@ PORT: Final = 7480
 NEWS: Final = "/news"
 DETAILS: Final = "/details"
 HEADERS: Final = {
-    # With Trusted Types, the browser refuses to parse any string as markup.
+    # Against cross-site scripting, load only this server's files, and forbid parsing strings as HTML (Trusted Types).
     "content-security-policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
     "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
     "require-trusted-types-for 'script'; trusted-types 'none'",

@@ -26,7 +26,7 @@ from vipring.health.wording.words import WAIT, counted, grouped, named
 from vipring.kube import codes
 
 MOVE_S: Final = 3.0
-"""For this long after a move, two speakers may contradict each other: each answer may have been cached for a second."""
+"""How long after an address moves the speakers' statuses may disagree, since each can be cached for a second."""
 NO_SESSION: Final = "no BGP session"
 _NO_OWNER: Final = "no node may announce it"
 _NO_PEER: Final = "no node that may announce it has a BGP peer for it"
@@ -304,12 +304,12 @@ def _of_two_owners(nodes: list[str], views: list[dict[str, VipStatus]]) -> tuple
 
 
 def check_services(snapshot: Snapshot) -> Iterator[Finding]:
-    """Services that nobody announces, unless the controller or the configuration has a finding for them."""
+    """Report Services that no node announces, except those that the allocation and configuration checks cover."""
     table, leader = snapshot.table, snapshot.leader()
     if table is None or not table.unserved or not snapshot.heard():
         return
     created = {each.key: each.created for each in snapshot.services}
-    # A Service that is missing from the API server's list was created after that list was read.
+    # A Service that the speaker knows but the fetched Service list lacks is newer than the list, so use the list's age.
     unlisted_s = snapshot.age_s(snapshot.services_listed)
     patience_s = {"noIPAllocated": FIRST_S if leader is None else WAITING_S, "noReadyEndpoint": POD_START_S}
     alike: dict[tuple[str, bool], list[ServiceDiagnosis]] = {}

@@ -17,7 +17,7 @@ _AWAITED: Final = {
     SERVICE_PROXY: ("its node's service proxy", "the Pod of kube-proxy or of its replacement"),
     POD_NETWORK: ("the Pod network", "the network plugin's Pod"),
 }
-"""For each wait reason: the name of the awaited component, and the Pod that the user should check."""
+"""For each component that a speaker may wait for after a boot: its name in messages, and the Pod to check."""
 _RESTART: Final = "kubectl delete pod -n kube-system -l k8s-app=kube-proxy --field-selector spec.nodeName={}"
 
 

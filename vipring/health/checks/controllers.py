@@ -145,7 +145,7 @@ def check_allocation(snapshot: Snapshot) -> Iterator[Finding]:
         cause = f"no address of the second family: {why}"
         remedy = "unless one address is enough, give its pool free addresses of that family"
         yield of_services("ServicePending", keys, cause, remedy, severity="note")
-    # A pool of a few addresses is usually meant to be full.
+    # Do not warn about pools with fewer than ten addresses, which are usually meant to be full.
     full = [
         each for each in leader.pools if each.capacity >= 10 and each.addresses > ALMOST_FULL * each.capacity
     ]
@@ -161,7 +161,7 @@ def check_staleness(snapshot: Snapshot) -> Iterator[Finding]:
         return
     faults = grouped((_fault(each), each.service) for each in compared.differences)
     cause = "; ".join(fault.format(few(keys)) for fault, keys in faults)
-    # A deleted Service in the controller's cache still reserves an address, but has no clients to affect.
+    # List only existing Services as affected. A deleted one that the controller still caches has no clients.
     present = [each.service for each in compared.differences if each.listed is not None]
     yield finding(
         "ControllerStale",

@@ -20,7 +20,7 @@ CILIUM: Final = "Cilium"
 STRICT_ARP: Final = "kube-proxy's strictARP"
 BALANCERS: Final = "other load balancers"
 WEBHOOKS_CHECK: Final = "leftover webhooks"
-"""Names of checks in `Inspection.unchecked`."""
+"""STRICT_ARP, BALANCERS and WEBHOOKS_CHECK are the names under which `doctor` reports checks that it could not run."""
 _RIVAL_CAUSES: Final = {
     CILIUM: "any such pool, even a disabled one, makes Cilium remove other addresses from Services without a class"
 }

@@ -50,7 +50,7 @@ def check_handovers(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _why(name: str, view: VipStatus | None, status: SpeakerStatus | None) -> tuple[str, str]:
-    """What keeps a successor from announcing, and the remedy if there is a specific one."""
+    """Return why an address's next owner, the node `name`, does not announce it, and a remedy or ""."""
     if status is None:
         return "its speaker was not heard", ""
     if view is None or view.owner != name:

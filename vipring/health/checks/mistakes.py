@@ -34,9 +34,9 @@ _UNWATCHED: Final = "not every speaker can watch it by ping, so its Pods get con
 
 
 def check_subnets(snapshot: Snapshot) -> Iterator[Finding]:
-    """Layer 2 addresses outside the nodes' subnets, and BGP addresses inside them."""
+    """Report layer 2 addresses outside the nodes' subnets, and BGP addresses inside them."""
     table = snapshot.table
-    # With --url only one node's subnets are known, and another node may have the address's subnet.
+    # Skip the check with --url, which shows only one node's subnets. Another node may have the address's subnet.
     if table is None or snapshot.by_url:
         return
     subnets = subnets_of(snapshot.heard().values())
@@ -132,7 +132,7 @@ def check_classes(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_namespaces(snapshot: Snapshot) -> Iterator[Finding]:
-    """Resources in a namespace that nobody reads. They are an error if a Service waits for such an object."""
+    """Report configuration resources in a namespace that vipring does not read; as an error if a Service needs one."""
     stray: dict[str, list[ResourceFacts]] = {}
     for each in snapshot.resources:
         if not each.is_read:
@@ -194,7 +194,8 @@ def _watched_nodes(snapshot: Snapshot) -> dict[str, bool | None]:
         if each.watched is not None:
             watched[each.node] = watched.get(each.node, len(avoiding) == len(relays)) and each.watched
     if is_large(len(snapshot.nodes)) and avoiding and len(avoiding) == len(relays):
-        # In a large cluster, a node without a speaker is probed only once it has an endpoint.
+        # Map unprobed nodes to None (no fault): a large cluster probes a node without a speaker only once it has an
+        # endpoint.
         probed = {each.node for relay in avoiding for each in relay.neighbours}
         watched |= {each.name: None for each in snapshot.nodes if each.name not in probed}
     return watched

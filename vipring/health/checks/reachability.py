@@ -22,7 +22,10 @@ _USUAL_PORT: Final = 7946
 
 
 class _Failure(NamedTuple):
-    """`source` cannot talk to `target`. `what` is TCP, UDP, both of them, or ANOTHER_SECRET."""
+    """The speaker on `source` cannot reach the one on `target`.
+
+    `what` names the failing protocols (TCP, UDP or both), or is ANOTHER_SECRET if their ring secrets differ.
+    """
 
     source: str
     target: str
@@ -34,7 +37,7 @@ class _Failure(NamedTuple):
 
 
 def check_reachability(snapshot: Snapshot) -> Iterator[Finding]:
-    """Speakers that run, and cannot talk to each other."""
+    """Report running speakers that cannot communicate with each other."""
     heard = snapshot.heard()
     # Ignore failures to reach speakers that have no ring or do not respond. Other findings cover them.
     excused = {

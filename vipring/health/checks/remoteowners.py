@@ -59,8 +59,8 @@ class _Segment:
         If `on` is not empty, only those interfaces count.
         """
         interfaces = self._interfaces(status)
-        # Missing frames prove nothing if even the subnet's own nodes record none from each other, as when frames are
-        # unsigned.
+        # Speakers record each other's signed ARP/NDP frames. If the subnet has several nodes and none has recorded any,
+        # as when signing is off, a lack of frames cannot show that a speaker is on another segment.
         audible = self._hears or len(self.nodes) == 1
         if not (interfaces and self._senders and audible and status.ring.enabled):
             return None
@@ -90,10 +90,10 @@ def _segments(heard: Mapping[str, SpeakerStatus]) -> dict[Network, _Segment]:
 
 
 def remote_addresses(snapshot: Snapshot) -> list[RemoteAddress]:
-    """The addresses whose owner is off their segment, although another eligible node is on it."""
+    """Return the addresses whose owner is not on their subnet's layer 2 segment, although an eligible node is."""
     heard = snapshot.heard()
     segments = _segments(heard).values()
-    # Only subnets that some node lacks matter. Most of those are one node's bridge, and contain no Service address.
+    # Keep the subnets that some node lacks, since an address's owner cannot be outside a subnet that all nodes have.
     partial = [each for each in segments if len(each.nodes) < len(heard)]
     connections = (snapshot.inspection.connections if snapshot.inspection else None) or ()
     unresolved = {each.address for each in connections if each.unresolved}
@@ -113,11 +113,13 @@ def remote_addresses(snapshot: Snapshot) -> list[RemoteAddress]:
             if any(address in subnet for subnet in own) or not (around := _around(address, vip, partial)):
                 continue
             hears = {each.is_heard(status, vip.interfaces) for each in around}
-            # Right after a speaker starts or its link comes up, it has received no frames from other speakers yet.
+            # Give a new owner MOVE_S to receive ARP/NDP frames from other speakers. Just after its start or link-up it
+            # has none, and would seem to be on another segment.
             settled = seconds_between(vip.claim.since if vip.claim else vip.since, status.now) >= MOVE_S
             deaf = hears == {False}
-            # Behind a router, failed ARP or NDP can appear as a timeout. So can a firewall's drop, so a timeout counts
-            # only if the owner also receives nothing from the segment.
+            # Blame the owner's location for a test connection whose ARP or NDP failed. Behind a router that can look
+            # like a timeout, but so can a firewall, so a timeout counts only if the owner gets no frames from the
+            # segment.
             failed = True not in hears and (vip.address in unresolved or (deaf and vip.address in silent))
             if failed or (deaf and settled):
                 pool = pools.get(vip.address, "")

@@ -72,7 +72,7 @@ def check_ingress_replicas(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_cordons(snapshot: Snapshot) -> Iterator[Finding]:
-    """Cordoned nodes that go on announcing, because the cordon does not count as maintenance."""
+    """Report cordoned nodes that still announce addresses, as their speakers do not treat a cordon as maintenance."""
     if snapshot.inspection is None or snapshot.table is None or len(snapshot.speakers) < 2:
         return
     table, heard = snapshot.table, snapshot.heard()

@@ -83,7 +83,7 @@ def _trouble(status: SpeakerStatus, session: PeerStatus, *, reached: bool) -> st
     if established and codes.bfd_fault(session) != BfdFault.NOT_UP and session.bfd in {"", "up"}:
         return ""
     young = seconds_between(session.since, status.now) < FIRST_S
-    # After a speaker restarts, a router may briefly refuse its new session.
+    # Report a new session or a just started speaker as starting, not as down: routers may briefly refuse to reconnect.
     if (young and (established or not session.error)) or (reached and has_just_started(status)):
         return "PodStarting"
     # If BFD ended the last session but is up again, blame BGP: the router refuses the new session for another reason.

@@ -178,7 +178,7 @@ def _unheard(snapshot: Snapshot, speaker: Speaker, in_ring: str, *, lost: bool) 
 
 def _missed(snapshot: Snapshot, node: str, in_ring: str) -> Condition:
     if in_ring == "left":
-        # A speaker that has just left is probably being replaced, although the older Pod list does not show that yet.
+        # Show a speaker that has just left the ring as starting, because its Pod is probably being replaced.
         return Condition(
             "starting" if snapshot.member_age_s(node) < FIRST_S else "down", "it has left the ring"
         )
@@ -199,7 +199,7 @@ def down_by_url(snapshot: Snapshot) -> dict[str, str]:
         node: _missed(snapshot, node, in_ring)
         for node, in_ring in snapshot.missed().items()
         if node in table.ring.missing and node != table.node
-        # A speaker that has just started may not have discovered the other members yet.
+        # Ignore nodes that are absent from the ring of a just started speaker. It may not have discovered them yet.
         if in_ring != "absent" or not has_just_started(table)
     }
     return {node: each.reason for node, each in known.items() if each.state == "down"}

@@ -128,7 +128,7 @@ class Collector:
         """The controllers and reporters, keyed by Pod name like `_speakers`."""
         self._down: set[str] = set()
         self._endpoints: tuple[EndpointFacts, ...] = ()
-        """The Services' ready endpoints on the nodes in `_down`."""
+        """The Services' ready endpoints on nodes that are down."""
         self._endpoints_listed = ""
         self._one_heard = anyio.Event()
         self._table: SpeakerStatus | None = None
@@ -143,7 +143,7 @@ class Collector:
         self._services_listed = ""
         self._comparison = Comparison()
         self._compared = ("", "")
-        """The leader's Pod and the time of the list of Services, as of the last comparison."""
+        """The leading controller's Pod and the Service list's timestamp when their Services were last compared."""
         self._daemon_sets: list[Workload] = []
         self._resources: tuple[ResourceFacts, ...] = ()
         self._config_namespace = ""
@@ -257,8 +257,6 @@ class Collector:
 
         self._tasks.start_soon(run)
         return request.done
-
-    # Kubernetes' objects
 
     def _list(self, kind: str, read: Callable[[], Awaitable[None]], kept_s: float) -> anyio.Event:
         async def ask() -> None:
@@ -391,8 +389,6 @@ class Collector:
             self._endpoints = objects.endpoint_facts(found, {each.key for each in self._services}, down)
             self._endpoints_listed = began
 
-    # Speakers, controllers and reporters
-
     def _ask_pods(self) -> list[anyio.Event]:
         """Start the status requests that are due. Return their events, except for Pods that did not respond last time."""
         waited = []
@@ -482,7 +478,7 @@ class Collector:
             return 0.0
         kept_s = len(self._table.addresses) / ROWS_PER_S
         if not self._table.view:
-            # For an older speaker the table costs more, because it ranks all nodes for each address.
+            # Cache the table longer if the speaker's version lacks the table view: it ranks all nodes for each address.
             return kept_s * len(self._speakers)
         return kept_s if self._requests[name].began >= self._swept else 0.0
 

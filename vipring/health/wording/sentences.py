@@ -18,7 +18,7 @@ def why_not_ready(status: SpeakerStatus) -> str:
 
 
 def lost_everywhere(status: SpeakerStatus) -> list[str]:
-    """An error if there are segments to which no member has a link."""
+    """Return an error message if all live ring members have lost their link to some network segment, else []."""
     losses = [set(member.lost) for member in status.ring.members if member.state in ("alive", "suspect")]
     if losses and (everywhere := set.intersection(*losses)):
         return [f"no live member has a link to {few(sorted(everywhere))}: nobody announces addresses there"]
