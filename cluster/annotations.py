@@ -20,7 +20,7 @@ _PORT: Final = re.compile(r"[1-9][0-9]{0,4}")
 
 
 class Key(NamedTuple):
-    """Where an annotation or label is read."""
+    """Describes one annotation or label key: the kinds of object on which vipring reads it, and its validation."""
 
     kinds: tuple[str, ...]
     place: str

@@ -147,9 +147,10 @@ class ConfigWatch:
         return self.sources.source() == "configmap" or (self.complete and self._has_stored())
 
     def _has_stored(self) -> bool:
-        """Whether the saved copy of the last valid pools is either not needed, or no longer awaited.
+        """Whether startup can stop waiting for the ConfigMap that stores the last valid pools.
 
-        If it has pools, the Services must be listed too, because they show whether the copy is outdated.
+        It can if the ConfigMap is not needed, has been read, or could not be read. If it contains pools, startup also
+        waits for the list of Services, whose addresses show whether those pools are outdated.
         """
         if not self.sources.needs_stored:
             return True

@@ -14,7 +14,7 @@ from cluster.flags import flags_of
 
 SERVICE_NAME = "kubernetes.io/service-name"
 MANAGED_BY = "endpointslice.kubernetes.io/managed-by"
-"""The labels of an EndpointSlice that name its Service and its writer."""
+"""The label that names the controller that manages an EndpointSlice."""
 
 _WIRE_NAMES = {
     "cluster_ip": "clusterIP",
@@ -305,7 +305,7 @@ class Container(Object, frozen=True):
     def config_map(self, own_namespace: str) -> tuple[str, str]:
         """The namespace of a speaker's or controller's configuration, and the name of its ConfigMap."""
         namespace = self.flags.get("namespace") or self.variable("METALLB_NAMESPACE")
-        # $(NAME) stands for a variable, which nearly always has the Pod's namespace.
+        # Assume that a variable reference, $(NAME), expands to the Pod's own namespace, as it nearly always does.
         literal = namespace and not namespace.startswith("$(")
         return (namespace if literal else own_namespace), self.flags.get("config") or "config"
 

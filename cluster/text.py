@@ -23,7 +23,7 @@ def shown(text: str, most: int = SHOWN, *, only_ascii: bool = False) -> str:
     """
     if len(text) <= most and text.isascii() and text.isprintable():
         return text
-    # `isprintable` is false for invisible characters. `ascii` can escape lone surrogates too.
+    # Escape invisible characters with `ascii`, which also handles lone surrogates.
     seen = "".join(
         char if char.isprintable() and (char.isascii() or not only_ascii) else ascii(char)[1:-1]
         for char in text[:most]

@@ -30,7 +30,7 @@ def yaml_problem(error: yaml.YAMLError | UnicodeError, text: str) -> tuple[int |
     if isinstance(error, BoundError):
         return line, problem
     if "nesting depth" in problem:
-        # Newer C parsers have their own depth limit. It is above MAX_DEPTH, but their lookahead reaches it first.
+        # Report our own depth limit. Newer C parsers have a higher one, but reach it first because they read ahead.
         problem = f"nested deeper than {MAX_DEPTH} levels"
     elif "unhashable" in problem:
         problem = f"{PLAIN_KEY} (a template that was not filled in?)"
@@ -43,7 +43,7 @@ def yaml_problem(error: yaml.YAMLError | UnicodeError, text: str) -> tuple[int |
     elif problem.startswith("block sequence entries") and ": - " in _line(text, line):
         problem = "a list has to begin on a line of its own (is the text joined by > where | belongs?)"
     elif not hasattr(yaml, "CSafeLoader"):
-        # The C parser's messages are fixed, but the Python parser's quote the input and could leak a secret.
+        # Use a generic text, because the pure-Python parser's messages quote the input and could leak a secret.
         problem = "wrong punctuation or indentation"
     elif error.context and error.context_mark is not None and error.context_mark.line != mark.line:
         problem += f" {error.context} that begins in line {error.context_mark.line + 1}"

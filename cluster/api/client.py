@@ -56,8 +56,8 @@ _MAX_BODY_BYTES = 64 * 2**20
 _MAX_ERROR_BYTES = 64 * 2**10
 # OpenSSL's X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED.
 _OUT_OF_VALIDITY = (9, 10)
-# Only list requests accept gzip. kube-apiserver compresses responses above 128 KiB, as for 250 objects of over 525
-# bytes.
+# The header with which list requests accept gzip. kube-apiserver compresses responses above 128 KiB, such as a page of
+# 250 objects with over 525 bytes each.
 _ACCEPT_GZIP = {"Accept-Encoding": "gzip"}
 
 
@@ -391,7 +391,7 @@ class ApiClient:
         try:
             yield response
         finally:
-            # A pool closes the socket here; being cancelled must not leave it open.
+            # Shield the closing of the response from cancellation, which could leave its socket open.
             with anyio.CancelScope(shield=True), contextlib.suppress(httpx2.HTTPError, OSError):
                 await response.aclose()
 

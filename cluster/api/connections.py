@@ -33,7 +33,7 @@ class Connections:
         self._scopes: set[anyio.CancelScope] = set()
 
     def renew(self) -> None:
-        """Cancel all work, and begin it again on new connections."""
+        """Cancel the functions that were passed to `run`, so that each restarts on a new connection."""
         for scope in self._scopes:
             scope.cancel()
 

@@ -232,7 +232,7 @@ def _load_kubeconfig(path: Path) -> _Kubeconfig:
     try:
         loaded = first_document(data)
     except yaml.YAMLError as error:
-        # PyYAML's own message includes the faulty line, which could leak a token.
+        # Replace PyYAML's message, because it quotes the faulty line, which could leak a token.
         line, problem = yaml_problem(error, data.decode(errors="replace"))
         raise CredentialsError(f"{path}: {f'line {line}: ' if line else ''}{problem}") from None
     except RecursionError:

@@ -37,9 +37,10 @@ OUTAGE_S: Final = 2.0
 A longer time misses a quick restore. A shorter one causes relists during a rolling restart.
 """
 HELD_S: Final = 5.0
-"""A response that ends an interruption of this length also causes a relist, as etcd may have been restored.
+"""If the API server's first response after an interruption takes this long, all objects are listed again.
 
-A proxy may have held the request during the restore. With a shorter time, a busy server gets needless lists.
+The time counts from the start of the interruption. A proxy may have queued the request while etcd was restored from a
+backup. With a shorter time, a busy server gets needless lists.
 """
 
 

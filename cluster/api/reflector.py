@@ -120,9 +120,10 @@ class Reflector(Generic[T]):
     async def list_part(
         self, covers: Callable[[T], bool], listed: Callable[[], Awaitable[Iterable[T]]]
     ) -> None:
-        """Replace the objects that `covers` accepts with those of `listed`, while the watch goes on. Raises what `listed` raises.
+        """Refresh a subset of the cached objects without stopping the watch.
 
-        Call it only while a watch is open: a full list that began earlier would undo it.
+        `covers` selects the subset. `listed` fetches its current objects, and its exceptions propagate. Call this only
+        while a watch is open, because a full list that began earlier would overwrite the result.
         """
         part = self._core.begin_part()
         try:

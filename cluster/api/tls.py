@@ -123,7 +123,7 @@ class ClientTls:
                 raise CredentialsError(
                     f"{content.path}: no usable client certificate and key: {content.problem}"
                 )
-        # ssl loads key pairs from files only.
+        # Write the certificate and key to a temporary file, because `ssl` cannot load them from memory.
         with tempfile.TemporaryDirectory(prefix="vipring-") as directory:
             pair = Path(directory) / "pair.pem"
             pair.touch(mode=0o600)

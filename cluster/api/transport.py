@@ -37,7 +37,7 @@ class Transport(httpx2.AsyncBaseTransport):
         self._socket_options = socket_options
         self._now = now
         self._kept_idle = kept_idle
-        # Without a context httpx2 would load every CA of the system, for plain http too.
+        # For plain HTTP, pass an empty TLS context. Otherwise httpx2 would load all of the system's CAs.
         self._tls = access.tls or client_context()
         self._pools = {context: self._pool(context) for context in self._contexts()}
         self._retired: list[httpx2.AsyncHTTPTransport] = []
@@ -134,7 +134,7 @@ class Transport(httpx2.AsyncBaseTransport):
                 f"{where}: a SOCKS proxy needs the Python package socksio beside vipring"
             ) from None
         except (ValueError, httpx2.InvalidURL):
-            # The original error may contain part of the proxy's password.
+            # Hide the original error, because it may contain part of the proxy's password.
             raise CredentialsError(
                 f"{where}: must be an http, https or socks5 URL, as http://HOST:PORT"
             ) from None

@@ -50,7 +50,7 @@ T = TypeVar("T", bound=Watchable)
 MAX_LINE_BYTES = MAX_OBJECT_BYTES
 WATCH_TIMEOUT_S = (240, 320)
 READ_GRACE_S = 15.0
-# A watch that lived this long proves that the server works, events or not.
+# A watch that stayed open this long counts as successful, even if it delivered no event.
 HEALTHY_AFTER_S = 5.0
 # The longest delay between retries. With a longer one, a restore of etcd is not noticed within 30 s of the server's
 # return.
@@ -447,7 +447,7 @@ class ListWatch(Generic[T]):
             self._state = _State.LISTING
             self._outputs.append(RequestPage(self._next_limit, self._continue_token))
         elif self._outages.must_list or self._outages.must_compare:
-            # Before a list, this cheap request finds out when the server answers again.
+            # Request only the server's resourceVersion. If a list is due, this cheaply tests that the server is back.
             self._state = _State.COMPARING
             self._outputs.append(RequestPage(1, "", version_only=True))
         else:
@@ -547,7 +547,7 @@ class ListWatch(Generic[T]):
                 else:
                     self._upsert(metadata.key, found)
             case "DELETED":
-                # The event carries the last state, but its version is that of the deletion.
+                # Report the cached object as deleted. The event's copy has the resourceVersion of the deletion.
                 self._delete(metadata.key)
             case "BOOKMARK":
                 pass

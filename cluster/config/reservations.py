@@ -67,8 +67,8 @@ class Reservations:
         self._labels[namespace] = labels
         for pool, matching in self._matching.items():
             if selected(self._reserved[pool].namespace_selectors, labels) != (namespace in matching):
-                # While a pool selects no Namespace, any Service may keep an address from it (see `bar`). So the pool's
-                # first match affects all Namespaces.
+                # On a pool's first matching Namespace, report all Namespaces as changed. Until then, Services of any
+                # Namespace could keep an address from the pool (see `bar`).
                 changed.update([namespace] if matching else self._labels)
                 matching.symmetric_difference_update([namespace])
         return changed

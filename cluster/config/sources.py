@@ -256,9 +256,11 @@ class Sources:
         )
 
     def _outdated(self, stored: Config, valid_part: Config) -> bool:
-        """Whether an address in use is missing in the stored pools, or lacks an advertisement that the live objects give it.
+        """Whether the saved copy of the last valid pools (`stored`) is too old to apply.
 
-        A stored pool that was deleted or renamed since counts as missing: running speakers still announce its addresses.
+        It is if it lacks a pool address in use, or does not advertise one that the valid live resources (`valid_part`)
+        do. A saved pool that was since deleted or renamed counts as lacking, because running speakers still announce
+        it.
         """
         networks = (network for each in self.stored.pools for network in networks_in(each))
         before = Pool("", networks=tuple(networks))

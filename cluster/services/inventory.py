@@ -88,7 +88,7 @@ def inventory_in_batches(
             entries[service.metadata.key] = shown
             for text in shown.addresses if service.is_of_class(lb_class) else ():
                 holders.setdefault(lenient_address(text), []).append(service)
-    # Reservations are left empty: kube-proxy ignores serviceAllocation, so it also diverts a reserved pool's address.
+    # Pass empty Reservations, so that uses of reserved pools are reported too: kube-proxy ignores serviceAllocation.
     reader = None if config is None else UseReader(config, Reservations(), lb_class)
     uses: list[Use] = []
     for service in _in_batches(services):

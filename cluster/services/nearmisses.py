@@ -39,8 +39,8 @@ def near_misses(kind: str, metadata: ObjectMeta) -> Iterator[str]:
             if (meant := _meant(key)) is None:
                 continue
             proper, kinds = KEYS[meant].place, KEYS[meant].kinds
-            # A key is probably the user's own, for selectors, if two of these hold: no domain, a label, an unrelated
-            # kind.
+            # Skip a key that is probably the user's own. That takes two of three signs: it has no domain prefix, it is
+            # a label, or vipring does not read the similar key on this kind of object.
             if sum(("/" not in key, place == "label", kind not in kinds)) > 1:
                 continue
             # No warning if the right key is set too: Helm charts copy annotations to labels, and some set both

@@ -120,10 +120,10 @@ class OwnSlices:
             self._outdated.setdefault(namespace, set()).add(key)
 
     def select(self, *, full_list: bool = False) -> str:
-        """Return the label selector for the next watch, and schedule the lists of the Services that waited for it.
+        """Return the label selector for the next watch, and schedule EndpointSlice lists for newly added Services.
 
-        The selector also matches equally named Services in other namespaces. `full_list` cancels all scheduled lists
-        instead.
+        The selector also matches equally named Services in other namespaces. Pass `full_list` if all slices are about
+        to be listed anyway. That cancels the scheduled lists.
         """
         names = _names(self._services)
         self._selected = names if len(names) <= MAX_NAMES else None

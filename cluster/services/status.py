@@ -104,7 +104,7 @@ class StatusWriter:
             attempts=_AFTER_PATCH,
             keep_additions=True,
         )
-        # A 403 may also come from an admission webhook. So patching is disabled only after a PUT was not forbidden.
+        # Stop using PATCH if it got a 403 and the PUT did not. A 403 alone could have come from an admission webhook.
         self._may_patch = self._may_patch and not forbidden
         return written
 
