@@ -219,7 +219,8 @@ class Allocator(Ledger):
                 return f"; {port_in_use(taken[0], address, taken[1])}, which has the same sharing key"
         if not terms.sharing_key:
             return ""
-        # Name the likeliest mistake: the same sharing key with another selector or policy, then another key, then no key.
+        # Look first at addresses with this Service's sharing key but another selector or traffic policy, which is the
+        # likeliest mistake. Addresses with another key follow, and then those with none.
         keys = sorted(self._shared, key=lambda pair: pair[0] != terms.sharing_key)
         for address in chain(*(self._shared[pair] for pair in keys if pair != terms.keys), self._assignments):
             assignment = self._assignments[address]

@@ -51,7 +51,8 @@ def set_uses(key: str, used: Sequence[UsedAddress], terms: Terms, allocator: All
     before = [*_examined_at(key, allocator)]
     allocator.use(key, used, terms)
     now = [*_examined_at(key, allocator)]
-    # Only the first EXAMINED users of an address are checked for clashes. Where this Service left, another moves up.
+    # Only the first EXAMINED Services that use an address are checked for clashes. For each address that this Service
+    # has stopped using, find the Service that now enters that group.
     successors = (
         allocator.external_uses.examined(address)[EXAMINED - 1 :] for address in {*before}.difference(now)
     )
@@ -90,9 +91,9 @@ def _pairs(key: str, allocator: Allocator) -> Iterator[tuple[Address, str, str]]
 
 
 def _examined_at(key: str, allocator: Allocator) -> Iterator[Address]:
-    """Yield the externally used addresses on which the Service is checked for clashes.
+    """Yield the Service's addresses from spec.externalIPs or another load balancer that need a clash check.
 
-    Only the first EXAMINED Services that use an address are checked.
+    An address is included if the Service is among the first EXAMINED that use it.
     """
     return (
         use.address

@@ -61,7 +61,7 @@ class LastValidWriter:
         text = encoded(valid)
         if (size := len(text.encode())) > MAX_BYTES:
             log.warning("lastValidNotStored", error=f"{size} bytes, and at most {MAX_BYTES} fit a ConfigMap")
-            # Store an empty snapshot instead, so that no process starts from an outdated one.
+            # The snapshot is too large. Store an empty one, so that no process starts from outdated pools.
             text = encoded(NOTHING)
         if text != self._wanted:
             self._wanted = text

@@ -71,9 +71,9 @@ REMIND_S: Final = 3000.0
 TIMER_S: Final = 0.1
 """The interval at which grace periods are checked, while there are any. They can end this much too late."""
 OVERDUE_S: Final = 4.0
-"""The interval of the check for status writes that the watch has not confirmed. The second check resends one.
+"""The interval between checks for status writes that the watch has not confirmed.
 
-With a lower value, a lagging watch causes needless writes.
+A write that is unconfirmed at two checks is resent. With a lower value, a lagging watch causes needless writes.
 """
 LIST_S: Final = 2.0
 """The longest time that reconciling waits for the rest of a Service list, or of a burst of watch events.
@@ -188,8 +188,6 @@ class Leader:
             self._statuses.changed()
             await self._lease.until(self._lease.may_write)
 
-    # Watches
-
     async def _watch_services(self, client: ApiClient, config: ConfigWatch) -> Never:
         reflector = self._services = Reflector(
             client,
@@ -303,8 +301,6 @@ class Leader:
         if self.core.allocator.reservations.needs_labels:
             self._needs_namespaces.set()
         self._news.set()
-
-    # Decisions and writes
 
     async def _decide(self, events: EventRecorder) -> Never:
         """Reconcile all queued Services, then wait for a change."""

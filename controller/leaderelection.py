@@ -141,8 +141,8 @@ class LeaderElection:
                 if isinstance(request, Read):
                     core.receive_read(await self._read(client), time.monotonic())
                 elif self._name != self._of_class and (record := await self._read_of_class(client)):
-                    # RBAC now allows this class's own Lease. Switch to it, because a newly started controller would use
-                    # it.
+                    # RBAC now allows the Lease of this load balancer class. Switch to it from the default Lease,
+                    # because a newly started controller would use it.
                     core.receive_read(record, time.monotonic())
                 else:
                     core.receive_claimed(await self._write(client, core.identity, request.version))

@@ -26,7 +26,10 @@ QUIET_S: Final = RENEW_S + POLL_S
 A GET follows, because only that distinguishes a dead leader from a dead API server.
 """
 UNWATCHED_S: Final = 300.0
-"""How long a standby only polls the Lease after a watch delivered no event. Roles up to 0.5.0 forbid the watch."""
+"""After a Lease watch that delivered no event, a standby polls for this long before it tries another watch.
+
+The RBAC Role of releases up to 0.5.0 forbids watching the Lease.
+"""
 RETRY_S: Final = 0.25
 BARRED_S: Final = 30.0
 """The interval between reads for a controller whose Role forbids the Lease."""

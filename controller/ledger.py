@@ -126,7 +126,8 @@ class Ledger:
 
         Some of them may also be assigned to it.
         """
-        # If another load balancer gives an address up, a Service that has it in spec.externalIPs may now get it.
+        # Count a release, so that pending Services are retried. Another load balancer may be giving up an address that
+        # one of them has in spec.externalIPs.
         self.releases += any(use.via is Via.OTHER_CLASS for use in self.external_uses.of(service))
         ended = self.external_uses.set(service, used, terms)
         for address in chain(ended, (use.address for use in used)):

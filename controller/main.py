@@ -59,8 +59,6 @@ class Controller:
         self._troubles = ApiTroubles()
         self._blocked = ""
 
-    # The metrics, health checks and status that the HTTP server (vipring/daemon/server.py) serves
-
     def registry(self) -> CollectorRegistry:
         """The metrics of this process."""
         return registry(self._leader_state, self._counts, self._event_counts)
@@ -124,8 +122,6 @@ class Controller:
         while (done := next(steps)) is None:
             await anyio.lowlevel.checkpoint()
         return done
-
-    # Start and stop
 
     def stop(self) -> None:
         """Make `run` return. Unwritten statuses are not lost, because the next leader reconciles all Services."""

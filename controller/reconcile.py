@@ -269,7 +269,7 @@ class Reconciler:
             outcome = dataclasses.replace(outcome, events=outcome.events + warning)
         to_log, events = self._notices.news(service, outcome, stale_pools(self.refusal, self.config_name))
         if outcome.address is None:
-            # This controller empties the status itself, so that must not count as a write conflict.
+            # Forget the confirmed addresses, so that our own emptying of the status is not seen as a write conflict.
             self._writes.stood.pop(key, None)
         step = Step(service, outcome, (), (), write=False)
         if ours:
@@ -367,7 +367,8 @@ class Reconciler:
             self._queue[key] = None
             return []
         if stored is not None and not stored.metadata.has_annotations(annotations or {}):
-            # The server dropped the annotations. If the write changed nothing else, no watch event would queue the Service.
+            # Queue the Service again, because the server dropped the annotations. A write that changed nothing else
+            # causes no watch event.
             self._queue[key] = None
         write.written_for, write.stored, write.resend = service, stored, False
         write.sent = frozenset(write.outcome.addresses)

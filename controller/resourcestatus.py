@@ -168,7 +168,8 @@ class ResourceStatusWriter:
                     f"{kind.path(metadata.namespace)}/{metadata.name}/status", patch, msgspec.Raw
                 )
             except ApiError as error:
-                # Before Kubernetes 1.30, an object that breaks a rule of its CRD accepts no status. The Event still reports it.
+                # Ignore a deleted object (404), and one that breaks a rule of its CRD (422): before Kubernetes 1.30,
+                # its status cannot be written. An Event still reports its error.
                 if error.status not in (404, 422):
                     raise
             self._failures.over()

@@ -17,7 +17,10 @@ from controller.write import Writes
 
 
 class Restores:
-    """Gives an address back to the Service that had it first. `services` are all Services, by key."""
+    """Resolves duplicate addresses after an etcd restore, in favour of the Service that had the address first.
+
+    `services` are all Services, by key.
+    """
 
     def __init__(
         self, services: Mapping[str, Service], allocator: Allocator, writes: Writes, statuses: Statuses

@@ -352,7 +352,10 @@ def _unfit(service: Service, current: Address, terms: Terms, allocator: Allocato
 
 
 def _asked_pool(service: Service, requested: Sequence[Address], allocator: Allocator) -> str:
-    """The pool that the service asks for. With a ConfigMap, a requested address overrules it."""
+    """Return the name of the pool that the Service requests by annotation, or "".
+
+    If the configuration comes from a ConfigMap, the annotation is ignored when specific addresses are `requested`.
+    """
     return (
         ""
         if requested and allocator.source == "configmap"
