@@ -61,7 +61,7 @@ def of_node(view: ClusterView, node: str) -> list[Entry]:
 
 
 def _of_host(view: ClusterView, node: str, marked: Sequence[Pod]) -> Iterator[MarkedAddress]:
-    """The node's addresses, with the ports that only `marked` Pods serve there."""
+    """Yield the node's own addresses, with the ports served only by hostNetwork Pods that are marked as not ready."""
     pods = [pod for pod in marked if pod.host_network]
     if not pods:
         return

@@ -156,8 +156,6 @@ class ReporterCore:
         self._due = -math.inf
         self._turned_at = -math.inf
 
-    # Inputs
-
     def start(self, now: float) -> None:
         """Start failure detection. Call it once all kinds of objects have been listed."""
         self._started, self._due = True, now
@@ -227,7 +225,8 @@ class ReporterCore:
             if old is not None:
                 self._faults.succeeded("pod", new.metadata.namespace)
             self.detector.mark_seen(node, new.metadata.namespace, now)
-            # The detector's results predate this Pod's mark, so `take_write` must recompute them first.
+            # Run the failure detector again before the next write. Its results are older than this Pod's change to not
+            # ready.
             self._wake(now)
             if report is not None:
                 report.mark_seen(uid, now)
@@ -248,8 +247,6 @@ class ReporterCore:
         """A probe's connection was accepted or refused."""
         self.detector.receive_answer(probe, now, answer)
         self._wake_if_busy(now)
-
-    # Callbacks for `Delivery`, which retries a write
 
     def retry_decision(self, write: Write, now: float) -> RetryDecision:
         """Decide whether an unanswered write may be retried, which requires that it would still be planned now."""
@@ -312,8 +309,6 @@ class ReporterCore:
         if repeated and self._faults.add(Obstacle.WRITES_REFUSED, write.kind, write.namespace, error, now):
             self._news.append(Refused(write.path, error))
         self._refused_once.add((write.path, write.version))
-
-    # Time and outputs
 
     def next_deadline(self) -> float:
         """When `handle_timer` is due, or `take_publication` may have a write."""
@@ -414,8 +409,6 @@ class ReporterCore:
         if self.detector.busy:
             self._wake(now)
 
-    # Tracking of nodes that were declared dead
-
     def _begin(self, node: str, now: float) -> None:
         pods = self._covered(
             node, [pod for each in self.view.pods_on(node).values() for pod in each.values()]
@@ -436,7 +429,8 @@ class ReporterCore:
     def _follow(self, report: NodeReport, now: float) -> None:
         node, speakers = report.node, self.detector.speakers
         if len(speakers) == 2 and any(other != node and other in speakers for other in self.view.marked):
-            # In a partitioned two-node cluster, only the other node's replica can have marked this node's Pods.
+            # Stop marking Pods as not ready: in this two-node cluster, the supposedly dead node's reporter has marked
+            # our own node's Pods, so it is alive.
             report.overrule(now)
         ending = None
         if (boot := self._detected.returned.get(node)) is not None:
@@ -450,7 +444,8 @@ class ReporterCore:
             del self._reports[node]
             self._throttle.forget(node)
         elif report.overruled_at is not None and now - report.overruled_at >= QUIET_S:
-            # Keep the entry in `_reports`, so that the same failure declaration does not create a new one.
+            # The other replica disputes this node's death. End the report but keep it in `_reports`, so that the same
+            # failure declaration does not start a new one.
             ending = Ending.OVERRULED
         if ending is not None and report.ending is None:
             report.ending, report.ended_at = ending, now

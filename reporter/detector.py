@@ -83,7 +83,10 @@ class _Suspect:
     return_after: float
     """When the node was last found dead, or first suspected. Only later evidence can prove that it has returned."""
     marked_at: dict[str, float] = field(default_factory=dict)
-    """When a Pod of this node was last marked as not ready, by namespace. Undoing that needs later evidence."""
+    """When a Pod of this node was last marked as not ready, by namespace.
+
+    A namespace's Pods are made ready again only if the node is seen alive after that time.
+    """
     round_at: float = -math.inf
     next_round: float = -math.inf
     silent_since: float | None = None

@@ -81,8 +81,6 @@ class Reporter:
         self._turned = anyio.Event()
         self._last_iteration = time.monotonic()
 
-    # HTTP endpoints, served by vipring/daemon/server.py
-
     def ready(self) -> str | None:
         """Return why the reporter is not ready, or None if it is.
 
@@ -123,8 +121,6 @@ class Reporter:
             oversized=tuple(islice(core.view.oversized(), SHOWN_OVERSIZED)),
         )
         return msgspec.json.encode(document)
-
-    # Start and shutdown
 
     def stop(self) -> None:
         """Make `run` return. Pods marked as not ready stay so, until the other replica or the kubelet restores them."""
@@ -179,8 +175,6 @@ class Reporter:
         finally:
             prober.close()
 
-    # Speakers and probes
-
     def _answered(self, probe: Probe, answer: Answer) -> None:
         self.core.receive_answer(probe, time.monotonic(), answer)
         self._input.set()
@@ -193,12 +187,10 @@ class Reporter:
             self.core.receive_member_list(ask, found, time.monotonic())
         self._input.set()
 
-    # The API server
-
     async def _write(
         self, take: Callable[[float], Write | None], urgent: Connections, client: ApiClient
     ) -> None:
-        """Send the core's writes, until one gets no answer on this client's connection."""
+        """Send the API writes that `take` returns. Return when one gets no response on the connection of `client`."""
         answered = True
         while answered:
             now = time.monotonic()

@@ -26,9 +26,9 @@ PROBE_TIMEOUT_S: Final = 0.9
 MAX_PROBES: Final = 600
 """The most probe sockets that are open at once. More would exceed the usual limit of 1024 file descriptors."""
 NODES_SHARE: Final = 5 / 6
-"""The share of MAX_PROBES up to which probes of nodes may evict probes of Pods.
+"""The fraction of the MAX_PROBES sockets within which node probes take priority over Pod probes.
 
-Declaring a node dead needs replies from most nodes at once.
+It is large because declaring a node dead needs replies from most other nodes at once.
 """
 MAX_MEMBER_LIST_BYTES: Final = 2**20
 _RESET_ON_CLOSE: Final = struct.pack("ii", 1, 0)
@@ -125,7 +125,7 @@ def _queue(probe: Probe) -> str | None:
 def speaker_client() -> httpx2.AsyncClient:
     """A client for `fetch`. Speakers serve plain HTTP, and close a connection after 10 idle seconds."""
     limits = httpx2.Limits(max_connections=None, max_keepalive_connections=20, keepalive_expiry=8)
-    # Without a context httpx2 would load every CA of the system.
+    # Pass an empty TLS context. Otherwise httpx2 would load all of the system's CAs.
     return httpx2.AsyncClient(limits=limits, timeout=None, trust_env=False, verify=client_context())
 
 

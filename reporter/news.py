@@ -46,5 +46,5 @@ def log_and_post(news: News, events: EventRecorder) -> None:
 
 
 def _node(name: str) -> ObjectReference:
-    # `kubectl describe node` looks for Events whose UID is the node's name.
+    # Use the node's name as the UID, because `kubectl describe node` finds Events that way.
     return ObjectReference("Node", name, uid=name)

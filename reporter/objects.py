@@ -19,7 +19,7 @@ from reporter.status import Spared
 UNREADY: Final = 0
 READY: Final = 1
 TERMINATING: Final = 2
-"""The states of an endpoint."""
+"""The value in `Slice.states` for an endpoint whose condition `terminating` is true."""
 _UID_LENGTH: Final = 36
 _NAME_LENGTH: Final = 253
 _BOOT_LENGTH: Final = 64

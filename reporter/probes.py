@@ -52,7 +52,7 @@ With more, the routine probes of a large cluster come in larger bursts."""
 HOST: Final = ""
 """The `Probe.group` of a node and its hostNetwork Pods. Any other Pod's group is its namespace."""
 NO_PORT: Final = 0
-"""No program can listen on this port. If a connection to it is accepted, a proxy takes all of the reporter's connections."""
+"""The port that is probed to detect an intercepting proxy. No program can listen on it, but a proxy may accept."""
 
 
 class Answer(Enum):
@@ -97,7 +97,10 @@ class _Node:
     """The candidate probe targets, each with the number of the search round that last tried it, or 0."""
     searches: int = 0
     failures: int = 0
-    """The number of unsuccessful probe rounds after which every candidate Pod had been tried."""
+    """The number of unsuccessful routine probe rounds that left none of the node's candidate Pods untried.
+
+    It determines the backoff before the next round.
+    """
 
     def accepts(self) -> bool:
         """Whether the node itself is known to accept a probe."""

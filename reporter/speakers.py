@@ -236,8 +236,8 @@ class Speakers:
             if (member_list := self._speakers[name].member_list) is not None:
                 left = (member_list.alive & self._speakers.keys()).difference(unreachable)
                 spare = len(left) - (len(self) // 2 + 1)
-                # In a two-node cluster, the survivor needs only its gateway. It probes that only after a failure, so
-                # assume success.
+                # Find the nodes whose death would cost this speaker its majority. A two-node cluster is exempted below:
+                # its survivor needs only the gateway, which is assumed to be reachable.
                 needs = self._speakers.keys() if spare < 0 else left if spare == 0 else ()
                 found.append(Voter(name, member_list, frozenset(needs if len(self) != 2 else ())))
         return found

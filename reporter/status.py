@@ -30,13 +30,13 @@ class Obstacle(StrEnum):
     If the status lists `nodes`, the quorum would be lost after the death of one of those nodes.
     """
     NOT_IN_RING = "notInRing"
-    """Too few speakers know the listed nodes as ring members, so their death could not be confirmed."""
+    """Too few speakers have the nodes in `ObstacleStatus.nodes` as ring members to confirm their death."""
     PROBES_INTERCEPTED = "probesIntercepted"
     """A proxy accepts all of the reporter's connections, so every node seems alive."""
     NODE_UNREACHABLE = "nodeUnreachable"
-    """The listed nodes do not accept the reporter's probes, so their death cannot be distinguished from a firewall."""
+    """The nodes in `ObstacleStatus.nodes` accept no probe from the reporter, so it could not detect their death."""
     PODS_UNREACHABLE = "podsUnreachable"
-    """No Pod on the listed nodes accepts the reporter's probes."""
+    """No Pod on the nodes in `ObstacleStatus.nodes` accepts the reporter's probes."""
     CANNOT_PUBLISH = "cannotPublish"
     """The reporter marks Pods but cannot publish their addresses, so the speakers reset no connections to them.
 

@@ -43,7 +43,7 @@ class _Endpoints:
     crowded: set[str] = field(default_factory=set)
     """The UIDs of the Pods that appear in more than MAX_SLICES EndpointSlices."""
     waiting: dict[str, Slice] = field(default_factory=dict)
-    """The slices beyond MAX_ENDPOINTS, which are in no index."""
+    """The EndpointSlices that are not indexed, because the namespace would exceed MAX_ENDPOINTS with them."""
 
     def add(self, piece: Slice) -> None:
         name = piece.metadata.name
