@@ -70,8 +70,9 @@ class SwimConfig:
     delegate_protocol_min: int = 0
     delegate_protocol_max: int = 0
     delegate_protocol_version: int = 0
-    """The application's protocol version. Minimum, maximum and current are 0 0 0 for MetalLB and vipring, and 2 5 5 for
-    serf agents. Never mix them in one ring.
+    """The application's protocol version. Applications with incompatible versions must not share a ring.
+
+    MetalLB and vipring use 0. serf agents use 5, and accept 2 to 5.
     """
 
     fast_lane: FastLaneConfig | None = None

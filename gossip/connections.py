@@ -96,8 +96,8 @@ class Connections:
         link = self._links.get(stream)
         if link is not None:
             link.reply = data
-            # A large table is decompressed in slices, so the task may be blocked in a read by now. Interrupt it to
-            # reply.
+            # Interrupt the stream's task if it is blocked in a read, so that it sends the reply. That happens when the
+            # request took several steps to decompress.
             if link.waiting is not None:
                 link.waiting.cancel()
 
@@ -117,13 +117,13 @@ class Connections:
             except BlockingIOError:
                 continue
             except OSError:
-                # Out of descriptors, or the peer was gone before it was accepted.
+                # Retry after a pause: file descriptors have run out, or the peer disconnected before the accept.
                 await anyio.sleep(_ACCEPT_PAUSE_S)
                 continue
             try:
                 stream = await SocketStream.from_socket(connection)
             except (OSError, ValueError):
-                # Reset by the peer before it was accepted.
+                # Drop a connection that the peer has already reset.
                 connection.close()
                 continue
             except BaseException:
@@ -193,7 +193,7 @@ class Connections:
             with anyio.move_on_after(self._timeout_s):
                 await stream.send(link.reply)
                 await stream.send_eof()
-            # Closing at once could discard data that the peer has not read yet.
+            # Wait briefly for the peer to close first. Closing at once could discard data that it has not read yet.
             with anyio.move_on_after(_LINGER_S):
                 while True:
                     await stream.receive(_CHUNK)

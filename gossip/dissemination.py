@@ -21,12 +21,16 @@ about one in a thousand unknown to some member until the next regular exchange.
 """
 
 _RESYNC_AFTER_REFUTATION_S: Final = 0.5
-"""The delay between a refutation and an extra state exchange. It is a margin for the members of a healed partition to
-send their refutations to their own side.
+"""The delay between this node's refutation and an extra state exchange.
+
+After a partition heals, this margin lets the peer first collect the refutations from its side of the partition.
 """
 
 _RETURNED_WITHIN_S: Final = 2.0
-"""A member that returned this recently probably was on the other side of a partition. A margin over a merge's duration."""
+"""A member that became alive this recently is preferred for the state exchange that follows a refutation.
+
+It probably was on the other side of a partition. The value has a margin over the time that two sides take to merge.
+"""
 
 
 class Dissemination:
@@ -114,7 +118,8 @@ class Dissemination:
             self._merging = False
             # Schedule one more state exchange, to fetch the refutations that arrive after this one.
             self.joined(now)
-            # Choose at random: members return in a similar order everywhere, so the last one would be overloaded.
+            # Pick a random one of the recently returned members. If every node picked the latest, it would be
+            # overloaded.
             since = now - _RETURNED_WITHIN_S
             peers = (
                 members.pick(1, lambda member: member.state.present and member.joined_at >= since) or peers

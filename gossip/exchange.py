@@ -145,7 +145,7 @@ class Exchanges:
             message = encode_user(user)
         else:
             message = self._table(join=purpose is StreamPurpose.JOIN)
-        # A ping by TCP must be answered before its probe ends, however long the dialling takes.
+        # Give a TCP ping one overall deadline that includes connecting, because an ack after its probe is useless.
         end = now + timeout_s if purpose is StreamPurpose.PING else None
         keys = self._peers.stream_keys(to) if self._peers is not None else ()
         reader = self._reader(reply=True)
@@ -329,7 +329,7 @@ class Exchanges:
 
     def _serve(self, number: int, stream: _Stream, message: StreamMessage, now: float) -> None:
         if isinstance(message, PushPull):
-            # The answer is our table before the merge, as the peer expects it (memberlist net.go).
+            # Reply with our member table before merging the peer's, as memberlist does (net.go).
             key = stream.reader.key
             self._answer(number, stream, self._table(join=message.join), now, key=key)
             if self._peers is not None and key is not None:

@@ -47,7 +47,10 @@ class FastLaneConfig:
 
 
 MISSES_MAX: Final = 20
-"""The upper limit for a timeout in missed heartbeats. Beyond it, memberlist's own probes are hardly slower."""
+"""The upper limit for a failure timeout, in missed heartbeats.
+
+With more, heartbeats would detect a failure hardly sooner than memberlist's own probes.
+"""
 
 QUICK_RETRY_S: Final = 0.02
 """The retry interval of the setting `quick`. It leaves a margin over the round-trip time of a wired network."""

@@ -22,7 +22,7 @@ Network: TypeAlias = IPv4Network | IPv6Network
 
 _IPV4_SIZE: Final = 5
 _IPV6_SIZE: Final = 17
-"""The size of an encoded prefix: the address bytes, plus one byte for the prefix length."""
+"""The size of an encoded IPv6 prefix: 16 address bytes, plus one byte for the prefix length."""
 
 
 @dataclass(frozen=True, slots=True, weakref_slot=True, kw_only=True)

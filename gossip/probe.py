@@ -194,8 +194,8 @@ class Prober:
                 continue
             member = membership.order[self._index]
             self._index += 1
-            # A member declared dead by heartbeats is still a suspect under memberlist's rules, and a failed probe
-            # confirms that.
+            # Probe live members, and also those declared dead by heartbeats whose SWIM suspicion is still running. A
+            # failed probe confirms that suspicion.
             if member is not membership.me and (member.state.present or member.suspicion is not None):
                 self._begin(self._or_partner(member), now)
                 return

@@ -498,7 +498,7 @@ class Ring:
     def _receive(self, node: SwimNode) -> bool:
         """Take a batch of datagrams; True if the socket is empty."""
         for _ in range(_BATCH):
-            # `poll` costs half as much as a read that fails with EAGAIN.
+            # Poll before reading, because that costs half as much as a read that fails with EAGAIN.
             if not (ready := self._waiting.poll(0)):
                 return True
             if self._echoes is not None and (len(ready) > 1 or ready[0][0] != self._udp.fileno()):
@@ -509,7 +509,7 @@ class Ring:
             try:
                 data, source = self._udp.recvfrom(_DATAGRAM)
             except OSError:
-                # An ICMP error of an earlier packet; the socket is fine.
+                # Ignore the error: it reports an ICMP message about an earlier packet, and the socket still works.
                 continue
             node.receive_datagram(data, source=_sender_of(source), now=time.monotonic())
             self._perform(node.take_outputs())

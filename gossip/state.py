@@ -106,7 +106,8 @@ class Membership:
         if name == self.me.name and self.leaving:
             return
         vsn = message.vsn
-        # memberlist stores a short version field as zeros, which breaks every state exchange that includes the member.
+        # Reject invalid protocol versions. memberlist stores a truncated field as zeros, which breaks every state
+        # exchange that includes the member.
         if len(vsn) != 6 or not vsn[0] or not vsn[1] or vsn[0] > vsn[1]:
             self._context.reject(
                 source, RejectReason.INCOMPATIBLE, f"{name}: versions {vsn.hex() or 'none'}", now
@@ -473,7 +474,8 @@ class Membership:
         me.incarnation = min(max(me.incarnation, incarnation) + 1, UINT32_MAX)
         self._awareness.apply(1)
         self._context.counters.refutations += 1
-        # Queued by our address, not our name, so that it displaces no other message about us (memberlist state.go).
+        # Queue the refutation with this node's address as its key. Under the node's name, it would displace another
+        # queued message about this node (memberlist state.go).
         self._announce_self(me.endpoint.host)
         self._context.emit(Refuted(me.incarnation, accuser, earlier_life))
         if self.on_refuted is not None:

@@ -28,7 +28,10 @@ class Evidence(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     silent_intervals: int
     """Missed heartbeats since the member's last direct ack. Replies to other probes do not reset the count."""
     unseen_misses: int
-    """Heartbeats that this node skipped while idle, just before the silence. 0 unless another monitor accuses too."""
+    """How many heartbeats this node skipped to save CPU time, just before the member fell silent.
+
+    They count as missed once another monitor accuses the member. Until then the value is 0.
+    """
     echoes_work: bool
     """Whether the member normally answers ICMP echoes. Otherwise `echo_misses` means nothing."""
     echo_misses: int
@@ -44,7 +47,10 @@ class Evidence(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     lateness_factor: int
     """1 while this node's own timers fire on time, and up to 4 while they are late."""
     link_works: bool
-    """Whether another host has answered this node recently, and during the silence. True if none exists."""
+    """Whether this node's own link works: a third host has answered recently, and since the member fell silent.
+
+    It is also true if there is no third host.
+    """
     retry_misses: int
     """With the setting `quick`: consecutive retries that found the ICMP echo still unanswered."""
     retries_with_link: int
@@ -72,11 +78,12 @@ def decide(evidence: Evidence, config: FastLaneConfig, *, by_retries: bool = Fal
             evidence.retry_misses >= config.misses
             and evidence.wire is WireAnswer.SILENT
             and evidence.link_works
-            # The latest retry may still be answered, so the previous one needs a working link too.
+            # Require two retries sent over a working link, because the latest one may still be answered.
             and evidence.retries_with_link > 1
-            # An earlier silence of one interval was only a lost packet.
+            # Exclude a member that recently recovered from a silence. One interval is tolerated as a lost packet.
             and evidence.machine_silence <= 1
-            # A node that reaches only its gateway would decide alone, and be believed after a short partition.
+            # Do not accuse while this node reaches no other member. It would declare the death alone, and the ring
+            # would accept that after a short partition.
             and not evidence.isolated
         )
         return Decision.ACCUSE if failed else Decision.WAIT
@@ -106,11 +113,12 @@ def delay_reasons(evidence: Evidence, config: FastLaneConfig, *, held_back: bool
 def _misses_needed(evidence: Evidence, config: FastLaneConfig) -> int:
     base = config.misses_without_wire
     if evidence.wire is WireAnswer.SILENT:
-        # A closed port counts as one missed heartbeat, to make up for the wait until the next signed ping.
+        # Require one missed heartbeat fewer after an ICMP "port unreachable". That makes up for the late detection of
+        # an ended process, whose kernel still answers echoes.
         base = max(_MISSES_MIN, config.misses - evidence.port_closed)
     earlier = _earlier_silence(evidence, config)
     needed = min(MISSES_MAX, max(base, 2 * earlier)) * _lateness_factor(evidence, config)
-    # A monitor with an extended timeout counts only the heartbeats that it has sent itself.
+    # Count the heartbeats that this node skipped as missed, unless the timeout has been extended beyond `base`.
     return needed if needed > base else max(_MISSES_MIN, base - evidence.unseen_misses)
 
 

@@ -16,8 +16,9 @@ _PAUSE_S: Final = 0.005
 """The pause between two batches of datagrams, as a margin for the node's other work."""
 
 _AGAIN: Final = (0, 1, 4, 10)
-"""The heartbeat intervals after which each copy of a message is sent. The repeats are a margin: gossip does not
-retransmit a failure declaration, and a loss burst may drop several copies.
+"""When the copies of a direct message are sent, in heartbeat intervals.
+
+The repeats are a margin against loss bursts, because gossip does not retransmit a failure declaration.
 """
 
 

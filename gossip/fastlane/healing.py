@@ -16,7 +16,10 @@ from gossip.wire.messages import Ping, encode
 
 _OFTEN_S: Final = 0.25
 _OFTEN_FOR_S: Final = 600.0
-"""A dead member is pinged every _OFTEN_S for this long, and then every _SELDOM_S. All three are margins."""
+"""For this long after its death, a member is pinged every _OFTEN_S instead of every _SELDOM_S.
+
+The value is a generous margin, and need not be exact.
+"""
 _SELDOM_S: Final = 2.0
 _SELDOM_FOR_S: Final = 86_400.0
 """How long a dead member is pinged, with a wide margin. One that returns after a day must rejoin by itself."""

@@ -96,8 +96,6 @@ class FastLane:
             "direct messages": len(self._direct),
         }
 
-    # Input from the node
-
     def changed(self, member: Member, now: float) -> None:
         """Handle a member that joined, died, left, or changed its state, metadata or address."""
         name = member.name
@@ -235,8 +233,6 @@ class FastLane:
     def give_up(self, name: str) -> None:
         """Stop pinging a dead member that will not return."""
         self._healing.remove(name)
-
-    # Members
 
     def _sender(self, name: str, source: Endpoint) -> Member | None:
         """The vipring member of this name, if the packet came from its address."""

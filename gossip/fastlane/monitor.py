@@ -20,8 +20,9 @@ from gossip.state import Membership
 from gossip.timers import TimerKind
 
 _BEYOND: Final = 2
-"""How many extra members to start monitoring at each of a member's first two missed heartbeats. This detects the failure
-of half a rack at once, although those members' own monitors died with them.
+"""How many more members this node starts to monitor when a member misses its first or second heartbeat.
+
+If many nodes fail together, as in a rack, this detects the dead members whose own monitors have died too.
 """
 
 _PROBED_MISSES: Final = 5 * MISSES_MAX
@@ -96,8 +97,6 @@ class Monitor:
             name: each.first_miss_at for name, each in self._watches.items() if each.first_miss_at is not None
         }
 
-    # Membership changes
-
     def circle_changed(self) -> None:
         """Select the monitored members again at the next tick."""
         self._chosen = False
@@ -111,8 +110,6 @@ class Monitor:
         """Discard the state of all monitored members."""
         self._watches.clear()
         self._chosen = False
-
-    # Timers
 
     def fire(self, kind: TimerKind, due: float, now: float) -> None:
         """Handle the timer FAST_TICK, MISSED_SLOT or QUICK_RETRY, whose deadline was `due`."""
@@ -156,7 +153,7 @@ class Monitor:
                 self._quorum.judge(watch, now)
         if self._config.quick and self._awaits_echo():
             self._context.timers.set((TimerKind.QUICK_RETRY, 0), now + QUICK_RETRY_S)
-        # Even if this tick declared the last monitored member dead, another tick must select new ones.
+        # Schedule the next tick if any member is monitored, or if the members to monitor must be selected again.
         if self._watches or not self._chosen:
             self.schedule.end_tick(now)
 
@@ -169,8 +166,6 @@ class Monitor:
             and all(watch.is_healthy for watch in self._watches.values())
         ):
             self.schedule.skip_spare_ticks()
-
-    # Replies and requests from other members
 
     def echoed(self, host: str, nonce: bytes | None) -> None:
         """Handle an ICMP echo reply from `host`, or its "port unreachable" if `nonce` is None."""
@@ -243,7 +238,8 @@ class Monitor:
     def pinged(self, name: str, now: float) -> None:
         """Handle a signed ping from one of this node's monitors, and align this node's ticks with it."""
         self._heard(name, now)
-        # Align only with members later in hash order. A cycle of members that follow each other might never converge.
+        # Align heartbeat timing with the sender only if its name hash is higher. Members that aligned with each other
+        # in a cycle might never converge.
         follow = is_later(name, self._me.name)
         nearest = name in self._circle.next_after(self._me.name, 1)
         if (due := self.schedule.pinged(now, nearest=nearest, follow=follow)) is None:
@@ -275,8 +271,6 @@ class Monitor:
             self._reached_indirectly(watch)
         else:
             self._quorum.judge(watch, now, by_retries=True)
-
-    # Selecting and probing the monitored members
 
     def _choose(self) -> None:
         """Monitor the three members that precede this node in hash order, and drop others that have answered."""
@@ -330,7 +324,8 @@ class Monitor:
 
     def _report(self, watch: Watch, member: Member, now: float) -> None:
         """Emit `MemberDoubtful`, so that the application probes the silent member by ARP or NDP."""
-        # Contact with an unmonitored member is sporadic, so it does not show when the silence began.
+        # Report the time of last contact only if the member has answered a heartbeat. Other contact is too sporadic to
+        # show when its silence began.
         if (heard_at := watch.heard_at) is not None:
             heard_at = max(heard_at, self._quorum.heard.get(watch.name, heard_at))
         delays = self._quorum.delays(watch, now)

@@ -20,8 +20,10 @@ from gossip.transmit import Transmitter
 from gossip.wire.messages import Dead, Suspect, encode
 
 _FRESH_INTERVALS: Final = 3
-"""For this many heartbeat intervals, contact with a member makes it a voter, and a reply verifies this node's link. With
-more, a node whose link has just failed may accuse others. With fewer, one lost packet removes a voter.
+"""For how many heartbeat intervals a packet from another host counts as recent contact.
+
+Recent contact lets a member vote on failures, and a recent reply shows that this node's link works. With more, a node
+whose link has just failed may accuse others. With fewer, one lost packet removes a voter.
 """
 
 _ACCUSATION_INTERVALS: Final = 5
@@ -100,7 +102,7 @@ class Quorum:
     def agreed(self, watch: Watch, accuser: str, now: float) -> None:
         """Record another monitor's accusation, and declare the member dead if that completes the quorum."""
         watch.accused_by(accuser, now)
-        # This node's accusation may be old, and its link may have failed since. The next tick checks again.
+        # Check this node's link again, as it may have failed since its own accusation. If so, the next tick retries.
         if watch.accused and self.link_proven(watch, now):
             self._conclude(watch, self._voters(watch.name, now), now)
         elif watch.unseen_misses:

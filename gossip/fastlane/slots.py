@@ -26,8 +26,10 @@ scheduling delays cause extra ticks. A higher one delays failure detection.
 """
 
 _COVERED: Final = {1: 2, 2: 1}
-"""How many ticks an idle member may skip, keyed by the intervals from its nearest monitor's heartbeat slot to its own. A
-distance of two persists only where the hash order wraps around.
+"""How many heartbeat ticks an idle member may skip, because its neighbours send heartbeats then.
+
+The key is the number of intervals from its nearest monitor's signed ping to its own. That is normally 1, and stays 2
+only where the hash order wraps around.
 """
 
 
@@ -49,8 +51,8 @@ class HeartbeatSlots:
     def __init__(self, config: FastLaneConfig) -> None:
         self._intervals = max(1, config.paces(SIGNED_S))
         self._interval_s = config.pace_s
-        # A monitor that skipped two heartbeats must still see the minimum of misses itself before the first one
-        # accuses.
+        # Decide whether heartbeats may be skipped. A monitor that skipped two must still have time to count the minimum
+        # of missed heartbeats before another monitor asks it to confirm a failure.
         self._allowed = (
             self._intervals == WATCHERS and not config.quick and config.misses >= MISSES_ALLOWED[0] + 2
         )
@@ -72,7 +74,8 @@ class HeartbeatSlots:
         self._unsigned += 1 + skipped
         if self._place == 0:
             behind = (now - self._pinged_at) / self._interval_s
-            # After this member's slot has moved, the two members that align with it need one round each to adapt.
+            # Skip no heartbeats for two rounds after this member has shifted its signed ping. The two members that
+            # align their timing with it need one round each to adapt.
             settled = now - self._moved_at > 2 * SIGNED_S
             in_step = settled and abs(behind - round(behind)) <= _IN_STEP
             shared = self._allowed and monitors > 1

@@ -47,8 +47,6 @@ class Watch:
         """The other monitors that accuse the member, each with the time of its latest accusation."""
         self._quick = QuickRetries()
 
-    # Input
-
     def asked(self, now: float, *, signed: bool) -> None:
         """Record that a heartbeat was sent. Unless it is `signed`, it is only an ICMP echo."""
         self._sent_at, self._echo_only = now, not signed
@@ -135,8 +133,6 @@ class Watch:
         """Record another monitor's accusation of the member."""
         self._accusers[monitor] = now
 
-    # Heartbeats
-
     @property
     def sent_at(self) -> float:
         """When the latest heartbeat went out."""
@@ -167,8 +163,6 @@ class Watch:
         """Whether the latest echo has no answer yet, although echoes work, and a quick retry is left."""
         awaited = bool(self.echoes.pending) and self.echoes.works and self.unanswered
         return awaited and not self._quick.exhausted
-
-    # The member's current silence
 
     @property
     def silent(self) -> bool:

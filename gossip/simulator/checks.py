@@ -44,8 +44,10 @@ class Bounds:
     suspicion_s: float
     """The maximum duration of a suspicion, including the failed probe that starts it."""
     convergence_s: float
-    """The time from the last fault until all views are correct. It allows for the wait for a probe (exceeded once in
-    100,000), an unconfirmed suspicion, its refutation, and a late rejoin or a regular state exchange.
+    """The time from the last fault until all members have a correct member list.
+
+    It covers the wait until a member is probed (in all but one of 100,000 cases), an unconfirmed suspicion, its
+    refutation, and a late rejoin or a regular state exchange.
     """
 
     @classmethod
@@ -63,7 +65,7 @@ class Bounds:
         spread = config.gossip_interval_s * (retransmit_limit(config.retransmit_mult, members) + 2)
         suspicion = config.suspicion_max_timeout_mult * minimum_timeout(config, members) + 2 * interval
         refutation = 2 * spread + 2 * interval
-        # memberlist removes dead members only at the end of a probe round (state.go, resetNodes).
+        # Add two probe rounds, because dead members are removed only at a round's end (memberlist's resetNodes).
         forgetting = config.gossip_to_the_dead_time_s + 2 * members * interval
         rejoin = 3 * rejoin_s + config.tcp_timeout_s if rejoin_s else config.push_pull_interval_s
         convergence = 12 * interval + suspicion + refutation + rejoin + (forgetting if moves else 0.0)
@@ -195,7 +197,7 @@ class Checks:
             return
         self._declarations.add(declaration)
         changed_at = max(host.changed_at, simulation.host(observer).changed_at)
-        # A suspicion may have begun before the member was started or reconnected.
+        # Count no false positive soon after either member started or reconnected: the suspicion may predate that.
         if changed_at <= self._began_at or simulation.now - changed_at > self._bounds.suspicion_s:
             self.false_deaths += 1
 

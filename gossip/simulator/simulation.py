@@ -463,7 +463,7 @@ class Simulation:
         assert node is not None
         deadline, shown = node.next_deadline(), host.clock(self.now)
         if deadline is not None and deadline <= at < shown + _HAIR_S:
-            # Converting between the host's clock and true time may round to slightly before the deadline.
+            # Pass at least the deadline as the time, because the clock conversion may round to slightly before it.
             node.handle_timer(max(at, shown))
         self.settle(host)
 

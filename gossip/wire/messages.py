@@ -363,7 +363,7 @@ MSGPACK_ERRORS: Final = (ValueError, TypeError, OverflowError, RecursionError, m
 
 ARRAY_MAX: Final = 1024
 MAP_MAX: Final = 128
-"""Caps for containers within a message, so that a few bytes cannot announce millions of items."""
+"""The most entries in a received msgpack map, so that a few bytes cannot declare millions of items."""
 
 
 T = TypeVar("T", bound=Struct)

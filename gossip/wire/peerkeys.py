@@ -71,7 +71,7 @@ class PeerKeys:
             known.keys = (self._keyring.answering(key),)
 
     def told(self, host: str, key: bytes) -> None:
-        """Record the sender and key of the message being processed. `met` uses them for members that it introduces."""
+        """Record the sender and key of the current message, so that `met` can guess the keys of new members in it."""
         self._latest = host, key
 
     def _remember(self, peer: Endpoint, key: bytes) -> None:
@@ -104,7 +104,8 @@ class PeerKeys:
         """Return the keys for a packet to `peer`, which gets one copy per key. `ping`: a reply is expected."""
         known = self._peers.get(peer)
         if known is None or known.unheard >= _UNHEARD:
-            # Foreign keys go first, because a vipring member at this address would adopt the key of the last copy.
+            # Send one copy per candidate key. MetalLB-only keys go first, because a vipring peer would adopt the key of
+            # the last copy.
             return (self._keyring.foreign if peer in self._plain else ()) + self._keyring.sizes
         known.unheard += ping
         return known.keys
