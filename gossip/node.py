@@ -447,7 +447,9 @@ class SwimNode:
             self._membership.alive(message, source, now)
         elif isinstance(message, Dead) and (self._lane is None or self._lane.trusts(message, now)):
             if self._lane is not None and message.fast:
-                self._lane.flooding.received(message, source, now)
+                self._lane.flooding.received(
+                    message, source, now, accused=self._lane.monitor.has_accused(message.node)
+                )
             self._membership.dead(message, now)
         elif isinstance(message, Dead | Suspect):
             if self._lane is not None:

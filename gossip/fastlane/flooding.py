@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from gossip.context import Context
 from gossip.fastlane.direct import Direct
 from gossip.member import Member
+from gossip.meta import is_ours
 from gossip.partners import PARTNERS
 from gossip.state import Membership
 from gossip.timers import TimerKind
@@ -34,6 +35,7 @@ _NEAR: Final = 3 * PARTNERS
 class _Declared(NamedTuple):
     """One of this node's declarations, and the addresses of the partners that have not acknowledged it."""
 
+    incarnation: int
     deadline: float
     missing: set[str]
     send_to_all: Callable[[float], None]
@@ -55,38 +57,45 @@ class Flooding:
         self._queued: list[bytes] = []
         self._next_round = -math.inf
 
-    @property
-    def _in_use(self) -> bool:
-        partners = self._membership.partners
-        return partners.in_use and partners.ring_size > FLOOD_ABOVE
-
     def declare(self, declaration: Dead, send_to_all: Callable[[float], None], now: float) -> None:
-        """Spread this node's own declaration, or call `send_to_all` with the time if flooding cannot do that."""
-        if not self._in_use:
+        """Spread this node's own declaration, or call `send_to_all` with the time if flooding cannot do that.
+
+        Call it after the declaration is applied to the member table.
+        """
+        if not self._membership.partners.in_use or self._membership.partners.ring_size < FLOOD_ABOVE:
             send_to_all(now)
             return
         partners = self._partners()
         self._direct.send([*partners, self._membership.members[declaration.node]], encode(declaration), now)
         missing = {each.endpoint.host for each in partners}
-        self._declared[declaration.node] = _Declared(now + _ACK_WITHIN_S, missing, send_to_all)
+        self._declared[declaration.node] = _Declared(
+            declaration.incarnation, now + _ACK_WITHIN_S, missing, send_to_all
+        )
         self._set_timer()
 
-    def received(self, message: Dead, source: Endpoint, now: float) -> None:
-        """Handle a trusted declaration, before it is applied to the member table."""
+    def received(self, message: Dead, source: Endpoint, now: float, *, accused: bool) -> None:
+        """Handle a trusted declaration, before it is applied to the member table.
+
+        `accused` says whether this node has accused the member. A first-hand message may then be a mere reply from an
+        outdated table, which must not spread.
+        """
         if message.node in self._declared:
             self._declared[message.node].missing.discard(source.host)
-        members = self._membership.members
+        members, partners = self._membership.members, self._membership.partners
         member, accuser = members.get(message.node), members.get(message.accuser)
-        if not self._in_use or member is None or member is self._membership.me:
+        if not partners.in_use or member is None or member is self._membership.me:
             return
-        is_new = member.state.present and message.incarnation >= member.incarnation
-        first_hand = accuser is not None and accuser.endpoint.host == source.host
-        # A declaration that comes directly from a distant member has been sent to all, and needs no forwarding.
-        if first_hand and message.accuser not in self._membership.partners.names(_NEAR):
-            return
-        if first_hand:
-            self._transmitter.send_together(members[message.accuser], [encode(message)])
-        if is_new:
+        if accuser is not None and accuser.endpoint.host == source.host:
+            # In a smaller ring, or from a distant member, it has been sent to all and needs no forwarding.
+            if partners.ring_size <= FLOOD_ABOVE or accuser.name not in partners.names(_NEAR):
+                return
+            self._transmitter.send_together(accuser, [encode(message)])
+            if accused:
+                return
+        if member.state.present and message.incarnation >= member.incarnation:
+            if member.name in partners.names():
+                # The member is about to stop being a partner, but must be able to refute a false positive.
+                self._transmitter.send_together(member, [encode(message)])
             self._queued.append(encode(message))
             self._forward(now)
             self._set_timer()
@@ -96,7 +105,9 @@ class Flooding:
         self._forward(now)
         for name in [name for name, each in self._declared.items() if each.deadline <= now]:
             declared = self._declared.pop(name)
-            if len(declared.missing) > _MOST_MISSING:
+            member = self._membership.members.get(name)
+            refuted = member is not None and member.incarnation > declared.incarnation
+            if len(declared.missing) > _MOST_MISSING and not refuted:
                 declared.send_to_all(now)
         self._set_timer()
 
@@ -113,4 +124,6 @@ class Flooding:
             self._context.timers.set((TimerKind.FLOOD, 0), min(deadlines))
 
     def _partners(self) -> Sequence[Member]:
-        return [self._membership.members[name] for name in self._membership.partners.names()]
+        """This node's partners, except a MetalLB member that has just joined (decision 013)."""
+        found = (self._membership.members[name] for name in self._membership.partners.names())
+        return [each for each in found if is_ours(each.meta)]

@@ -254,6 +254,10 @@ class Monitor:
             self._quorum.heard.pop(name, None)
             self._quorum.heard[name] = now
 
+    def has_accused(self, name: str) -> bool:
+        """Whether this node currently accuses a member."""
+        return name in self._watches and self._watches[name].accused
+
     def accused(self, name: str, accuser: str, now: float) -> None:
         """Record another monitor's accusation, and start monitoring the accused member if necessary."""
         self.schedule.wake(now)

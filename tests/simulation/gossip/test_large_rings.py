@@ -8,6 +8,7 @@ from gossip.fastlane import flooding
 from gossip.fastlane.direct import Direct
 from gossip.outputs import ExchangeEnded
 from gossip.partners import PARTNERS
+from gossip.wire.messages import Dead
 from tests.simulation.gossip.rings import crash, dead, ring, told
 
 
@@ -33,20 +34,34 @@ def test_gossip_among_partners_brings_a_leave_to_all(seed):
 
 @pytest.mark.parametrize(
     ("victims", "older", "to_all"),
-    [(1, 0, False), (3, 0, False), (1, 4, False), (1, 40, True), (24, 0, True)],
+    [(1, 0, False), (3, 0, False), (1, 4, False), (1, 40, True), (15, 0, True)],
 )
 def test_a_declaration_goes_to_all_members_only_if_too_few_partners_forward_it(
     monkeypatch, victims, older, to_all
 ):
     monkeypatch.setattr(flooding, "FLOOD_ABOVE", 32)
+    monkeypatch.setattr(flooding, "_NEAR", 2 * PARTNERS)
     simulation, names = ring(48, 1, loss=0)
     for name in names[:older]:
-        monkeypatch.setattr(simulation.node(name)._lane.flooding, "received", lambda *_: None)
+        monkeypatch.setattr(simulation.node(name)._lane.flooding, "received", lambda *_, **__: None)
     sizes, send = [], Direct.send
     monkeypatch.setattr(
         Direct, "send", lambda self, to, *rest: sizes.append(len(to)) or send(self, to, *rest)
     )
-    crash(simulation, names, names[-victims:], within_s=0.65 if victims < 24 else 2)
+    crash(simulation, names, names[-victims:], within_s=0.65 if victims < 15 else 2)
     simulation.run(0.1)
     assert dead(simulation) == set(names[-victims:])
     assert (max(sizes) > PARTNERS + 1) is to_all
+
+
+def test_a_reply_to_an_accusation_is_not_forwarded(monkeypatch):
+    monkeypatch.setattr(flooding, "FLOOD_ABOVE", 32)
+    simulation, (own, replier, target, *_) = ring(34, 1, loss=0)
+    node, forwarded = simulation.node(own), []
+    monkeypatch.setattr(Direct, "forward", lambda *arguments: forwarded.append(arguments))
+    message = Dead(node.members()[target].incarnation, target, replier, fast=True)
+    for accused in (True, False):
+        node._lane.flooding.received(
+            message, simulation.host(replier).endpoint, simulation.now, accused=accused
+        )
+        assert bool(forwarded) is not accused
