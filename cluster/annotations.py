@@ -26,7 +26,7 @@ class Key(NamedTuple):
     place: str
     """Either "annotation" or "label"."""
     parser: Parser | None
-    """Validates an optional annotation, whose bad value is ignored with a warning."""
+    """The function that validates the annotation's value, if any. A value that it rejects is ignored with a warning."""
     by_controller: bool
     """Whether the controller writes this annotation, in which case no check for misspellings is needed."""
 
@@ -69,7 +69,8 @@ def port_list(annotations: Mapping[str, str], key: str) -> frozenset[int] | None
     return frozenset(map(int, words))
 
 
-# MetalLB's annotations have two spellings. The first one that is present wins, even if it is empty.
+# MetalLB accepts each of these annotations under two prefixes. If a Service has both, the first key in the tuple is
+# used, even if its value is empty.
 ADDRESS_ANNOTATIONS: Final = (
     declare("metallb.io/loadBalancerIPs", "Service"),
     declare("metallb.universe.tf/loadBalancerIPs", "Service"),
@@ -93,11 +94,17 @@ PING: Final = declare("vipring.io/ping", "IPAddressPool", "ConfigMap", parser=fl
 SPREAD: Final = declare("vipring.io/spread", "Service", "IPAddressPool", "ConfigMap", parser=flag)
 """Spreads new connections over the nodes (docs/spread.md)."""
 SINGLE_DATAGRAMS: Final = declare("vipring.io/single-datagram-ports", "Service", parser=port_list)
-"""Lists further UDP ports on which any Pod may handle any datagram (docs/relay.md)."""
+"""The annotation that lists a Service's UDP ports on which each datagram is an independent request, as with DNS.
+
+The relay can redirect such datagrams from a dead Pod to any other (docs/relay.md).
+"""
 NEXT_HOPS: Final = declare("vipring.io/next-hops", "BGPPeer", "ConfigMap")
-"""Lists floating addresses that the nodes advertise as BGP next hops."""
+"""The annotation that lists floating BGP next hops: spare addresses that move to another node when one dies."""
 MAINTENANCE_LABEL: Final = declare("vipring.io/maintenance", "Node", place="label")
-"""Moves a node's addresses to other nodes, regardless of the flags. The value `false` has no effect."""
+"""The label that moves a node's addresses to other nodes, unless its value is `false`.
+
+No command-line flag of the speaker disables it.
+"""
 EXCLUDE_LABEL: Final = declare(
     "node.kubernetes.io/exclude-from-external-load-balancers", "Node", place="label"
 )

@@ -44,7 +44,7 @@ class Listing(NamedTuple):
     segments: list[LocalSegment]
     addresses: frozenset[netlink.AddressSet]
     interfaces: Mapping[int, str] = MappingProxyType({})
-    """The name of each interface on which clients may arrive, with or without an address."""
+    """The name of each interface on which clients' packets can arrive, by index. It need not have an IP address."""
     table: LinkTable | None = None
     assessed: Mapping[int, Assessment] = MappingProxyType({})
     """The result of checking which interfaces are usable for announcements, by IP version."""

@@ -47,27 +47,33 @@ from announcer.relay.table import Table
 CHECK_S: Final = 4.0
 """How often the node's rules and interfaces are checked for a change. Derived: a flushed table must be back within 5 s."""
 WAITING_CHECK_S: Final = 2.0
-"""The interval between checks of the node's rules while the relay works for neither IP version.
+"""The interval between checks of the node's netfilter rules while the relay has no working IPv4 or IPv6 table.
 
-A higher value delays a starting speaker, which waits for kube-proxy's rules.
+A higher value delays a starting speaker, which waits for these checks to find kube-proxy's rules.
 """
 PROXY_CHECK_S: Final = 0.25
-"""The interval between checks of the node's rules just after kube-proxy's have disappeared.
+"""The interval between checks for kube-proxy's netfilter rules just after they have disappeared.
 
-Their return must be detected before the speaker gives up its addresses.
+It is short, because the speaker gives up this node's addresses unless it soon learns that the rules are back.
 """
 COUNTERS_GAP_S: Final = 1.0
-"""The minimum interval between automatic counter reads. Derived: with CHECK_S, counters are at most 5 s old."""
+"""The minimum interval between two periodic reads of the nftables counters for the speaker.
+
+Derived: added to CHECK_S, it keeps the speaker's values at most 5 s old.
+"""
 QUICK_COUNT_S: Final = 0.3
 COUNT_SHARE: Final = 0.1
-"""The largest fraction of time spent counting connections, if a count takes longer than QUICK_COUNT_S.
+"""The largest fraction of its time that the relay spends counting conntrack's connections for the speaker.
 
-The speaker's requests for further counts are ignored to stay within it.
+After a count that took longer than QUICK_COUNT_S, further requests are ignored for long enough to keep this limit.
 """
 
 
 def main(link: Link | None = None) -> None:
-    """Run until the channel to the speaker ends. A forked process passes its `link`."""
+    """Run the relay's process until the speaker closes the channel between them.
+
+    `link` is this process's end of the channel, if it was forked. Otherwise an inherited one is used.
+    """
     link = link or inherited_link()
     setup(link, name="vipring-relay", capabilities={"NET_ADMIN", "NET_RAW"})
     shell = _Shell(link)
@@ -86,10 +92,13 @@ class _Shell:
         """When to check the node's rules and interfaces next. None before the first Commit, and after Remove."""
         self._changes = HostChanges()
         self._has_worked = False
-        """Whether there was a command or a job since memory was last released."""
+        """Whether a command or background job has run since the heap was last trimmed, so that another trim is due."""
         self._heap = Heap()
         self._counters_at = math.inf
-        """The earliest time for the next automatic read of the counters. Infinite unless the speaker has subscribed."""
+        """The earliest time at which the nftables counters are next read for the speaker.
+
+        It is infinite until the speaker has requested regular updates of them.
+        """
         self._sent_counters = Counters()
         self._staged: set[int] = set()
         """The IP versions that the next Commit changes."""
@@ -119,7 +128,8 @@ class _Shell:
             self._resetter.step()
             while commands := self._channel.read():
                 self._has_worked = True
-                # A frame has commands of one type. Entries come by the thousand, so they are staged together.
+                # The commands from one read all have the same type, so checking the first is enough. `Entry` commands
+                # (nftables set elements) arrive in thousands, so they are staged in bulk.
                 if isinstance(commands[0], Entry):
                     self._stage(cast("Iterable[Entry]", commands))
                 else:
@@ -197,7 +207,8 @@ class _Shell:
 
     def _check(self) -> None:
         tables, now = self._tables.values(), monotonic()
-        # Do not query nftables for changes if all tables have failed. Without nf_tables, each query runs modprobe.
+        # Do not poll nftables for changes while both the IPv4 and the IPv6 table have failed. The kernel module
+        # nf_tables may be missing, and then each query would run modprobe.
         may_ask = not all(table.has_failed for table in tables)
         changed = may_ask and self._changes.take(sum(table.element_writes for table in tables))
         self._check_at = math.inf
@@ -208,7 +219,10 @@ class _Shell:
             self._heap.trim(now)
 
     def _sync(self, tables: Iterable[Table]) -> None:
-        """Write these tables' changes to the kernel, schedule the next check, and send changed counters if subscribed."""
+        """Write these tables' changes to the kernel, and schedule the next check of the node's rules.
+
+        Also send the packet counters to the speaker, if it has requested updates and one is due.
+        """
         for table in tables:
             table.sync(monotonic())
         interval_s = CHECK_S if self._working_versions() else WAITING_CHECK_S
@@ -235,10 +249,10 @@ class _Shell:
         return counted
 
     def _step(self) -> None:
-        """Advance the current conntrack job by one step. Deletions have priority over counts.
+        """Run one step of the current background scan of conntrack. Deleting entries has priority over counting them.
 
-        One deletion scan ends before the next begins. Otherwise a Service whose endpoints keep changing would hold up
-        the deletions of other Services.
+        A scan for DeleteFlows commands ends before the next such scan begins. Otherwise a Service whose endpoints keep
+        changing would delay the deletion of other Services' entries.
         """
         if self._deletions and self._deleting not in self._jobs:
             asked, self._deletions = self._deletions, {}

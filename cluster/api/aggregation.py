@@ -104,7 +104,7 @@ class Patch:
 
 
 class TokenBucket:
-    """Permits `burst` at once and `rate` per second after that."""
+    """A rate limiter that allows `burst` operations at once, and `rate` per second after that."""
 
     __slots__ = ("_at", "_burst", "_rate", "_tokens")
 
@@ -129,7 +129,7 @@ class TokenBucket:
         return self._tokens + (now - self._at) * self._rate >= self._burst
 
     def ready_in(self) -> float:
-        """Seconds from the last `take` to the next permit."""
+        """Return the seconds until a token is available, measured from the last call of `take`."""
         return max(0.0, (1.0 - self._tokens) / self._rate)
 
 
@@ -268,9 +268,9 @@ class EventQueue:
         self._share(post.key).pending.move_to_end(post.key)
 
     def refused(self, post: Create | Patch, *, gone: bool = False) -> None:
-        """Drop an Event that the server has rejected permanently. A rejected patch is retried as a creation.
+        """Handle a request that the server has rejected permanently: drop a Create, and retry a Patch as a Create.
 
-        `gone` means that the Event's namespace was deleted. The Event is then not counted as lost.
+        `gone` means that the Event's namespace was deleted. That loss is expected, so it is not added to `dropped`.
         """
         share = self._share(post.key)
         if isinstance(post, Patch):
@@ -279,7 +279,7 @@ class EventQueue:
             self._drop(waiting.ref, waiting.count)
 
     def give_up(self) -> None:
-        """Drop all queued Events at shutdown, and count them as lost."""
+        """Drop all queued Events at shutdown. They are added to `dropped` and to the summary that `take_lost` returns."""
         for share in self._shares.values():
             for waiting in share.pending.values():
                 self._drop(waiting.ref, waiting.count)
@@ -313,7 +313,7 @@ class EventQueue:
 
 
 def _settle(share: _Share, key: Key, posted: int) -> None:
-    """Dequeue the `posted` occurrences of an Event, and keep any that were added during the request."""
+    """Subtract the `posted` occurrences from a queued Event. It stays queued if it has recurred during the request."""
     waiting = share.pending.pop(key)
     if waiting.count > posted:
         waiting.count -= posted

@@ -15,13 +15,14 @@ MAX_RETRY_AFTER_S: Final = 60.0
 With a higher value, one response can keep a process from using the API for longer.
 """
 SPREAD: Final = 10
-"""`Backoff.spread` returns a delay of up to this multiple of `first_s`, which is 5 s by default."""
+"""The longest random delay from `Backoff.spread`, as a multiple of the initial backoff: 10 * 0.5 s by default."""
 
 
 class Backoff:
     """Retry delays in seconds: the n-th after a reset is uniform in [0, min(cap_s, first_s * 2**n)].
 
-    `few_clients` limits `spread` to `first_s`. It is for processes with too few replicas to overload the server.
+    The method `spread` gives a random delay that staggers expensive requests across clients. `few_clients` limits that
+    delay to `first_s`, for processes with too few replicas to overload the server.
     """
 
     def __init__(

@@ -62,7 +62,7 @@ _ACCEPT_GZIP = {"Accept-Encoding": "gzip"}
 
 
 def _keepalive_options(dead_peer_s: int) -> list[tuple[int, int, int]]:
-    """Make the kernel notice a peer that vanished silently, on idle watches too."""
+    """Return socket options that close a connection about `dead_peer_s` after its peer vanishes, even if idle."""
     options = [(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1), (socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)]
     for name, value in (
         ("TCP_KEEPIDLE", max(1, dead_peer_s // 2)),
@@ -259,9 +259,9 @@ class ApiClient:
         return decoded(await self.raw("POST", path, msgspec.json.encode(body), **params), model, path)
 
     async def replace(self, path: str, body: object, model: type[T], /, **params: str) -> T:
-        """PUT an object; with metadata.resourceVersion set, ApiError.conflict when it was written since.
+        """PUT an object. Raises an ApiError with `conflict` set if the body's resourceVersion is outdated.
 
-        A PUT drops what the body leaves out: never send back one of the reduced Structs of `objects`.
+        A PUT deletes the fields that the body omits. So do not send back a Struct that decodes just some of them.
         """
         return decoded(await self.raw("PUT", path, msgspec.json.encode(body), **params), model, path)
 

@@ -38,7 +38,10 @@ class Connections:
             scope.cancel()
 
     async def run(self, work: _Work) -> Never:
-        """Run `work` with a client whose server has just answered, and again whenever it returns or is cancelled."""
+        """Call `work` with a new client as soon as an API server responds to that client.
+
+        Repeat this whenever `work` returns, or `renew` cancels it.
+        """
         while True:
             with anyio.CancelScope() as scope:
                 self._scopes.add(scope)
@@ -46,7 +49,10 @@ class Connections:
             self._scopes.discard(scope)
 
     async def once(self, work: _Work, on_error: Callable[[str], None] = lambda _: None) -> None:
-        """Run `work` with a client whose server has just answered. `renew` does not cancel it."""
+        """Open staggered connections until an API server responds, then call `work` once with that client.
+
+        `on_error` gets the error of each failed attempt, and "" on success. `renew` does not cancel a direct call.
+        """
         async with anyio.create_task_group() as tasks:
             won, (pause_s, longest_s) = anyio.Event(), STAGGER_S
             while not won.is_set():

@@ -15,8 +15,8 @@ AGAIN_S: Final = 60.0
 class ErrorLogFilter:
     """Suppresses repeated log lines about API errors, separately for each kind of object.
 
-    An outage's first error is logged. A later one is logged only after AGAIN_S, and if it differs in more than
-    numbers.
+    An outage's first error is logged. Further errors are suppressed for AGAIN_S. After that, an error is still
+    suppressed if its text, ignoring digits, equals the last logged one.
     """
 
     def __init__(self) -> None:

@@ -78,7 +78,7 @@ class EventRecorder:
         return kept
 
     async def run(self) -> Never:
-        """Post what is recorded, until cancelled."""
+        """Post the queued Events to the API server, until cancelled."""
         while True:
             self._log_lost()
             post = self._queue.take(time.monotonic())
@@ -92,7 +92,7 @@ class EventRecorder:
                 await self._news.wait()
 
     async def flush(self, timeout_s: float) -> None:
-        """Wait until all is posted or the time is over; `run` must be running."""
+        """Wait until the queue of Events is empty, for at most `timeout_s`. The task `run` must be running."""
         with anyio.move_on_after(timeout_s):
             while self._queue:
                 await self._empty.wait()

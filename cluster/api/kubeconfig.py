@@ -141,7 +141,10 @@ def kubeconfig_access(
 
 
 def _server(cluster: _Cluster, whose: str) -> str:
-    """The server's URL; one without a scheme is plain http, as for kubectl."""
+    """Validate and return a kubeconfig cluster's server URL. As in kubectl, the default scheme is http.
+
+    `whose` names the cluster's entry in error messages.
+    """
     given = cluster.server
     if not given:
         raise CredentialsError(f"{whose}: server is not set")
@@ -182,7 +185,10 @@ def _impersonation(user: _User, whose: str) -> tuple[tuple[str, str], ...]:
 
 
 def _tls(base: Path, cluster: _Cluster, user_base: Path, user: _User, where: str) -> ClientTls:
-    """Build the TLS settings of a cluster and user. File names are relative to the kubeconfig that has them."""
+    """Build the TLS settings from a kubeconfig's cluster and user entries.
+
+    The cluster's file names are relative to `base`, and the user's to `user_base`. `where` begins error messages.
+    """
     ca_data = _decoded(cluster.certificate_authority_data, f"{where}: certificate-authority-data")
     if cluster.insecure_skip_tls_verify and (ca_data or cluster.certificate_authority):
         raise CredentialsError(

@@ -37,15 +37,15 @@ OUTAGE_S: Final = 2.0
 A longer time misses a quick restore. A shorter one causes relists during a rolling restart.
 """
 HELD_S: Final = 5.0
-"""If the API server's first response after an interruption takes this long, all objects are listed again.
+"""If a response from the API server ends an interruption of at least this length, all objects are listed again.
 
-The time counts from the start of the interruption. A proxy may have queued the request while etcd was restored from a
-backup. With a shorter time, a busy server gets needless lists.
+A proxy could have held the request while etcd was restored from a backup. With a lower value, a server that is merely
+slow gets needless lists.
 """
 
 
 class Version(Enum):
-    """How far our resourceVersion can be trusted."""
+    """Whether the client's last resourceVersion can start a watch, must be checked, or must be replaced by a list."""
 
     LOST = auto()
     PAGING = auto()
@@ -77,7 +77,7 @@ class Event(Enum):
     WATCH_FINISHED = auto()
     """The watch has reached its timeout, or this process has abandoned it."""
     WATCH_BROKEN = auto()
-    """The watch, if one was still open, has ended before its timeout."""
+    """The watch has ended before its timeout. This event is ignored if no watch was open."""
     VERSION_SUSPECT = auto()
     VERSION_CONFIRMED = auto()
     VERSION_REJECTED = auto()

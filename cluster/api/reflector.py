@@ -165,9 +165,10 @@ class Reflector(Generic[T]):
         self._core.handle_timer(time.monotonic())
 
     async def _drain(self) -> None:
-        """Pass the outputs of `ListWatch` to the callbacks, and save its last request in `_request`.
+        """Pass the pending notifications of `ListWatch` to the callbacks, and save its next request in `_request`.
 
-        Only the last request matters, because an earlier one can only be a CloseWatch.
+        A later request overwrites an earlier one. That is safe: the earlier one can only be a CloseWatch, and any
+        request ends the open watch.
         """
         self._outputs.extend(self._core.take_outputs())
         count = 0
@@ -187,12 +188,13 @@ class Reflector(Generic[T]):
                 case _:
                     assert_never(output)
             if count % _CHANGES_PER_ITERATION == 0:
-                # The remaining changes are already in `store`, so after a cancellation the handler could miss them.
+                # Let other tasks run, but do not allow a cancellation here. The remaining changes are already in
+                # `store`, so the handler could otherwise miss them.
                 await anyio.lowlevel.cancel_shielded_checkpoint()
 
     async def _fetch(self, request: RequestPage) -> None:
-        # A request for only the resourceVersion omits the selectors, because the server might scan all objects for a
-        # match. Namespaced requests keep them, because RBAC may require them.
+        # If just the list's resourceVersion is needed, omit the selectors: the server might scan all objects to find a
+        # match. Keep the selectors within a namespace, because RBAC can require them there.
         selectors = {} if request.version_only and "/namespaces/" not in self.path else self._selectors
         try:
             page = await self._client.list_page(

@@ -1,6 +1,6 @@
-"""Spreads the speakers' lists of Nodes and Pods over a window that grows with the cluster. Pure.
+"""Staggers the speakers' relists of Nodes and Pods, by random delays that grow with the cluster's size. Pure.
 
-Every node lists one object for each node, so the API server's load grows with the square of the cluster's size
+Each of N speakers lists about N objects, so the API server's load grows with the square of the cluster's size
 (docs/decisions/103-lists-in-large-clusters.md).
 """
 
@@ -21,10 +21,10 @@ MAX_WINDOW_S: Final = 120.0
 
 
 class RelistSlot:
-    """Chooses one client's random delay before a relist, in a window that grows with the cluster.
+    """Chooses one client's random delay before a relist. The upper limit grows with the number of nodes.
 
-    `nodes` is a live collection with one entry for each node. The window must begin when the API server responds
-    again, because delays that expire during the outage would not stagger the clients.
+    `nodes` is a live collection with one entry for each node. After an outage, start the delay only when the API
+    server responds again. Otherwise all clients' delays could expire during the outage, and they would list together.
     """
 
     def __init__(self, nodes: Sized, rng: random.Random) -> None:

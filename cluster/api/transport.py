@@ -77,9 +77,9 @@ class Transport(httpx2.AsyncBaseTransport):
         return self._tls.contexts() if isinstance(self._tls, ClientTls) else (self._tls,)
 
     async def _retire(self, contexts: tuple[ssl.SSLContext, ...]) -> None:
-        """Retire the connection pools of outdated TLS contexts.
+        """Stop using the connection pools whose TLS context is not among the current `contexts`.
 
-        They are closed only at the next change of certificates, so that running requests can finish.
+        These pools stay open until the certificates change again, so that their running requests can finish.
         """
         if old := [context for context in self._pools if context not in contexts]:
             for pool in self._retired:

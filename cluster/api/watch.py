@@ -55,9 +55,9 @@ HEALTHY_AFTER_S = 5.0
 # The longest delay between retries. With a longer one, a restore of etcd is not noticed within 30 s of the server's
 # return.
 LONGEST_PAUSE_S = 20.0
-# A watch that has delivered bookmarks counts as stalled after this long without an event, as behind a proxy that lost
-# its backend. It is two bookmark intervals plus a margin for a busy server. With a shorter time, a late bookmark causes
-# a relist.
+# Once a watch has delivered a bookmark, it is closed as stalled after this long without an event. That happens behind a
+# proxy that has lost its backend. The value is two bookmark intervals plus a margin for a busy server. With a lower
+# value, a late bookmark causes a relist.
 STALLED_AFTER_S = 150.0
 # A list restarts after this many failures of one page. A continue token from before a restore of etcd may get 500 for
 # ever.
@@ -144,9 +144,10 @@ Output: TypeAlias = Request | Change[T] | Trouble | Recovered | ObjectSkipped
 
 @dataclass(eq=False, slots=True)
 class Part:
-    """A list of a subset of the objects, which runs while the watch is open.
+    """A handle for a request that lists a subset of the objects while the watch stays open.
 
-    `changed` has the keys of the objects for which the watch has delivered events since the list began.
+    `changed` has the keys for which the watch has delivered events meanwhile. The list's result must not overwrite
+    those objects.
     """
 
     changed: set[str] = field(default_factory=set)
@@ -207,9 +208,9 @@ class ListWatch(Generic[T]):
         self._buffer = bytearray()
         self._opened_at = 0.0
         self._awaits_server = False
-        """Whether a request got no response or a 5xx, so that `server_returned` may shorten one retry delay."""
+        """Whether a request got no response or a 5xx. If so, its retry is brought forward once the server is back."""
         self._not_before = 0.0
-        """The end of the server's Retry-After."""
+        """The earliest time for a retry, according to the server's last Retry-After header."""
         self._heard = False
         self._bookmarked = False
         self._timeout_s = 0
@@ -240,7 +241,10 @@ class ListWatch(Generic[T]):
             self._request()
 
     def suspend(self, now: float) -> None:
-        """Record that the caller has cancelled its request or wait. The time until `resume` counts as an outage."""
+        """Record that the caller has stopped running this list-and-watch, until it calls `resume`.
+
+        A long pause causes a relist, like an outage of the API server, because etcd could be restored meanwhile.
+        """
         self._outages.handle(Event.WATCH_FINISHED, now)
         self._outages.handle(Event.NO_ANSWER, now)
 
@@ -371,8 +375,8 @@ class ListWatch(Generic[T]):
         if lasted_s >= HEALTHY_AFTER_S:
             self._mark_healthy()
         if lasted_s >= self._timeout_s - HEALTHY_AFTER_S:
-            # If not even a bookmark arrived, our resourceVersion may be ahead of the server's
-            # (kubernetes/kubernetes#107457).
+            # A watch that delivered nothing, not even a bookmark, could have begun at a resourceVersion ahead of the
+            # server's (kubernetes/kubernetes#107457). In that case, compare the two before the next watch.
             self._outages.handle(Event.WATCH_FINISHED if self._heard else Event.VERSION_SUSPECT, now)
             self._request()
         else:
@@ -447,7 +451,8 @@ class ListWatch(Generic[T]):
             self._state = _State.LISTING
             self._outputs.append(RequestPage(self._next_limit, self._continue_token))
         elif self._outages.must_list or self._outages.must_compare:
-            # Request only the server's resourceVersion. If a list is due, this cheaply tests that the server is back.
+            # Fetch just the server's resourceVersion, to compare it with ours. In a large cluster this request also
+            # precedes a relist, whose random delay must not start until the server responds.
             self._state = _State.COMPARING
             self._outputs.append(RequestPage(1, "", version_only=True))
         else:
@@ -479,7 +484,10 @@ class ListWatch(Generic[T]):
             self._outputs.append(Synced())
 
     def _merge(self, fresh: Mapping[str, T], before: Iterable[str]) -> None:
-        """Apply a list's objects to `store`. Deletions are emitted first, so that handlers free their resources."""
+        """Store the listed objects `fresh`, and delete those whose key is in `before` but not in `fresh`.
+
+        Deletions are emitted first, so that handlers can free resources before they see the new objects.
+        """
         for key in before:
             if key not in fresh:
                 self._delete(key)
@@ -547,7 +555,7 @@ class ListWatch(Generic[T]):
                 else:
                     self._upsert(metadata.key, found)
             case "DELETED":
-                # Report the cached object as deleted. The event's copy has the resourceVersion of the deletion.
+                # Emit the cached object rather than the event's copy, whose resourceVersion the deletion has changed.
                 self._delete(metadata.key)
             case "BOOKMARK":
                 pass

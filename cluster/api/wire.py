@@ -130,7 +130,7 @@ class WatchEvent(msgspec.Struct, frozen=True):
 
 
 def decoded(data: bytes | msgspec.Raw, model: type[T], what: str) -> T:
-    """The JSON value as a `model`. Raises BadResponseError, whatever the bytes are."""
+    """Decode JSON as the type `model`. Bad input raises a BadResponseError whose message begins with `what`."""
     return decoded_by(msgspec.json.Decoder(model), data, what)
 
 
@@ -171,10 +171,10 @@ def read_or_skip(read: Read[T], raw: msgspec.Raw) -> T | Skipped | None:
 
 
 def decode_page(data: bytes, item: type[T], what: str) -> Page[T]:
-    """A page of a list whose items are `item`.
+    """Decode one page of a list response, with objects of the type `item`.
 
-    An object that does not decode is named in `skipped`, so that one bad object never hides the others.
-    Raises BadResponseError when the list itself is no list.
+    An object that does not decode is named in the page's `skipped`, so that it does not hide the others. If the
+    response as a whole is malformed, this raises a BadResponseError whose message begins with `what`.
     """
     return next(filter(None, decode_in_batches(data, msgspec.json.Decoder(item).decode, what)))
 

@@ -77,7 +77,7 @@ class BgpAdvertisement:
 
     @property
     def preference(self) -> tuple[int, int]:
-        """The local preference and AS path prepend count, by which routers rank a route. A route has one of each."""
+        """The pair (local preference, AS path prepend count), by which routers rank this advertisement's routes."""
         return self.localpref, self.as_path_prepend
 
     def goes_to(self, peer: Peer) -> bool:
@@ -244,7 +244,10 @@ class BfdProfile:
 
 @dataclass(frozen=True, slots=True)
 class NextHops:
-    """Spare addresses that serve as BGP next hops, in a subnet that routers and nodes share (docs/bgp.md)."""
+    """Spare addresses that serve as BGP next hops, and move to another node when one dies (docs/bgp.md).
+
+    `network` is their subnet, which routers and nodes share.
+    """
 
     network: Network
     addresses: tuple[Address, ...]
@@ -264,7 +267,7 @@ class Peer:
     my_asn: int
     peer_asn: int
     peer_address: Address | None
-    """A link-local IPv6 address may name the node's interface as its `scope_id`: `fe80::1%eth0`."""
+    """The router's IP address. A link-local IPv6 one can include the node's interface, as in `fe80::1%eth0`."""
     peer_port: int = 179
     hold_time_s: int = 90
     router_id: IPv4Address | None = None

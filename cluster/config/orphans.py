@@ -1,8 +1,8 @@
 """Detects orphans: addresses in use that a new configuration would leave without a pool. Pure.
 
 The controller, the speakers, `vipring plan` and `cluster.config.sources` share this check. A ConfigMap that creates an
-orphan is refused. Resources are applied anyway, and the orphan gets a grace period
-(docs/decisions/039-grace-period.md).
+orphan is refused. A configuration from `metallb.io` resources is applied anyway. The orphan then stays in use for
+GRACE_S, in case another pool follows (docs/decisions/039-grace-period.md).
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from cluster.config.reading import Refusal, without_room
 GRACE_S: Final = 10.0
 """How long an address stays in use after it has lost its pool or advertisement.
 
-A replacement may follow, because the objects of one GitOps commit are applied seconds apart.
+This leaves time for a new pool or advertisement to arrive: the objects of one GitOps commit are applied seconds apart.
 """
 
 

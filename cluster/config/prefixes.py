@@ -111,15 +111,16 @@ def find_overlap(prefixes: Iterable[Prefix]) -> tuple[Prefix, Prefix] | None:
 
 
 def overlaps(prefixes: Iterable[Prefix]) -> Iterator[tuple[Prefix, Prefix]]:
-    """Yield pairs of overlapping prefixes in one pass, each pair in the order of definition.
+    """Yield pairs of overlapping prefixes. The second of each pair is the one that comes later in `prefixes`.
 
-    After each pair, the pool of its second prefix is skipped. The pools that are never skipped do not overlap.
+    From then on, all prefixes of that second one's pool are ignored. So removing those pools leaves no overlap.
     """
     indexed = sorted(
         enumerate(prefixes),
         key=lambda item: (item[1].network.version, int(item[1].network[0]), item[1].network.prefixlen),
     )
-    # CIDRs are either nested or disjoint, so it suffices to compare each with the one that ends highest so far.
+    # The prefix with the highest last address so far, and its index. CIDRs are either nested or disjoint, so the next
+    # one in sorted order needs to be compared with just this one.
     reach: tuple[int, Prefix] | None = None
     left_out: set[str] = set()
     for index, prefix in indexed:
@@ -136,9 +137,10 @@ def overlaps(prefixes: Iterable[Prefix]) -> Iterator[tuple[Prefix, Prefix]]:
 
 
 def largest_blocks(entries: Iterable[Sequence[Network]]) -> list[list[Network]]:
-    """Reduce a pool's address entries to a short list for which `check_aggregation` gives the same result.
+    """Reduce a pool's address entries to the few that are needed to validate a BGP aggregation length.
 
-    It takes the largest network of each entry, and keeps the first for each IP family and prefix length.
+    `check_aggregation` tests just the prefix length of each entry's largest network. So the result has one such
+    network for each IP family and prefix length.
     """
     blocks: dict[tuple[int, int], Network] = {}
     for found in entries:

@@ -21,12 +21,13 @@ from cluster.text import shown
 class Refusal:
     """The reason why a configuration is refused, and the part of it that is still usable.
 
-    `error` is one line for logs, statuses and Events. `rest` is the usable part, such as the resources without the
-    invalid ones. A speaker announces it if it has no earlier valid configuration.
+    `error` is one line for logs, statuses and Events. `orphan` is an address in use for which there is no pool. `rest`
+    is the usable part, such as the resources without the invalid ones. A speaker uses `rest` if it has no earlier
+    valid configuration.
 
-    With `bgp_only`, only BGP objects are invalid, and every process applies `rest`. With `stored`, `rest` has the last
-    valid pools that the controller saved, and is applied too. That happens only in a process that has had no valid
-    configuration. `orphan` is an address in use for which the configuration has no pool.
+    Two flags make any process apply `rest`. `bgp_only` means that all invalid objects are BGP objects. `stored` means
+    that this process has had no valid configuration, so `rest` was built from the controller's saved copy of the last
+    valid pools.
     """
 
     error: str
@@ -39,7 +40,10 @@ class Refusal:
 
 MISSING: Final = Refusal("the ConfigMap is missing")
 
-"""The refusal for a cluster without any configuration. Users of `metallb.io` resources see `no_pool` instead."""
+"""The Refusal for a cluster without any configuration.
+
+If the cluster uses `metallb.io` resources, the message that users see comes from the function `no_pool` instead.
+"""
 
 
 def no_pool(namespace: str) -> str:
@@ -88,8 +92,8 @@ class ConfigGate:
     ) -> Config | None:
         """Accept or refuse a newly read configuration. Returns the Config to apply, or None to change nothing.
 
-        `conflict` checks a Config against the addresses in use. A missing configuration is an error only if one is
-        already `loaded`.
+        `conflict` checks a Config against the addresses in use. `loaded` is whether the process already has an active
+        configuration. If it has none, a missing configuration is not recorded in `refusal`.
         """
         if isinstance(found, Config):
             self.refusal = conflict(found)

@@ -19,7 +19,7 @@ class Reservations:
         self._matching: dict[str, set[str]] = {}
         """For each pool with namespaceSelectors, the Namespaces that they select."""
         self._preferred: dict[str, int] = {}
-        """The reserved pools with auto-assign, each with its place in the order of priority."""
+        """The rank in priority order of each pool that has both a `serviceAllocation` and auto-assign, by pool name."""
         self._by_name: dict[str, list[str]] = {}
         self._by_namespace = self._by_service = SelectorIndex[str](())
         """Indexes of the reserved pools by Namespace selector and Service selector, to avoid testing every pool."""
@@ -67,8 +67,8 @@ class Reservations:
         self._labels[namespace] = labels
         for pool, matching in self._matching.items():
             if selected(self._reserved[pool].namespace_selectors, labels) != (namespace in matching):
-                # On a pool's first matching Namespace, report all Namespaces as changed. Until then, Services of any
-                # Namespace could keep an address from the pool (see `bar`).
+                # While a pool's selectors match no Namespace, Services of any Namespace can keep their addresses from
+                # it (see `bar`). The first match ends that exception, so it affects all Namespaces.
                 changed.update([namespace] if matching else self._labels)
                 matching.symmetric_difference_update([namespace])
         return changed
@@ -98,9 +98,9 @@ class Reservations:
     def bar(self, pool: str | None, service: Service, *, holds: bool = False) -> str:
         """Return why the pool's `serviceAllocation` excludes the Service, or an empty string if it does not.
 
-        `holds` means that the Service already has an address from the pool. It then keeps it while its own or its
-        Namespace's labels are unknown. It also keeps it while the pool selects no Namespace at all, because MetalLB
-        assigns from such a pool.
+        `holds` means that the Service already has an address from the pool, which relaxes two checks. First, a
+        selector is skipped if the Service's or Namespace's labels that it needs are unknown. Second, a pool that
+        selects no Namespace at all accepts any, because MetalLB assigns addresses from such a pool.
         """
         if pool is None or (kept := self._reserved.get(pool)) is None:
             return ""

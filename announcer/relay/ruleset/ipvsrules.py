@@ -1,8 +1,8 @@
-"""The rules that only a node with kube-proxy in IPVS mode needs.
+"""The relay's additional nftables rules for a node whose kube-proxy runs in IPVS mode.
 
 Limits:
 
-* While only some nodes use IPVS, such a node may get a SYN that was relayed to avoid a dead Pod, and pick one again.
+* If only some nodes use IPVS, IPVS can receive a SYN that was relayed to avoid a dead Pod, and pick a dead Pod again.
 * A stray packet can reset an open connection if its relaying ends on another node than where it began.
 """
 

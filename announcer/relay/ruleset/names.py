@@ -13,7 +13,10 @@ from announcer.relay.ruleset.words import NAMED
 
 _NAME_BYTES: Final = 16
 _KEY_SETS: Final = {"next_hops": "iif_addresses", "segments": "iif_macs"}
-"""The name of the set that mirrors each map's keys. Before Linux 6.5, a rule cannot test a map for a key."""
+"""For each of these nftables maps, the name of a set that holds a copy of the map's keys.
+
+The rules match on the set, because before Linux 6.5 a rule cannot test whether a map contains a key.
+"""
 
 
 class Names:
@@ -41,8 +44,8 @@ class Names:
             add = [(named, value) for key, value in change.add if (named := self._key(key))]
             yield Change(NAMED + change.name, change.flush, delete, add)
             if change.name in _KEY_SETS:
-                # Leave a key in the set of keys if only its value changes, as happens to most next hops when a node
-                # dies.
+                # A key that is both deleted and added only changes its value in the map, so it stays in the set that
+                # mirrors the map's keys. That is true of most next hops when a node dies.
                 stay = {key for key, _ in add}.intersection(delete)
                 gone = [key for key in delete if key not in stay]
                 new = [(key, b"") for key, _ in add if key not in stay]

@@ -20,7 +20,10 @@ Ends: TypeAlias = tuple[bytes, bytes]
 
 SET: Final = "to_reset"
 TIMEOUT_S: Final = 3
-"""The timeout of elements in `to_reset`, so that a crash leaves none. It must outlast all probe attempts."""
+"""How long a connection stays in the nftables set of connections to reset. So a crash leaves none listed.
+
+It must outlast all retries of the TCP probe that provokes the client's ACK, which a rule answers with the reset.
+"""
 CHAIN: Final = "reset_listed"
 
 _ACKNOWLEDGED: Final = int.from_bytes(b"vipr")
@@ -74,10 +77,11 @@ def probes(client: bytes, server: bytes, attempt: int, reply: Ends | None = None
 
 
 def refresh(client: bytes, server: bytes, node: int) -> bytes:
-    """Build the packet that renews an open connection in a neighbour's client list (see `clientrules.py`).
+    """Build the packet that tells a neighbour node that a client's TCP connection is still open.
 
-    `node` is the sender's number. The packet is a SYN-ACK, because the process knows no sequence numbers, and
-    conntrack passes no other segment without them.
+    The neighbour records this node's connections, to reset them if this node dies (`clientrules.py`). `node` is the
+    number that identifies this node. The packet is a SYN-ACK, which conntrack passes although this process does not
+    know the connection's sequence numbers.
     """
     return _segment((server, client), 0, _SYN | _ACK, _WINDOW, ttl=1, urgent=node)
 

@@ -1,8 +1,8 @@
-"""The text of the relay's nftables tables. It is constant: addresses reach the kernel only as elements of its sets.
+"""The text of the relay's nftables tables. Service addresses are not in it, but are added as set elements.
 
 docs/internals/rules/ has the rendered tables, and docs/internals/relay.md draws a packet's way through them.
 
-A Pod that is attached directly to the segment counts as a client.
+The rules treat a Pod that is attached directly to the nodes' layer 2 network like an external client.
 """
 
 from collections.abc import Collection
@@ -42,15 +42,17 @@ def script(
 ) -> str:
     """Build the nft script that writes the relay's table of one IP version in one transaction.
 
-    `tag`: this node's marker in relayed packets, one of `unknown.TAGS`.
+    `tag`: the TCP urgent pointer value with which this node marks relayed packets, one of `unknown.TAGS`.
+    `keep_elements`: keep the existing table's sets and their contents, instead of deleting the table first.
+    `spreading`: include the rules that spread new connections over the nodes.
     `was_spreading`: the existing table has sets or chains of spreading.
     `inherited`: the existing table has the sets of a release before 0.3.0 (`indexsets.py`).
     `ipvs`: kube-proxy runs in IPVS mode.
-    `client_lists`: the numbers of the client lists (`clientrules.py`), each with the capacity `list_size`.
+    `client_lists`: the numbers of the sets that record other nodes' TCP connections, up to `list_size` each.
     `outdated_sets`: the sets that exist with another capacity, and are replaced.
     `on_demand`: the optional base chains to create.
 
-    A new chain needs a name that the latest release declares too. Otherwise a rollback leaves it behind.
+    If you add a chain, reuse a name that the latest release declares. Otherwise a rollback leaves the chain behind.
     """
     words = WORDS[version]
     name = f"{words.ip} {TABLE}"
@@ -84,14 +86,15 @@ def script(
 
 
 def sets_script(version: int, *, spreading: bool) -> str:
-    """One transaction that adds the sets to a table, and leaves its rules alone."""
+    """Build the nft script that declares the relay's main sets in one transaction, without changing any rule."""
     return _table(WORDS[version], _sets(WORDS[version], spreading=spreading))
 
 
 def _table(words: Words, body: str) -> str:
     """Wrap `body` in the nft declaration of the relay's table.
 
-    The final `list set` makes libnftables read only that set. It would crash on any set written by nft 1.1.2 or later.
+    The appended `list set` command makes libnftables read just the set `live` from the kernel. Otherwise the library
+    would read other sets too, and crash on one that nft 1.1.2 or later has written.
     """
     name = f"{words.ip} {TABLE}"
     return f"table {name} {{{body}}}\nlist set {name} live\n"
@@ -243,8 +246,9 @@ def _relay_probe(words: Words, version: int, clients: clientrules.Entries) -> st
     is_relay_probe = f"{icmp} type echo-request {tag} 0x{probes.Kind.PROOF.value.hex()}"
     path_tag = f"0x{probes.Kind.PATH.value.hex()}"
     is_path_probe = f"{icmp} type echo-request {tag} {path_tag}"
-    # To drop the ICMPv6 redirects that our probes cause, match the quoted probe at these byte offsets (after one option
-    # or two). IPv4 needs no such rule, because it sends no redirects out of another interface.
+    # Our probes cause ICMPv6 redirects, which the rule below drops. A redirect quotes the probe at one of these byte
+    # offsets, depending on whether it has one NDP option or two. IPv4 needs no such rule: Linux sends no IPv4 redirect
+    # for a packet that it forwards to another interface.
     starts = (88, 96) if version == 6 else ()
     no_redirect = "".join(
         f"\nicmpv6 type nd-redirect @th,{(start + probes.TAG_OFFSET) * 8},64 {path_tag} drop"

@@ -1,12 +1,13 @@
-"""The part of the relay's tables that spreads connections. It is there only while an address is spread.
+"""The nftables rules that spread new connections over the nodes. They exist while some address uses spreading.
 
-nftables cannot use the result of one lookup as the key of another. So the packet's priority carries it, which the kernel
-sets anew when it forwards. The mark stays untouched, because other programs route by it.
+Each client is hashed to a bucket, and each bucket has a target node. nftables cannot use the result of one lookup as
+the key of another, so the rules store it in `meta priority`, which the kernel overwrites when it forwards. They do not
+use the firewall mark, because other programs route by it.
 
 Limits:
 
-* A node without an endpoint drops packets that arrive with a TTL below 9.
-* A connection whose conntrack entry is lost is reset if its bucket has another target by then.
+* A node without an endpoint of the Service drops packets that arrive with a TTL below 9.
+* A connection whose conntrack entry is lost is reset if its bucket has another target node by then.
 """
 
 from typing import Final
@@ -51,7 +52,7 @@ _CHAINS: Final = (
     "reset_priority",
 )
 EARLIER_CHAIN: Final = "look_up"
-"""A spreading chain that only releases up to 0.3.0 create."""
+"""The name of a spreading chain of releases up to 0.3.0. If it has rules, such a release last wrote the table."""
 
 
 def removal(table: str) -> str:
@@ -67,14 +68,16 @@ def removal(table: str) -> str:
 
 
 def not_spread(words: Words) -> str:
-    """Matches a packet for an address that this node does not spread."""
+    """The nft match for a packet to an address whose connections this node does not spread over the nodes."""
     return f"iifname . {words.ip} daddr != @iif_spread"
 
 
 def end_rounds(words: Words, tag: int) -> str:
-    """The rules of `before_mangle` that stop relaying a spread address's packet once it has visited a whole group.
+    """The nft rules that stop relaying a packet around a relay group once it has visited all of the group's nodes.
 
-    A packet's return to this node does not prove that by itself, because its round may have begun at another node.
+    They apply to addresses with spreading, and run in the chain `before_mangle`. `tag` is this node's marker, by which
+    they recognise a packet that has come back. They check more than the marker, because a packet can come back before
+    it has visited the whole group.
     """
     ttl, last_of_four = words.ttl, CONNECTION_RELAYING_SMALL.top - (SMALL_GROUP - 1)
     returned = f"{unknown.has_returned(tag)} iifname . {words.ip} daddr @iif_spread"
@@ -105,9 +108,10 @@ def _for_spread_address(words: Words) -> str:
 
 
 def second_choice(words: Words) -> str:
-    """The rule that keeps a packet within its hash bucket's relay group when it is relayed to avoid a dead Pod.
+    """The nft rule that picks the next node for a packet that is relayed because kube-proxy chose a dead Pod.
 
-    It runs in the chain `second_choice`, after the DNAT was undone.
+    It applies to addresses with spreading. It picks from the relay group of the client's hash bucket, because the
+    connection's later packets are relayed there. It runs in the chain `second_choice`, after the DNAT was undone.
     """
     return f"iifname . {words.ip} daddr @iif_spread jump choose_in_bucket"
 
@@ -149,9 +153,10 @@ def text(words: Words, tag: int = unknown.TAGS.start) -> str:
     begin_here = "\n".join(f"{each} {begin_search}" for each in stays)
 
     def send(hop: str, counter: str) -> str:
-        """The nft statement that relays a packet to the neighbour that `hop` selects, and counts it.
+        """The nft statement that relays a packet to a neighbour node, and increments the nft counter `counter`.
 
-        It has no effect if the packet's bucket has no such hop, or if that neighbour is no longer verified.
+        `hop` is the nft expression for the neighbour's number. The statement has no effect if that number is not in
+        the map `neighbours`, as when the neighbour has stopped answering relay probes.
         """
         return f"dup to {hop} map @neighbours counter name {counter} drop"
 
@@ -221,9 +226,10 @@ def text(words: Words, tag: int = unknown.TAGS.start) -> str:
 
 
 def _hash(words: Words) -> str:
-    """The rules that hash a packet's client to a bucket, and store the bucket in `meta priority`.
+    """The nft rules that hash a packet's client to a bucket, and store the bucket in `meta priority`.
 
-    An ICMP error quotes a reply, so the client is the quoted destination. Replies have no IP options.
+    An ICMP error quotes a packet that the server sent, so the client is that packet's destination. Its port is read at
+    a fixed offset, which assumes that the server sent no IP options.
     """
     by_client, client = f"iifname . {words.ip} daddr @iif_by_client", f"{words.ip} saddr"
     error, quoted = f"meta l4proto {words.icmp}", words.quoted_client

@@ -1,6 +1,7 @@
-"""The rules that refuse new TCP connections to a dead node's marked Pods: docs/decisions/097-refused-syns.md. Pure.
+"""The nftables rules that refuse new TCP connections to a dead node's Pods, so that clients need not time out. Pure.
 
-They run in the chain of announcer/relay/ruleset/resetrules.py, so only while connections are reset or refused.
+They apply to Pods that vipring has marked as not ready (docs/decisions/097-refused-syns.md). They are part of the
+chain `resetrules.CHAIN`, which packets traverse only while there are connections to reset or refuse.
 """
 
 from typing import Final, NamedTuple
@@ -10,11 +11,18 @@ from announcer.relay.ruleset.words import Words
 
 COUNTER: Final = "refused"
 _PROBE_HOPS: Final = 8
-"""The most routers that one of our TCP probes may pass and still be recognised by its high TTL."""
+"""The most routers that vipring's own SYN probes of a Pod can cross and still be exempt from refusal.
+
+The rules recognise these probes by their high TTL.
+"""
 
 
 class Stage(NamedTuple):
-    """Which SYNs are refused, and for how long after the speaker's command."""
+    """One period of answering SYNs to a dead node's Pod with a reset.
+
+    `condition` is the nft match for the SYNs to refuse. The period ends `seconds` after the speaker has requested the
+    refusal. `name` is the prefix of its nftables sets, and `purpose` is their comment.
+    """
 
     name: str
     condition: str

@@ -1,14 +1,17 @@
-"""The TTL plan. Each relay hop lowers a packet's TTL by one, and each kind of relaying has a band of its own.
+"""The TTL ranges that limit how often a packet is relayed from node to node. Each kind of relaying has its own.
 
-No rule raises a TTL, and none relays below its floor. So no packet is relayed without end, whatever the nodes believe.
-Only a search has a hop at the floor: the one back to where it began. A search that gets there earlier skips the rest of its band.
+Each hop lowers the TTL by one. No rule raises it, or relays below the bottom of its range. So no packet loops for
+ever, even if the nodes' states disagree.
+
+A packet of an unknown connection visits the nodes of a relay group, to find the one that has the connection. At the
+bottom of its range it gets one more hop, back to its first node. If it returns there earlier, it skips the rest of the
+range.
 
 Limits:
 
-* While nodes disagree about a group, a SYN can pass more than four of them. If a fifth accepts it, the
-  connection is reset.
-* While only some nodes spread an address with a large group, a search can return to its first node too early.
-* A packet that arrives with a TTL below 24 may not reach every node of a large group.
+* While nodes disagree about a relay group, a SYN can reach a fifth node. A connection accepted there is reset.
+* While only some nodes spread an address with a large group, a packet can return to its first node too early.
+* A packet that arrives with a TTL below 24 might not reach every node of a large group.
 """
 
 from typing import Final, NamedTuple
@@ -19,7 +22,10 @@ LARGE_GROUP: Final = 16
 
 
 class Band(NamedTuple):
-    """A packet is relayed while its TTL is above `floor`. A TTL above `top` is first lowered to `top`."""
+    """The range of TTL values that one kind of relaying uses, which limits its number of hops.
+
+    A packet is relayed while its TTL is above `floor`. A TTL above `top` is first lowered to `top`.
+    """
 
     top: int
     floor: int
@@ -28,9 +34,10 @@ class Band(NamedTuple):
 SPREADING: Final = Band(37, 36)
 """The TTL range for the single hop to the target node of a packet's hash bucket."""
 BUCKET_SEARCH: Final = Band(36, 36 - LARGE_GROUP)
-"""The TTL range for relaying a packet through its hash bucket's relay group, to find its connection.
+"""The TTL range for relaying a packet among the nodes of its hash bucket, to find the one with its connection.
 
-It applies to packets without SYN, so it may overlap with `POD_AVOIDANCE`, the range for Pod avoidance.
+The overlap with `POD_AVOIDANCE` is harmless: that range is for a connection's first packet, and this one for later
+packets.
 """
 POD_AVOIDANCE: Final = Band(36, 24)
 CONNECTION_RELAYING_LARGE: Final = Band(8 + LARGE_GROUP, 8)

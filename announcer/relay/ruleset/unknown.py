@@ -29,8 +29,9 @@ from announcer.relay.ruleset.words import Words
 TAGS: Final = range(0x8000, 0x10000)
 """The TCP urgent pointer values that tag a relayed packet, so that no node answers it with a reset.
 
-The field is unused without the flag URG. A node's tag is its number with the highest bit set. Without that bit, the
-number only identifies the node that began the search for the packet's connection.
+TCP ignores the field without the flag URG. Each node has an identifying number, and its tag is that number with the
+highest bit set. A value without that bit prevents no reset. It just records at which node the packet began to visit
+its relay group.
 """
 MISMATCH_SETS: Final = ("invalid_packets", "ignored_packets")
 """The nftables sets that record the addresses and ports of packets that conntrack found invalid or ignored."""
@@ -45,7 +46,10 @@ _JUST_NOW_MS: Final = 250
 
 
 class Timeouts(NamedTuple):
-    """Conntrack's timeouts for TCP in seconds: the longest of a closed connection, and all that are shorter."""
+    """Conntrack's TCP timeouts in seconds.
+
+    `closed` is the longer of those for the states TIME_WAIT and CLOSE. `shorter` has the timeouts below `closed`.
+    """
 
     closed: int = 0
     shorter: tuple[int, ...] = ()
@@ -58,10 +62,11 @@ class Timeouts(NamedTuple):
 
 
 def accept_known(timeouts: Timeouts, unless_open: str = "") -> str:
-    """The nft rules that accept the packets of connections that this node has.
+    """The nft rules that accept the packets of connections that this node's conntrack knows.
 
-    The rule `unless_open` is inserted after packets of clearly open connections are accepted. An unreplied conntrack
-    entry does not count as open: kube-proxy may have sent another node's connection to an unreachable Pod.
+    The first rule accepts open connections: their entry has seen a reply, and has at least a closed connection's
+    timeout left. A reply is required because kube-proxy may have created the entry by sending another node's
+    connection to an unreachable Pod. `unless_open` is an extra rule, inserted after the first.
     """
     return f"""
         # An open connection: it has had a reply, and its entry lives at least as long as that of one that has just closed.
@@ -73,8 +78,10 @@ def accept_known(timeouts: Timeouts, unless_open: str = "") -> str:
 def relay_others(words: Words, chain: str, *, leave_ends: bool = False) -> str:
     """The nft rules that send non-SYN TCP packets and ICMP errors of unknown connections to `chain`.
 
-    SYNs must pass these rules too, to clear their ports from MISMATCH_SETS. With `leave_ends`, an invalid FIN or reset
-    is not tagged here, because conntrack never takes one for a new connection.
+    A TCP packet that conntrack found invalid or ignored is first tagged, so that no node answers it with a reset.
+    `leave_ends` skips that for an invalid FIN or RST, which conntrack never takes for a new connection.
+
+    SYNs must traverse these rules too, which remove an earlier connection with the same ports from MISMATCH_SETS.
     """
     connection = _connection(words)
     ends = f"\ntcp flags & (fin | rst) != 0 {_TAGGABLE} ct state invalid goto {chain}" * leave_ends
@@ -92,7 +99,10 @@ def tag_untagged(tag: int) -> str:
 
 
 def begin_search(tag: int) -> str:
-    """The nft rule fragment that writes this node's number into a packet's urgent pointer, if that is still 0."""
+    """The nft rule fragment that marks a TCP packet, so that this node recognises it if it is relayed back here.
+
+    It writes this node's number (`tag` without its highest bit) into the urgent pointer, if that field is still 0.
+    """
     return f"{_TAGGABLE} tcp urgptr 0 tcp urgptr set {tag - TAGS.start:#x}"
 
 
@@ -105,11 +115,16 @@ def has_returned(tag: int) -> str:
 
 
 def text(words: Words, timeouts: Timeouts, tag: int) -> str:
-    """The nft sets and chains that decide whether a packet belongs to its conntrack entry, and tag it if not.
+    """The nft sets and chains that detect a packet that matches the conntrack entry of an earlier, closed connection.
 
-    A packet that belongs to its entry has just renewed the timeout. But so has any reset, and an old entry counts down
-    through the shorter timeouts. So two sets remember the mismatched connections, until a SYN ends their entries. A
-    packet that returns with this node's tag is accepted, because its entry may have a timeout policy of its own.
+    Such a packet gets this node's marker `tag`, so that no node answers it with a reset when it is relayed.
+
+    A packet of the entry's own connection restarts the entry's timer, so the rules compare the remaining time with
+    `timeouts`. That test can pass wrongly: any RST restarts the timer, and an old entry counts down through the
+    shorter timeouts. So two sets remember connections that have failed it, until a SYN reuses their ports.
+
+    The test can also fail wrongly, if the entry has custom timeouts. So a tagged packet is accepted when it comes back
+    because no other node has taken it.
     """
     connection, end = _connection(words), f"{words.address} . inet_service"
     kind = f"type {end} . {end}; size 16384; flags dynamic, timeout; timeout 2m;"

@@ -68,8 +68,9 @@ class Nodes:
 class Conflicts(Generic[T]):
     """An index of BGPPeers or BGPAdvertisements that finds those in conflict with a given object.
 
-    Two objects conflict only if they share a node selector, or one applies to all nodes. If a Node matches two
-    different selectors, its speaker resolves that locally, so that labelling a Node cannot invalidate an object.
+    A conflict requires that both objects have an identical node selector, or that one applies to all nodes. Different
+    selectors that match the same Node are no conflict here, or labelling a Node could invalidate an object. That
+    Node's speaker chooses between the objects instead.
 
     Sets of objects are stored as bit masks, with one bit for each object.
     """
@@ -104,7 +105,7 @@ class Conflicts(Generic[T]):
                 self._on_a_node |= bit
 
     def first(self, item: T) -> str | None:
-        """The name of the first object that conflicts with this one."""
+        """Return the name of the earliest added object that conflicts with `item`, or None if none does."""
         claim = self._claim(item)
         found = _union(self._by_subject, claim.subjects) & ~self._by_value[claim.value]
         if claim.peers:

@@ -49,10 +49,10 @@ def crd(kind: Kind) -> Schema:
 
 
 def _version(kind: Kind, name: str) -> Schema:
-    """Build one entry of a CRD's `versions`.
+    """Build the entry of a CRD's `versions` for the API version `name`.
 
-    All versions share one schema. There is no conversion, so a write through a version that lacks a field would delete
-    it.
+    All versions share one schema, because there is no conversion webhook. If one version lacked a field, a write
+    through that version would delete the field.
     """
     spec = {"type": "object"} if kind.spec is None else _schema(inspect.type_info(kind.spec))
     status = _schema(inspect.type_info(kind.status))
