@@ -19,10 +19,11 @@ def _ignore(_report: SessionReport) -> None:
 
 
 class Bfd:
-    """Monitors the paths to the peers that `want` names. `run` is a task; call the methods from the same event loop.
+    """Monitors with BFD the peers that are passed to `want`.
 
-    `on_change` is called when a session's `path` changes. Only DOWN means that the peer is unreachable. `on_problem` is
-    called with the reason why a session does not come up, or why its packets are refused.
+    Start `run` as a task, and call the other methods from the same event loop. `on_change` is called when a session's
+    `path` state changes. Only DOWN means that the peer is unreachable. `on_problem` is called with the reason why a
+    session does not come up, or why its packets are refused.
     """
 
     def __init__(

@@ -51,9 +51,10 @@ class Packet(NamedTuple):
     final: bool = False
     demand: bool = False
     independent: bool = True
-    """The C bit (Control Plane Independent): a timeout means a dead node, not a restart.
+    """The C bit (Control Plane Independent), which asks the peer to treat a BFD timeout as a forwarding failure.
 
-    See RFC 5882 section 4.3.2. A speaker that restarts sends AdminDown first.
+    The peer then drops the routes despite BGP graceful restart (RFC 5882 section 4.3.2). A speaker that only restarts
+    avoids the timeout by sending AdminDown first.
     """
 
     def encode(self) -> bytes:

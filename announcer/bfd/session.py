@@ -74,8 +74,9 @@ _FRR_ECHO_RX_US: Final = 50_000
 def _reads_final_as_independent(remote: Packet) -> bool:
     """Whether the peer looks like FRR with `check-control-plane-failure`, by its C bit and echo interval.
 
-    FRR before 10.1 tests the F (Final) bit instead of the C bit. Without the F bit, it would keep a dead node's routes
-    until the BGP hold time expires (docs/decisions/038).
+    FRR before 10.1 mistakes the F (Final) bit for the C (Control Plane Independent) bit. So the caller also sets F in
+    periodic packets to such a peer. Otherwise FRR would keep a dead node's routes until the BGP hold time expires
+    (docs/decisions/038).
     """
     return remote.independent and remote.required_echo_rx_us == _FRR_ECHO_RX_US
 
@@ -97,7 +98,7 @@ class Session:
         self._jitter = 0.0
         """The fraction of the transmit interval to wait before the next packet. It is 0 for the first packet."""
         self._agreed = self._advertised
-        """The intervals that the peer has confirmed."""
+        """This side's transmit and receive intervals, as last confirmed by the peer while the session is up."""
         self._polled: _Timing | None = None
         """The intervals that the running poll sequence asks the peer to confirm. None if no sequence is running."""
         self._pausing = False
@@ -115,7 +116,10 @@ class Session:
             self._agreed = self._advertised
 
     def resume(self, discriminator: int) -> None:
-        """Resume a session that the peer still has up with this discriminator. Its next packet brings this side up."""
+        """Take over a session that the peer still has up with an earlier BFD process of this node.
+
+        `discriminator` is the ID that the earlier process used. The peer's next packet brings this side up.
+        """
         self.discriminator = discriminator
         self._enter(State.INIT, 0)
 

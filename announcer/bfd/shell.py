@@ -43,7 +43,7 @@ _DATAGRAMS_PER_ITERATION: Final = 1_000
 It exceeds a default socket buffer, so a backlog is read completely, but a flood cannot block sending.
 """
 _UNREAD_REPORTS: Final = 1_000
-"""Frames of reports that are queued for a stalled speaker. Beyond that the oldest are dropped."""
+"""The most batches of session reports queued while the speaker does not read. Beyond that the oldest are dropped."""
 _NETWORK_CONTROL: Final = 0xC0
 """The traffic class CS6, so that a full link drops other packets first."""
 _IP_RECVTTL: Final = 12
@@ -72,7 +72,7 @@ class _Shell:
         self._poll = select.poll()
         self._poll.register(self._channel, select.POLLIN)
         self._staged: dict[Key, SessionConfig] = {}
-        """The sessions that have arrived since the last Commit."""
+        """The desired sessions received from the speaker, which take effect with its next `Commit` message."""
         self._receivers: dict[tuple[int, int, str], socket.socket] = {}
         """The listening sockets, by address family, UDP port and VRF."""
         self._check_receivers = False
@@ -92,7 +92,8 @@ class _Shell:
     def _run_iteration(self, until: float | None = None) -> None:
         deadline = min((at for at in (self._table.next_deadline(), until) if at is not None), default=None)
         ready = self._poll.poll(None if deadline is None else max(0.0, deadline - monotonic()) * 1000)
-        # Whatever arrived before this moment is read before a timer is handled, however late this process runs.
+        # Read the clock before the sockets, and run the timers with that time. Otherwise a stall of this process could
+        # time out a peer whose packets are waiting in a socket.
         now = monotonic()
         for (_, port, vrf), receiver in self._receivers.items():
             for _ in range(_DATAGRAMS_PER_ITERATION):

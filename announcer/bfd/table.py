@@ -24,9 +24,9 @@ PATIENCE_S: Final = 10.0
 """A session that is not up after about this long reports why.
 With a lower value, a router that is only slow causes a warning."""
 RESUME_S: Final = 10.0
-"""How long a newly created session may resume one that the peer still has up with an earlier BFD process.
+"""For how long a new session accepts an unknown discriminator from a peer that is already in state Up.
 
-See docs/decisions/038.
+This lets a restarted BFD process continue its predecessor's sessions without a flap (docs/decisions/038).
 """
 MOST_PROBLEMS: Final = 8
 """The most distinct problems reported for a session until it comes up.
@@ -89,7 +89,7 @@ class _Entry:
         """Whether the session currently uses the multihop UDP port instead of the single-hop port."""
         self.waited_s = 0.0
         self.troubled = False
-        """Whether there was a problem since the last periodic report."""
+        """Whether an error was recorded in this reporting interval. If so, no generic diagnosis overwrites it."""
         self.report = self.last_reported = SessionReport(key)
         self.problems: set[str] = set()
 
@@ -104,7 +104,10 @@ class Table:
     def __init__(self, rng: Random, *, restarted: bool = False) -> None:
         self._restarted = restarted
         self._stray: Key | None = None
-        """The addresses of the latest datagram that matched no session. Cleared every REPORT_S."""
+        """The addresses of the latest datagram that matched no session, to explain why a session stays down.
+
+        Cleared every REPORT_S.
+        """
         self._rng = rng
         self._entries: dict[Key, _Entry] = {}
         self._discriminators: dict[int, _Entry] = {}
@@ -227,7 +230,10 @@ class Table:
         return entry if entry.multihop == datagram.multihop or entry.session.state is State.DOWN else None
 
     def _explain(self, entry: _Entry) -> None:
-        """Record why a session is still not up, unless it had another problem since the last periodic report."""
+        """Put the likely cause into the report of a session that has failed to come up for PATIENCE_S.
+
+        An error that was recorded since the last periodic report is more specific, and is not overwritten.
+        """
         waits = entry.report.path in (Path.WAITING, Path.DOWN)
         entry.waited_s = entry.waited_s + REPORT_S if waits else 0.0
         if entry.waited_s >= PATIENCE_S and not entry.troubled:

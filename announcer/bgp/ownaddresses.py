@@ -67,8 +67,8 @@ class Own:
         self._choose(present)
         self.router_id: Final = router_id or router_id_of(self.next_hops, node)
         used = [Missing(local, source=True), *([] if router_id else [Missing(self.router_id, source=False)])]
-        # Watch only addresses that are on an interface now. A router ID hashed from the node's name is on none, and
-        # neither is a source address that exists only as a local route.
+        # Remember the addresses whose removal must end the session. Skip those that are on no interface to begin with,
+        # such as a router ID hashed from the node's name, or a source address that exists only as a local route.
         self._used = [each for each in used if present.holder(each.address)]
 
     def follow(self, present: Interfaces) -> Missing | None:

@@ -41,7 +41,10 @@ GoBGP rejects connections for 5 s after each session.
 GATHER_S: Final = 0.01
 """Route changes within this time are sent in one batch."""
 ADDRESS_GRACE_S: Final = 2.0
-"""A session outlives its source address or router ID by this long: network managers remove an address and add it again."""
+"""How long a session stays up after the node has lost the address that is its source or router ID.
+
+Network managers sometimes remove an address and add it again at once.
+"""
 
 _UNSUPPORTED_CAPABILITY: Final = (Code.OPEN, 7)
 
@@ -178,9 +181,9 @@ class Session:
         Each refusal rotates `_offers`, the sets of address families to try.
         """
         self._offered_again = False
-        """Whether this side has already reconnected to offer a family that the peer's OPEN had and its own lacked.
+        """Whether this side has already reconnected in order to add to its OPEN an address family that the peer supports.
 
-        Cleared when a session is established.
+        This guards against a reconnect loop. Cleared when a session is established.
         """
         self._missing: Missing | None = None
         self._failures = 0
@@ -350,7 +353,7 @@ class Session:
         self._end(f"no {waited} from the peer for {seconds:.0f} s", now, notify=Notification(Code.HOLD_TIMER))
 
     def _renumber(self, now: float) -> None:
-        """End the session because the node has lost its source address or router ID. The next one uses current ones."""
+        """End the session because the node has lost its source address or router ID, and schedule a reconnect."""
         missing = self._missing
         assert missing is not None
         # No graceful restart after losing the source address: the peer would keep the old routes, with a dead next hop,
@@ -408,8 +411,8 @@ class Session:
             raise PeerError(Code.OPEN, 2, f"AS number {peer.asn}, and {config.peer_as} is configured")
         if config.internal and peer.router_id == self._router_id:
             raise PeerError(Code.OPEN, 3, f"the router ID {peer.router_id}, which is this node's own")
-        # The two errors below avoid the subcode "Unsupported Capability", after which a router may stop offering
-        # capabilities (RFC 5492).
+        # A mismatch of address families is not reported with the subcode "Unsupported Capability", because a router may
+        # react to that subcode by no longer offering any capabilities (RFC 5492).
         usable, offered = peer.families & config.families, self._offers[0]
         if not usable:
             raise PeerError(Code.OPEN, 0, "none of the address families whose routes it is to get")

@@ -104,10 +104,10 @@ class Peering:
         self.perform()
 
     def stop(self, why: Notification | None) -> None:
-        """End the session permanently with the NOTIFICATION `why`, or with none so that the peer keeps the routes.
+        """End the session permanently, and send the NOTIFICATION `why`.
 
-        If the node has just lost the source address, a NOTIFICATION is always sent, because those routes must not
-        stay.
+        If `why` is None, nothing is sent, so a peer with graceful restart keeps the routes. The exception is a node
+        that has just lost the session's source address: it sends a Cease, because the routes' next hop is gone.
         """
         with suppress(OSError):
             if self._link is not None and self._own is not None:
@@ -159,7 +159,8 @@ class Peering:
         self._alarm = self._loop.call_at(deadline, self._wake) if deadline is not None else None
 
     def _wake(self) -> None:
-        # The session must get received data before its timers fire. asyncio runs callbacks in that order.
+        # asyncio runs socket callbacks before timer callbacks. So the session has already received any waiting
+        # KEEPALIVE when it checks its hold timer here.
         self.session.handle_timer(self._loop.time())
         self.perform()
 

@@ -66,8 +66,8 @@ class Channel(Generic[Sent, Received]):
         except BlockingIOError:
             return ()
         except ConnectionResetError:
-            # Read again: Linux raises this error once if the other end closed with unread data, but the frames that it
-            # sent remain readable.
+            # Read again: Linux raises ECONNRESET once if the other end closed with unread data, but the frames that the
+            # other end sent remain readable.
             return self.read()
         if not frame:
             raise EOFError

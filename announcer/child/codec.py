@@ -58,9 +58,9 @@ class _Reader:
 
 
 class _Column(Protocol):
-    """Writes many values of one type, and reads a given number of them. Every value takes at least one byte.
+    """An encoder and decoder for a sequence of values of one type. Every value takes at least one byte.
 
-    The columns below have slots, because the responder's memory is tight and its messages have hundreds of columns.
+    Implementations use `__slots__` to save memory, because the responder process creates hundreds of them.
     """
 
     def write(self, values: Sequence[Any]) -> bytes: ...
@@ -83,9 +83,9 @@ class Codec(Generic[Message]):
             for number, column in enumerate(self._columns)
             if isinstance(column, _Rows) and (codes := column.codes())
         }
-        """A fast path for message types with only numeric fields: the layout of a one-message frame, by type number.
+        """Precompiled structs for frames with a single, purely numeric message, by the index of the message's type.
 
-        Idle processes send few other messages.
+        This fast path covers most of the messages that idle processes exchange.
         """
 
     def encode_one(self, message: Message) -> bytes:

@@ -49,7 +49,7 @@ def setup(
 
 
 def _close_all_but(kept: int) -> None:
-    """Close inherited descriptors, except the standard streams."""
+    """Close all file descriptors except `kept` and the standard streams."""
     # List the open descriptors instead of trying all up to RLIMIT_NOFILE, which container runtimes set to a billion.
     for descriptor in [int(name) for name in os.listdir("/proc/self/fd")]:
         if descriptor > 2 and descriptor != kept:

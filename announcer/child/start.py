@@ -17,10 +17,10 @@ RESTARTED = "--restarted"
 
 
 def fork(main: Callable[[socket.socket], int]) -> tuple[socket.socket, int]:
-    """Run `main` in a copy of this process, which exits with the status that it returns. Raises OSError.
+    """Fork a child that runs `main` and exits with its return value. Raises OSError.
 
-    Returns the parent's socket and the child's pid. Call it before threads are started and large modules imported.
-    So a forked child cannot be restarted.
+    Returns the parent's socket and the child's pid. Call it before threads are started and large modules imported. As
+    that holds only at startup, a forked child that dies cannot be replaced.
     """
 
     def start(theirs: socket.socket) -> int:

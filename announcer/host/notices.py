@@ -18,7 +18,8 @@ route that is deleted together with its link, address or next hop causes no noti
 class Notices:
     """A polled subscription to rtnetlink multicast groups, which only detects that something has changed.
 
-    A notification wakes no process, and a thousand cost the caller no more than one.
+    Nothing waits on the socket, so notifications do not wake the process. They are not parsed, and the kernel drops
+    those that exceed the small socket buffer, so a burst is cheap.
     """
 
     def __init__(self, groups: int) -> None:
@@ -33,7 +34,7 @@ class Notices:
         if self._socket is None:
             self._open()
             return True
-        # Drain the socket, whose buffer holds only a few notifications. Any that remain count for the next call.
+        # Drain the socket, whose buffer holds only a few notifications. If any remain, the next call returns True too.
         for count in range(16):
             try:
                 self._socket.recv(1)

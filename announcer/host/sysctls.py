@@ -9,7 +9,10 @@ _STRICT: Final = 1
 
 
 def effective(setting: str, interface: str) -> int:
-    """The value of a setting for which the kernel uses the larger of the interface's and that of `all`. Raises OSError."""
+    """Return the larger of an IPv4 sysctl's values for `interface` and for `all`. Raises OSError.
+
+    That is the value which the kernel applies for settings such as `rp_filter`.
+    """
     return max(_read(setting, "all"), _read(setting, interface))
 
 

@@ -31,8 +31,9 @@ if TYPE_CHECKING:
 
 
 class AddressTable:
-    """The addresses that this node answers for. It starts and ends claims on command, and applies their results.
+    """The addresses for which this node answers ARP or NDP requests.
 
+    The speaker's commands start and end claims, the per-address state machines that decide when answering is safe.
     Events for the speaker are appended to `outputs`. Times are monotonic seconds, and addresses are packed.
     """
 
@@ -76,7 +77,11 @@ class AddressTable:
         return owned and self._neighbours.selection.allows(interface, address)
 
     def change(self, command: Renew | Add | Remove | HandOver, now: float) -> None:
-        """Claim, hand over or remove the command's addresses. The caller has checked the lease."""
+        """Claim, hand over or remove the command's addresses.
+
+        The caller has already checked the watchdog timer that the speaker must keep renewing, so `Renew` does nothing
+        here.
+        """
         match command:
             case Add(addresses=addresses, known=known, turn=turn):
                 self._priorities.give(addresses, turn)
@@ -142,8 +147,8 @@ class AddressTable:
                     if state is State.IDLE:
                         self._priorities.forget(address)
                     elif state is State.HANDING_OVER:
-                        # Forget who last announced the address. If that was the successor, its takeover would be
-                        # suppressed as a repeat instead of being reported.
+                        # Reset the duplicate filter for other members' announcements of this address. If the successor
+                        # announced it recently, its takeover would otherwise not be reported to the speaker.
                         self._sightings.forget(address)
                     if self._groups is not None:
                         (self._groups.leave if state is State.IDLE else self._groups.join)(address)

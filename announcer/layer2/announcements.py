@@ -16,9 +16,9 @@ from announcer.layer2.wire.signed import FLAG_PERIODIC, Kind
 class Announcements:
     """Schedules and encodes gratuitous frames, and tracks on which interfaces each address has been announced.
 
-    On an address's own segment, the gateway and the hosts that requested it also get a unicast update.
-    `flush_requests` is called first, to bring `requesters` up to date. Times are monotonic seconds, addresses are
-    packed, and interfaces are indexes.
+    On an address's own segment, unicast frames also update the neighbour caches of the gateway and of `requesters`,
+    the hosts that have sent ARP or NDP requests for it. The callback `flush_requests` adds the latest such hosts to
+    `requesters`. Times are monotonic seconds, addresses are packed, and interfaces are indexes.
     """
 
     def __init__(
@@ -91,7 +91,7 @@ class Announcements:
             self._schedule.tell_members(address, index, now=now)
 
     def answered(self, interface: int, heard: Said) -> None:
-        """Handle a host's reply to a unicast update, so that the update is not repeated."""
+        """Stop repeating the unicast frame that updates a host's ARP or NDP cache, because the host has replied."""
         self._schedule.answered(heard.target_ip, interface, heard.sender_ip)
 
     def remove(self, address: bytes) -> None:
@@ -106,7 +106,10 @@ class Announcements:
         self._unannounced.clear()
 
     def resume(self, now: float) -> None:
-        """Restart the burst of every address that is not announced yet, because a stall discards overdue frames."""
+        """After a stall of this process, reschedule the addresses whose first gratuitous frame is still unsent.
+
+        The frames that became overdue during the stall were discarded.
+        """
         for index, addresses in self._unannounced.items():
             for address in addresses:
                 self._start_burst(address, index, now)
@@ -156,7 +159,10 @@ class Announcements:
         return hosts
 
     def _frames(self, due: Due, view: InterfaceView) -> list[bytes]:
-        """Encode a scheduled announcement. With `due.for_members`, return a copy for each signing key in use."""
+        """Encode a scheduled announcement, usually as one frame.
+
+        If it is meant for other speakers (`due.for_members`), return a copy for each signing key in use.
+        """
         wire = self._neighbours.sender.wire
         if due.to is not None:
             host, address = due.to
@@ -172,5 +178,6 @@ class Announcements:
         if due.for_members:
             return signer.sign_for_all(frame, Kind.ANNOUNCEMENT, to=listeners)
         flags = FLAG_PERIODIC if due.periodic else 0
-        # The signing keys alternate, so a member with only one of two keys can verify every second frame.
+        # While the ring's secret is rotated, successive frames are signed with alternating keys. A member that has only
+        # one of the two keys can thus verify every second frame.
         return [signer.sign_rotating(frame, Kind.ANNOUNCEMENT, due.step, to=listeners, flags=flags)]

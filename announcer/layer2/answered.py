@@ -1,4 +1,7 @@
-"""The requests that were answered and are not counted yet (decision 009). Sans-IO."""
+"""Updates the metrics for answered ARP and NDP requests in batches, so that replies are not delayed. Sans-IO.
+
+See decision 009.
+"""
 
 from announcer.layer2.counts import Counts
 from announcer.layer2.members import MemberFrames
@@ -8,14 +11,19 @@ from announcer.layer2.unsigned import UnsignedFrames
 from announcer.layer2.wire.frame import DropReason, Said
 
 SETTLE_S = 0.1
-"""How long counting an answered request may be deferred (decision 009).
-A lower value wakes the process more often only to count. A higher one makes the counters lag."""
+"""How long the metrics update for an answered ARP or NDP request may wait, to keep replies fast (decision 009).
+
+A lower value wakes the process more often. A higher one makes the metrics lag.
+"""
 _MAX_UNCOUNTED = 256
-"""With this many uncounted requests, counting is no longer deferred."""
+"""Once this many answered ARP or NDP requests are queued, they are added to the metrics at once."""
 
 
 class AnsweredRequests:
-    """Queues answered requests, so that counting them does not delay a reply. Times are monotonic seconds."""
+    """Queues answered ARP and NDP requests, so that updating the metrics does not delay a reply.
+
+    Times are monotonic seconds.
+    """
 
     def __init__(
         self,
@@ -33,22 +41,25 @@ class AnsweredRequests:
         self._requesters = requesters
         self._unsigned = unsigned
         self.uncounted: list[tuple[int, bytes, bool]] = []
-        """The interface and the frame of each request, and whether its reply was sent."""
+        """The requests that are not in the metrics yet, as (interface index, frame, whether the reply was sent)."""
         self._since = 0.0
 
     def add(self, interface: int, request: bytes, now: float, *, success: bool) -> bool:
-        """Queue an answered request for counting. Return True if the queue is full, so `count` must run now."""
+        """Queue an answered request for the metrics. `success` is whether its reply could be sent.
+
+        Returns True if the queue is full, so that the caller must call `count` now.
+        """
         if not self.uncounted:
             self._since = now
         self.uncounted.append((interface, request, success))
         return len(self.uncounted) >= _MAX_UNCOUNTED
 
     def next_deadline(self) -> float | None:
-        """When `count` is due, None for never."""
+        """When `count` must add the queued requests to the metrics, or None if the queue is empty."""
         return self._since + SETTLE_S if self.uncounted else None
 
     def count(self, now: float) -> None:
-        """Count the answered requests, and record their senders."""
+        """Add the queued ARP or NDP requests to the metrics, and record which hosts sent them."""
         if not self.uncounted:
             return
         uncounted, self.uncounted = self.uncounted, []
@@ -64,7 +75,8 @@ class AnsweredRequests:
             heard = self._wire.parse(request)
             if not isinstance(heard, Said) or self._members.trailer(request) is not None:
                 continue
-            # Use the oldest request's arrival time instead of `now`, because this process may have stalled since.
+            # A received request is evidence that the link worked. Date it to the arrival of the oldest queued request
+            # instead of `now`, because this process may have stalled since.
             self._neighbours.link_probes.notice(interface, heard, self._since)
             self._requesters.hear(interface, heard, now)
             self._unsigned.hear(interface, heard, now)

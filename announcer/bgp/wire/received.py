@@ -128,7 +128,7 @@ class _Reading:
             data = data[start + length :]
 
     def missing(self, *, next_hop: bool) -> None:
-        """Record an error if a mandatory path attribute is missing."""
+        """Record an error if a mandatory path attribute is missing. With `next_hop`, NEXT_HOP is mandatory too."""
         wanted = [Attribute.ORIGIN, Attribute.AS_PATH]
         wanted += [Attribute.NEXT_HOP] if next_hop else []
         wanted += [Attribute.LOCAL_PREF] if self._internal else []

@@ -27,43 +27,58 @@ from announcer.layer2.wire.signed import Trailer, rank
 
 CONTEST_S: Final = 0.12
 """How long to back off when a higher-ranked member probes for the same address.
-It must outlast that member's probe window of 60 ms. A higher value delays the claim if that member gives up."""
-SUCCESSORS_FIRST_S: Final = 0.7
-"""For how long after a shutdown begins addresses are handed over only to live members of this speaker's ring.
 
-With a lower value, a node outside the ring could take addresses before their successors have probed. The value must be
-below 1 s, when the speaker exits, or such a node never gets a handover.
+It must exceed the 60 ms for which that member waits for replies. A higher value delays this node's takeover if that
+member gives up.
+"""
+SUCCESSORS_FIRST_S: Final = 0.7
+"""For how long a speaker that shuts down hands its addresses only to members that it knows to be alive.
+
+Afterwards a speaker that is partitioned from the ring can take them too. With a lower value, that speaker could beat
+the elected successors. The value must be below the 1 s that a shutdown lasts, or it would never get an address.
 """
 LET_GO_S: Final = 1.0
 """How long to keep answering after telling the successor to take over.
 With a lower value, a slow successor leaves the address unanswered. With a higher one, both nodes answer for
 longer if the successor's announcement is lost."""
 HANDOVER_S: Final = 75.0
-"""How long a handover waits for a successor that is not heard on the address's segment (decision 077).
-Derived: a switch may need 30 s to forward, the next hello 30 s more, and 15 s are a margin.
-A lower value can end a handover before the successor's link works. A higher one keeps the old owner for longer."""
+"""The timeout of a handover if no frame from the successor arrives on the address's segment (decision 077).
+
+It is the sum of 30 s for a switch port to start forwarding, 30 s until the successor next broadcasts its presence, and
+a margin of 15 s. A lower value can end a handover before the successor's link works. A higher one keeps the old owner
+for longer.
+"""
 CROSSING_S: Final = 0.1
-"""How long after a handover to expect announcements that the previous owner sent before it heard this node.
-With a lower value, such a frame can make the new owner yield. With a higher one, it yields later to a real
-rival."""
+"""For how long after receiving an address by handover this node does not yield to a higher-ranked announcer.
+
+The previous owner's last gratuitous frames may still be in flight, and with a lower value they could make this node
+give the address up. A higher value prolongs a real conflict between two owners.
+"""
 MARKED_BACK_OFF_S: Final = 2.0
-"""The longest back-off if the conflicting host is a speaker with another secret, or may be an unknown member.
-A higher value leaves the address unanswered for longer once that speaker is gone. A lower one costs broadcasts."""
+"""The longest pause between probes for an address in conflict, if the other host may be a vipring speaker.
+
+That is assumed if the host signs with another secret, or if some live member's MAC is unknown. A higher value leaves
+the address unanswered for longer once that speaker is gone. A lower one costs broadcasts.
+"""
 EXCHANGED_S: Final = 3_600.0
-"""For how long after the start of a conflict the back-off is capped at MARKED_BACK_OFF_S.
-A speaker that still has another secret by then may belong to another cluster. With a lower value, a slow rotation of
-the secret ends in back-offs of up to a minute.
+"""For how long an address conflict with what may be another speaker is rechecked every MARKED_BACK_OFF_S.
+
+Such a conflict is expected while the ring's secret is rotated. If it lasts longer, the speaker may belong to another
+cluster, and the pauses grow to a minute. With a lower value, a slow rotation suffers these long pauses too.
 """
 UNKNOWN_S: Final = 1.0
-"""How long to keep probing while an unsigned reply may come from a member that was not heard yet.
-A lower value takes such a member for a conflicting host. A higher one reports a real conflict later."""
+"""How long to keep probing after an unsigned reply, if it may come from a member whose MAC is not known yet.
+
+A lower value takes such a member for a conflicting host. A higher one reports a real conflict later.
+"""
 
 
 class ClaimBook:
-    """All claims of this node. Times are monotonic seconds, addresses are packed, and names are hashed.
+    """Holds this node's claims: the per-address state machines that decide whether it answers ARP or NDP.
 
-    After every call, drain `take_outputs` and the frames in `neighbours`. `priorities` gives the priority of
-    addresses that arrive together. It applies from the first probe to the end of the first window.
+    After every call, drain `take_outputs` and the outgoing frames queued in `neighbours`. When many addresses are
+    claimed at once, `priorities` decides which are probed for first. Times are monotonic seconds, addresses are
+    packed, and member names are hashed.
     """
 
     def __init__(
@@ -81,10 +96,11 @@ class ClaimBook:
     def want(self, address: bytes, now: float, *, known: bool) -> None:
         """Start claiming an address for which this node was elected, or cancel its handover.
 
-        `known`: another member owned it before, so a conflicting host's reply does not block the claim.
+        `known` means that another member owned the address before. This node then takes it even if a foreign host
+        answers for it too.
 
-        Only a speaker that was already running knows of an earlier owner, and only while a Service uses the address.
-        So a conflict blocks a speaker that has just started, but not the next one if that node dies.
+        A speaker remembers an earlier owner only while it runs and a Service uses the address. So a foreign host
+        blocks a speaker that has just started, but not a running speaker that takes over from a dead node.
         """
         claim = self._claims.get(address)
         if claim is None:
@@ -101,8 +117,9 @@ class ClaimBook:
     def hand_over(self, address: bytes, to: bytes, now: float, *, waited_s: float = 0.0) -> None:
         """Start handing the address over to the member `to`, or to ANYONE. This node answers until the takeover.
 
-        The handover ends sooner if the successor is not heard on the address's segment, for example because its link
-        has failed unnoticed. `waited_s` is the time already spent, if an expired lease interrupted the handover.
+        The handover times out if the successor's frames do not arrive on the address's segment, for example because
+        its link has failed. `waited_s` is deducted from that timeout: it is the time already waited before a stall of
+        the speaker interrupted the handover.
         """
         claim = self._claims.get(address)
         if claim is None:
@@ -153,9 +170,10 @@ class ClaimBook:
                 self._machine.start_fresh(address, claim, now, Reason.WANTED)
 
     def link_lost(self, interface: int, now: float) -> None:
-        """No neighbour replies on the interface. Stop answering for addresses that depend on it alone, and probe again.
+        """Stop answering for the addresses that depend on this interface alone, because no neighbour replies on it.
 
-        An unreachable owner thus stops before another node takes over, no matter when its link returns.
+        Their claims go back to probing. If another node takes them over meanwhile, there are thus no two owners when
+        the link returns.
         """
         for address, claim in list(self._claims.items()):
             if claim.state in ANSWERING and self._neighbours.selection.home(address) == (interface,):
@@ -195,17 +213,21 @@ class ClaimBook:
         return False
 
     def heard_unknown_speaker(self, interface: int, now: float) -> None:
-        """Record a hello from an unidentified speaker. It extends handovers, because the sender may be the successor."""
+        """Record that a speaker which cannot be identified has advertised its presence on the interface.
+
+        This postpones the timeout of handovers there, because that speaker may be the successor.
+        """
         self._machine.unknown_hellos[interface] = now
 
     def _hears_signatures(self, address: bytes) -> bool:
         return any(map(self._neighbours.members.hears_signatures, self._neighbours.selection.home(address)))
 
     def _may_take_over(self, claim: Claim, name: bytes, now: float) -> bool:
-        """Whether this member may take the address over.
+        """Whether the member `name` is allowed to take over the address that this node is handing over.
 
-        If the successor is ANYONE, a member that is partitioned from the ring must wait. It probes for all
-        addresses, so it would come first and keep them until the partition heals.
+        During a shutdown (successor ANYONE), a member that is partitioned from the ring must wait SUCCESSORS_FIRST_S.
+        It considers itself elected for all addresses, so it would otherwise take them before the proper successors,
+        and keep them until the partition heals.
         """
         if claim.successor != ANYONE:
             return claim.successor == name
@@ -213,7 +235,7 @@ class ClaimBook:
         return known or now - claim.since >= SUCCESSORS_FIRST_S
 
     def _ranks_higher(self, trailer: Trailer, address: bytes) -> bool:
-        """Whether the sender ranks higher than this node for the address. Both nodes compute the same order."""
+        """Whether the frame's sender wins the tie-break for the address against this node. Both get the same result."""
         signer = self._neighbours.sender.signer
         assert signer is not None
         return (trailer.rank, trailer.name) < (rank(signer.name, address), signer.hash)
@@ -226,7 +248,7 @@ class ClaimBook:
         yield from self._machine.holders.nonces(address, name)
 
     def recent_nonces(self, address: bytes) -> list[bytes]:
-        """The nonces of the last broadcast probes for the address, newest first, even if their windows have ended."""
+        """The nonces of the last broadcast probes for the address, newest first, including probes that timed out."""
         claim = self._claims.get(address)
         return claim.recent_nonces() if claim is not None else []
 
@@ -260,10 +282,10 @@ class ClaimBook:
         self._reannouncements.gateway_back(interface, now)
 
     def offered(self, address: bytes, trailer: Trailer, now: float) -> None:
-        """Handle a member's verified offer of an address that it answers for. Only an elected node accepts.
+        """Handle a member's signed request that this node take over an address. It is ignored without a claim.
 
-        Two members with different views may offer the address to each other. The higher-ranked one keeps
-        answering, unless it is shutting down.
+        Two members that disagree about the election can each offer the address to the other. The higher-ranked member
+        then keeps answering, unless it is shutting down.
         """
         claim = self._claims.get(address)
         if claim is None:
@@ -282,9 +304,10 @@ class ClaimBook:
     def offered_elsewhere(self, interface: int, address: bytes, name: bytes, now: float) -> None:
         """Handle a member's handover offer that arrived on an interface outside the address's segment.
 
-        This node's hellos on that interface keep the member waiting, but the broadcast announcements may not reach it.
-        So it gets a unicast announcement. Releases before 0.4.0 send none, which can leave two owners until the
-        successor is updated.
+        The member keeps answering until it sees this node announce the address, but this node's broadcasts may not
+        reach it. Nor does its handover time out, because it sees that this node is alive on that interface. So it gets
+        a unicast announcement. A successor older than 0.4.0 sends none, which can leave two owners until it is
+        updated.
         """
         claim = self._claims.get(address)
         if claim is None:
@@ -295,9 +318,10 @@ class ClaimBook:
             self._neighbours.sender.announce_to(interface, address, name)
 
     def found(self, address: bytes, trailer: Trailer, now: float) -> None:
-        """Handle another member's signed reply to a conflict probe for an address that this node announces.
+        """Handle a second owner: another member has replied to a probe for an address that this node answers for.
 
-        A handover continues until the successor announces the address, because hosts may not know the successor yet.
+        The reply is treated like an announcement by that member, except during a handover. Then this node waits for a
+        real announcement, because a reply does not update the other hosts' ARP or NDP caches.
         """
         claim = self._claims.get(address)
         if claim is not None and claim.state is not State.HANDING_OVER:
@@ -372,13 +396,14 @@ class ClaimBook:
         return first and now - claim.since < UNKNOWN_S and self._neighbours.members.misses_members()
 
     def announced_unsigned(self, frame: Said, *, marked: bool = False) -> None:
-        """Handle an announcement that no responder of this ring signed.
+        """Handle a gratuitous ARP or NDP frame that no responder of this ring signed.
 
-        An address that this node announces stays announced, and an alarm informs the segment's operator.
+        If this node owns the address, it keeps it and reports a conflict. `marked` means that the sender is a speaker
+        with another secret.
 
-        During a handover, the sender may be the successor. It can be another kind of speaker, if this one is
-        shutting down. It can also be a vipring speaker on a network that strips signatures, if no live member's
-        signature was heard.
+        During a handover, the frame is taken for the successor's takeover in two cases. One is that this speaker is
+        shutting down, and may be replaced by another implementation such as MetalLB. The other is that no live
+        member's signatures arrive on the segment, so the network may be stripping them.
         """
         address = frame.sender_ip
         claim = self._claims.get(address)
@@ -394,11 +419,11 @@ class ClaimBook:
             self._machine.end(address, claim, Reason.TAKEN_OVER)
 
     def probe_at(self, address: bytes, mac: bytes, audit: bytes = b"") -> None:
-        """Send a unicast probe to a member's MAC, where only that member replies.
+        """Repeat a probe for the address by unicast to `mac`, a member's MAC that appeared in an unsigned reply.
 
-        The MAC was in an unsigned reply from an ARP cache, a kernel or the member's responder. The broadcast
-        probe may never have reached the member. `audit` is the nonce of a periodic probe for an address that
-        this node announces.
+        That reply may have come from a switch's ARP cache or a kernel, so it does not show that the member's responder
+        owns the address. `audit` is the nonce to use if this node already announces the address: that of its periodic
+        check for conflicts.
         """
         claim = self._claims.get(address)
         if claim is None or claim.state not in (State.ASKING, State.ANNOUNCING):
@@ -428,7 +453,7 @@ class ClaimBook:
         return min([deadline for deadline in deadlines if deadline is not None], default=None)
 
     def handle_timer(self, now: float) -> None:
-        """Run the steps that are due, within the rate limit."""
+        """Run the claims' due timers and re-announcements, as far as their rate limits allow."""
         self._machine.outputs += map(Reannounce, self._reannouncements.take(now))
         self._machine.handle_timer(now)
 

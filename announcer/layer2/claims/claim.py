@@ -9,8 +9,9 @@ BACK_OFF_S: Final = (1.0, 60.0)
 """The first and the longest back-off while a conflicting host answers for an address.
 Lower values cost broadcasts. Higher ones leave the address unanswered for longer after that host is gone."""
 LATE_WINDOWS: Final = 5
-"""For how many earlier probe windows a member's late reply is recognised, so that it is not taken for a conflict.
-Derived: a responder may reply 250 ms late without having stalled, and a window takes 60 ms.
+"""How many nonces of earlier probes are kept, so that a member's late reply is not taken for a conflict.
+
+A healthy responder may reply 250 ms late, and a probing claim changes its nonce every 60 ms.
 """
 _NEVER: Final = float("-inf")
 
@@ -46,7 +47,7 @@ class Claim:
         self.reason: Reason | None = None
         self.due: float | None = None
         self.fresh = False
-        """Whether the claim is in its first round of probes, in which the rate limiter uses the address's priority."""
+        """Whether this is the claim's first probing attempt. The rate limiter gives retries the lowest priority."""
         self.since = 0.0
         self.started = 0.0
         self.probes = 0
@@ -58,7 +59,7 @@ class Claim:
         self.holder = b""
         self.successor = b""
         self.give_up_at = 0.0
-        """When the handover times out. A hello frame from the successor can postpone this deadline."""
+        """When the handover times out. It is postponed while the successor advertises its presence on the segment."""
         self.release_at: float | None = None
         """When to stop answering. It is set once the successor was told to take over."""
         self.back_off = BACK_OFF_S[0]

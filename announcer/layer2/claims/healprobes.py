@@ -1,12 +1,12 @@
-"""Probes dead members on the segment, to notice that a network partition has healed. Sans-IO.
+"""Sends ARP or NDP probes to members that were declared dead, to notice that a partition has healed. Sans-IO.
 
-The segment may heal long before the ring does, or while the ring stays partitioned. Until a member notices, an
-address may have two owners. Only a member that was silent on the segment and replies again shows a healed
-partition. A member that lost only the ring has replied all the time.
+Layer 2 connectivity may return long before gossip does. Until a member notices, an address may have two owners. The
+sign of healing is a member that had stopped replying and replies again. A member that lost only its gossip
+connectivity replies throughout.
 
-The live members share the probes, because a switch floods frames for a node whose port went down. The smaller
-side of a partition has fewer live members, so each of them probes at the full rate. It notices the healing and
-sends a hello to the others.
+The live members divide one probe rate among themselves, because a switch floods frames for a node whose port went
+down. Members on the smaller side of a partition thus probe most often. They notice the healing, and notify the others
+with a gratuitous frame for their node's own address.
 """
 
 from collections import OrderedDict, deque
@@ -20,13 +20,17 @@ from announcer.layer2.wire.signed import NONCE_BYTES
 
 PROBE_S: Final = 0.2
 """The minimum interval between probes to one dead member, by all live members together.
-It is also the minimum interval between two rounds of one node. A higher value leaves two owners for longer
-after a partition heals. A lower one makes switches flood more frames."""
+
+Each node also waits at least this long between its batches of probes. A higher value leaves an address with two owners
+for longer after a partition heals. A lower one makes switches flood more frames.
+"""
 MEMBERS_PER_ROUND: Final = 4
-"""The most members that one round probes, in rotation.
-A lower value notices a healed partition later when many members are dead. A higher one floods more frames."""
+"""The most dead members that are probed in one batch. Successive batches cycle through all of them.
+
+A lower value notices a healed partition later when many members are dead. A higher one floods more frames.
+"""
 SILENT: Final = 2
-"""A member counts as unreachable after this many consecutive unanswered probes. One may be a lost frame."""
+"""A member counts as unreachable after this many unanswered probes in a row. A single miss may be packet loss."""
 RESTARTED_S: Final = 15.0
 """A member that left gracefully and replies again within this time was restarted, not partitioned.
 With a lower value, a rolling update re-announces all addresses. A higher one notices a healed partition later."""
@@ -36,23 +40,26 @@ REBOOTED_S: Final = 300.0
 A later return may count as a healed partition, which makes the others re-announce all their addresses.
 """
 MAX_LEFT: Final = 4_096
-"""How many graceful leaves, deaths and speaker starts are remembered, of each kind.
-A member whose leave or start exceeds this limit causes a re-announcement when it joins the ring.
+"""The size limit of each of three tables: the members that recently left gracefully, died, or started.
+
+If a member's leave or start did not fit, its next join can be mistaken for a healed partition. This node then
+re-announces its addresses needlessly.
 """
 JOINS_WITHIN_S: Final = 10.0
-"""The time that a speaker may take from its first hello frame to joining the ring, to count as newly started.
+"""A speaker counts as newly started if it joins the ring within this time after signalling its start on layer 2.
 
-A later join may count as a healed partition, which re-announces all addresses. With a higher value, a real partition
-is more likely to be missed.
+A later join can be taken for a healed partition, so that this node re-announces all its addresses. With a higher
+value, a real partition is more likely to be missed.
 """
 KEPT_S: Final = 86_400.0
 """How long a dead member is probed. Derived: the ring pings it equally long (gossip/fastlane/healing.py)."""
 
 
 class _Lost:
-    """A member that died or left at `since`.
+    """The probing state of a member that died or left at the time `since`.
 
-    `misses` counts consecutive unanswered probes. `greeted`: the member has sent a hello since its last reply.
+    `misses` counts consecutive unanswered probes. `greeted` is whether the member has advertised its presence on the
+    segment since it last replied to a probe.
     """
 
     __slots__ = ("greeted", "misses", "nonce", "since")
@@ -83,9 +90,9 @@ class HealProbes:
         self._left: OrderedDict[bytes, float] = OrderedDict()
         """When each member left gracefully. An entry is kept until the member rejoins, or for REBOOTED_S."""
         self._started: OrderedDict[bytes, float] = OrderedDict()
-        """When each new member's first hello with FLAG_STARTING arrived, oldest first."""
+        """When each new member first signalled on layer 2 that its speaker has just started, oldest first."""
         self._died: OrderedDict[bytes, float] = OrderedDict()
-        """When each member was declared dead, oldest first. Unlike `_lost`, it includes members that were never heard."""
+        """When each member was declared dead, oldest first, even if it cannot be probed because its MAC is unknown."""
         self._rotation: deque[bytes] = deque()
         self._due = 0.0
 
@@ -116,10 +123,10 @@ class HealProbes:
             self._due = min(self._due, first) if probing else first
 
     def started(self, name: bytes, now: float) -> None:
-        """Record a hello with FLAG_STARTING, so that the member's join is not taken for a healed partition.
+        """Record that a member's speaker has just started, so that its join is not taken for a healed partition.
 
-        The flag of a dead member is ignored, because its previous speaker may have announced addresses inside a
-        partition.
+        Nothing is recorded for a member that was declared dead. It may have been partitioned instead, and have
+        announced addresses before its restart.
         """
         _expire(self._started, now - JOINS_WITHIN_S)
         if name not in self._died and name not in self._lost and len(self._started) < MAX_LEFT:
@@ -128,11 +135,12 @@ class HealProbes:
     def back(self, names: Collection[bytes], now: float) -> bool:
         """Stop probing members that have joined the ring, and return whether a partition may have healed.
 
-        That is assumed if one of them had neither just left gracefully nor just started. The caller must have marked
-        them as alive in `RingMembers`.
+        A join suggests a healed partition unless the member recently left gracefully or has just started. The caller
+        must already have marked `names` as alive in `RingMembers`.
 
-        In a large ring, a member that was never heard does not count, because it is usually on another segment. If it
-        is on this one, its first hello shows the healed partition.
+        A large ring has a third exception: a member from which no ARP or NDP frame has arrived, because it is usually
+        on another segment. If it does share a segment with this node, the healing is detected when it advertises its
+        presence there.
         """
         healed = False
         large = self._ring.living - len(names) >= MANY
@@ -165,9 +173,10 @@ class HealProbes:
         return misses >= SILENT
 
     def greeted(self, name: bytes, now: float) -> bool:
-        """Handle a dead member's verified hello. Return True if it shows that a partition has healed.
+        """Handle a frame in which a member that was declared dead advertises its presence on the segment.
 
-        Only the first hello counts as a reply, because this node's frames may still not reach the member.
+        Returns True if that shows a healed partition. The first such frame is treated as a reply to a probe. Further
+        ones are ignored until a real reply arrives, because the link may work in one direction only.
         """
         lost = self._lost.get(name)
         if lost is None or lost.greeted:
@@ -181,11 +190,11 @@ class HealProbes:
         return self._due if self._rotation else None
 
     def _interval_s(self) -> float:
-        """The interval between this node's probe rounds. It grows with the live members that share the work."""
+        """The interval between this node's probes of dead members. It grows with the live members that share the work."""
         return PROBE_S * max(1.0, (self._ring.living + 1) / len(self._rotation))
 
     def handle_timer(self, now: float) -> None:
-        """Probe the next members, if a round is due."""
+        """Send ARP or NDP probes to the next few dead members, if the probe interval has passed."""
         if not self._rotation or now < self._due:
             return
         self._due = now + self._interval_s()

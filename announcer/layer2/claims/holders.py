@@ -15,17 +15,18 @@ from announcer.layer2.wire.signed import NONCE_BYTES
 POLL_S: Final = 0.25
 """The interval between polls of a member that still owns addresses for which this node is elected."""
 POLL_ADDRESSES: Final = 16
-"""The most addresses that one poll probes for."""
+"""The most addresses that are probed for in one periodic check of whether their current owner still answers."""
 POLLED_AT_ONCE: Final = 8
-"""The most polls that start within POLL_S.
-Without a limit, a node that is partitioned from a large ring would poll all other members at once.
+"""The most members that are checked within POLL_S for whether they still answer for their addresses.
+
+Without a limit, a node that is partitioned from a large ring would probe all other members at once.
 """
 EMPTY_POLLS: Final = 3
-"""After this many unanswered polls of a current owner, the claims for its addresses start probing again."""
+"""After this many unanswered checks in a row, an owner is presumed gone and this node tries to take its addresses."""
 
 
 class _Holder:
-    """One polled member. `addresses` is ordered, with the next one to probe for first."""
+    """A member that still owns `addresses` for which this node is elected. They are probed for in their order."""
 
     __slots__ = ("addresses", "answered", "due", "empty", "nonce", "polling", "probed")
 
@@ -57,9 +58,9 @@ class Holders:
         self._sender = sender
         self._entropy = entropy
         self._holders: dict[bytes, _Holder] = {}
-        """The polled members by name, least recently polled first."""
+        """The members that still own addresses for which this node is elected, by name, least recently probed first."""
         self._period_polls = 0
-        """How many polls have started in the current period of POLL_S."""
+        """How many address owners were probed in the current rate limit period, which lasts POLL_S."""
         self._period_start = float("-inf")
         """When the current rate limit period of POLL_S started."""
 
@@ -68,7 +69,7 @@ class Holders:
         self._holders.setdefault(name, _Holder(now + POLL_S)).addresses[address] = None
 
     def release(self, name: bytes, address: bytes) -> None:
-        """Stop polling the member for the address."""
+        """Stop checking whether the member `name` still answers for the address."""
         holder = self._holders.get(name)
         if holder is not None:
             holder.addresses.pop(address, None)
@@ -76,12 +77,12 @@ class Holders:
                 del self._holders[name]
 
     def holds(self, name: bytes, address: bytes) -> bool:
-        """Whether the member is polled for the address."""
+        """Whether the member `name` is recorded as the address's current owner, and so is probed periodically."""
         holder = self._holders.get(name)
         return holder is not None and address in holder.addresses
 
     def clear(self) -> None:
-        """Stop all polls."""
+        """Forget the current owners of all addresses, and stop probing them."""
         self._holders.clear()
 
     def nonces(self, address: bytes, name: bytes) -> Iterable[bytes]:
@@ -101,7 +102,7 @@ class Holders:
         return min((holder.due for holder in self._holders.values()), default=None)
 
     def handle_timer(self, now: float) -> list[bytes]:
-        """Start and end the polls that are due. Return the addresses that seem to have no owner any more."""
+        """Send the due probes to current owners, and evaluate earlier ones. Return the addresses that seem ownerless."""
         missing: list[bytes] = []
         waiting: list[bytes] = []
         for name, holder in self._holders.items():
@@ -113,7 +114,8 @@ class Holders:
                 waiting.append(name)
         if now >= self._period_start + POLL_S:
             self._period_start, self._period_polls = now, 0
-        # An owner that missed its last poll goes first. It may be dead, and then nobody answers for its addresses.
+        # Start with owners that left their last probes unanswered. They may be dead, and then nobody answers for their
+        # addresses.
         waiting.sort(key=lambda name: not self._holders[name].empty)
         for name in waiting:
             if self._period_polls >= POLLED_AT_ONCE:
@@ -138,7 +140,10 @@ class Holders:
         holder.due = now + PROBES_PER_WINDOW * APART_S
 
     def _end_poll(self, holder: _Holder, now: float) -> list[bytes]:
-        """End the poll. Return the addresses whose claims must probe again."""
+        """Evaluate an owner's replies to the last probes for its addresses, and schedule the next probes.
+
+        Returns the addresses that it no longer seems to answer for, which this node should try to take over.
+        """
         holder.polling = False
         holder.due = now + POLL_S - PROBES_PER_WINDOW * APART_S
         holder.empty = 0 if holder.answered else holder.empty + 1

@@ -31,8 +31,10 @@ from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.wire.signed import NONCE_BYTES
 
 OFFER_S: Final = 0.3
-"""The interval between offers during a handover.
-With a higher value, a lost offer prolongs the handover more. A lower one costs frames for each moving address."""
+"""The interval at which an address's owner repeats its request that the successor take the address over.
+
+With a higher value, a lost request prolongs the handover more. A lower one costs frames for each moving address.
+"""
 
 
 class ClaimMachine:
@@ -48,7 +50,7 @@ class ClaimMachine:
         self.steps = StepQueue(self.claims, priorities, now=now)
         self.outputs: list[ClaimOutput] = []
         self.unknown_hellos: dict[int, float] = {}
-        """When an unidentified speaker last sent a hello on each interface."""
+        """When a speaker that could not be identified last advertised its presence, by interface index."""
         self._neighbours = neighbours
         self._entropy = entropy
         self._unanswered = Unanswered()
@@ -89,9 +91,9 @@ class ClaimMachine:
             self.outputs.append(Changed(address, state, reason, holder, mac))
 
     def start_probing(self, address: bytes, claim: Claim, now: float, reason: Reason) -> None:
-        """Open the first probe window at once.
+        """Start sending ARP or NDP probes to find out whether another host answers for the address.
 
-        If the successor is ANYONE, the speaker is shutting down, and the claim ends.
+        If the speaker is shutting down (the claim's successor is ANYONE), end the claim instead.
         """
         if claim.successor == ANYONE:
             self.end(address, claim, reason)
@@ -127,10 +129,10 @@ class ClaimMachine:
             self.outputs.append(TellMembers(address))
 
     def hand_over(self, address: bytes, claim: Claim, now: float) -> None:
-        """Answer for the address until the successor takes over.
+        """Start offering the address to the claim's successor, and keep answering until that node takes over.
 
-        The successor may be unreachable for all hosts. So the claim keeps its successor if it has to probe
-        again.
+        If the claim has to go back to probing meanwhile, as after a stall, it remembers the successor and resumes the
+        handover afterwards. Giving up could leave the address unanswered, because the successor may be unreachable.
         """
         claim.release_at = None
         claim.since = now
@@ -148,7 +150,7 @@ class ClaimMachine:
         self.holders.hold(name, address, now)
 
     def begin(self, address: bytes, now: float, *, known: bool) -> None:
-        """Create the claim of an address, and probe for it."""
+        """Create the claim of an address, and probe for it. `known` means that another member owned it before."""
         claim = self.claims[address] = Claim(known=known)
         self.revision += 1
         self.start_fresh(address, claim, now, Reason.WANTED)
@@ -162,7 +164,7 @@ class ClaimMachine:
     # The methods below run when a claim's timer expires.
 
     def handle_timer(self, now: float) -> None:
-        """Run the steps and polls that are due, within the rate limit."""
+        """Run the claims' due timers within the rate limit, and check that the owners they wait for still answer."""
         while (address := self.steps.take(now)) is not None:
             self._step(address, self.claims[address], now)
         for address in self.holders.handle_timer(now):
@@ -192,12 +194,13 @@ class ClaimMachine:
                 pass
 
     def _successor_is_unheard(self, address: bytes, claim: Claim, now: float) -> bool:
-        """Whether the handover has timed out. Each hello of the successor on the address's segment extends it.
+        """Whether the handover has timed out, because the successor shows no sign of life on the address's segment.
 
-        A successor that sends hellos is only late with its election, and no other node would answer for the address.
+        The deadline is postponed whenever the successor advertises its presence there. It is then reachable and has
+        merely not elected itself yet, so giving up would leave the address unanswered.
         """
         hellos = [(index, member.heard) for index, member in self._neighbours.members.find(claim.successor)]
-        # Hellos from unidentified speakers extend the handover too, because one of them may be the successor.
+        # Signs of life from unidentified speakers postpone the timeout too, because the successor may be among them.
         for index, heard in (*hellos, *self.unknown_hellos.items()):
             if index in self._neighbours.selection.home(address):
                 claim.give_up_at = max(claim.give_up_at, heard + UNHEARD_S)
@@ -205,7 +208,7 @@ class ClaimMachine:
         return not told and now >= claim.give_up_at
 
     def _offer(self, address: bytes, claim: Claim) -> None:
-        """Ask the successor to take the address over. Without a specific one (ANYONE), probe for a new owner."""
+        """Ask the successor to take the address over. If any member may (ANYONE), probe whether one already has."""
         if claim.successor != ANYONE:
             self._neighbours.sender.offer(address, claim.successor)
             return
@@ -224,7 +227,7 @@ class ClaimMachine:
     # The methods below run a probe window: a few ARP or NDP probes for an address, and the wait for a reply.
 
     def open_window(self, address: bytes, claim: Claim, at: float) -> None:
-        """Begin a probe window with a new nonce at `at`."""
+        """Schedule a new series of ARP or NDP probes for the address, with a new nonce, to start at the time `at`."""
         claim.probes = 0
         claim.renew_nonce(self._entropy(NONCE_BYTES))
         self.steps.schedule(address, claim, at)
@@ -239,7 +242,7 @@ class ClaimMachine:
         self.steps.schedule(address, claim, now + APART_S)
 
     def _close_window(self, address: bytes, claim: Claim, now: float) -> None:
-        """End a probe window that got no reply: announce if the address is evidently free, or else probe again."""
+        """Handle a series of probes that got no reply: announce if the address is evidently free, or else probe again."""
         claim.fresh = False
         home = self._neighbours.selection.home(address)
         reason = reason_to_announce(self._neighbours.members, self._neighbours.link_probes, home, claim, now)
@@ -252,7 +255,7 @@ class ClaimMachine:
             self.open_window(address, claim, now + self._unanswered.add(address, home))
 
     def retry_all_unanswered(self, now: float) -> None:
-        """End the back-off of unanswered probes on all interfaces."""
+        """Probe again at once for all addresses whose claims are backing off because their link seemed dead."""
         for home in self._unanswered.homes():
             self._retry_unanswered(home, now)
 

@@ -1,4 +1,4 @@
-"""Announces addresses again when hosts or members may have missed their owner, within rate limits. Sans-IO."""
+"""Repeats gratuitous ARP or NDP, within rate limits, when hosts may not know an address's current owner. Sans-IO."""
 
 from collections.abc import Iterable, Mapping
 from itertools import islice
@@ -15,22 +15,27 @@ REANNOUNCE_S: Final = 0.25
 """The minimum interval between re-announcements, against a second owner or after a partition.
 A higher value leaves hosts with the wrong owner for longer. A lower one lets a conflict cause more broadcasts."""
 REANNOUNCED_AT_ONCE: Final = 256
-"""Addresses that are re-announced before pending requests are read again.
-Thousands at once would take so long that the responder would detect a stall.
-Measured with 10,000 addresses in commit 7c61bd95: requests wait 4 to 12 ms with this limit, and 40 to 110 ms
-without."""
+"""The most addresses that are re-announced in one batch, before waiting ARP or NDP requests are served again.
+
+Thousands at once would block the responder long enough to trigger its own stall detection. Measured with 10,000
+addresses in commit 7c61bd95: requests wait 4 to 12 ms with this limit, and 40 to 110 ms without.
+"""
 GATEWAY_BACK_S: Final = 600.0
-"""A returning gateway causes at most one re-announcement of all addresses in this time, on average.
-With a lower value, a flapping gateway causes more broadcasts. With a higher one, hosts wait longer for the
-owner once the burst is used up."""
+"""A gateway that becomes reachable again triggers a re-announcement at most once in this time, on average.
+
+With a lower value, a flapping gateway causes more broadcasts. With a higher one, hosts keep stale ARP entries for
+longer after more than GATEWAY_BACK_AT_ONCE flaps.
+"""
 GATEWAY_BACK_AT_ONCE: Final = 6
-"""The burst size of the rate limit GATEWAY_BACK_S.
-After this many flaps of the gateway, hosts may learn the owner only GATEWAY_BACK_S later.
+"""How many recoveries of a flapping gateway in quick succession each trigger a re-announcement of all addresses.
+
+After that, the rate is limited to one re-announcement in GATEWAY_BACK_S.
 """
 GATEWAY_BACK_ALONE_S: Final = 0.5
-"""The delay between a gateway's return and the re-announcement, if no member on the segment is alive.
-If this node was partitioned from the members, their first reply triggers it sooner. With a lower value, it may attract
-traffic while the kernel lacks the MACs of the nodes that it forwards to.
+"""How long to delay re-announcing after the gateway is reachable again, if no other member on the segment is alive.
+
+If the members were only partitioned from this node, their first reply ends the delay. With a lower value, this node
+could attract traffic before its kernel has resolved the MACs of the nodes that it forwards to.
 """
 
 

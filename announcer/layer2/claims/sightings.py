@@ -5,7 +5,7 @@ from typing import Final
 WINDOW_S: Final = 6.0
 """For how long repeats of a reported announcement are suppressed. A burst of gratuitous frames takes 4.4 s."""
 MAX_REPORTS: Final = 5_000
-"""The most reports in one window, because a host on the segment can replay frames."""
+"""The most announcements of other members that are reported within WINDOW_S, to bound a flood of replayed frames."""
 
 
 class Sightings:
@@ -22,7 +22,7 @@ class Sightings:
         self._new: list[tuple[bytes, bytes, float]] = []
 
     def announced(self, address: bytes, name: bytes, now: float) -> None:
-        """Record another member's verified announcement, unless it was already reported in this window."""
+        """Queue a report that the member `name` announced the address. Repeats are suppressed for up to WINDOW_S."""
         self.expire(now)
         if self._last.get(address) == name or self._reports == MAX_REPORTS:
             return

@@ -11,12 +11,16 @@ from announcer.layer2.segment.linkprobes import LinkProbes
 from announcer.layer2.segment.membertable import MemberTable
 
 ALONE_S: Final = 1.0
-"""How long to probe if no known neighbour could prove that the link works.
-A higher value delays every address of a lone node. A lower one gives an owner less time to reply."""
+"""How long to probe for an address before taking it, if there is no member or gateway to test the link against.
+
+A higher value delays every address of a lone node. A lower one gives an existing owner less time to reply.
+"""
 LONELY_S: Final = 5.0
-"""How long to probe if no member is heard and the gateway has stopped replying.
-Either the gateway is gone or this node's link has failed. Only a frame of another host in this time shows that
-the link works, so a lower value may miss it on a quiet segment. A higher one delays the takeover."""
+"""How long to probe for an address before taking it, if neither members nor the gateway show signs of life.
+
+This node's own link may have failed, so it also requires a frame from some other host within this time. With a lower
+value, a quiet segment may carry no such frame. A higher one delays the takeover.
+"""
 
 
 def reason_to_announce(
@@ -42,10 +46,10 @@ def reason_to_announce(
 def _hears_only_hosts(
     members: MemberTable, link_probes: LinkProbes, silent: Collection[int], now: float
 ) -> bool:
-    """Whether the `silent` interfaces receive frames from hosts, but no member's hellos.
+    """Whether ordinary hosts' frames have recently arrived on the `silent` interfaces, but none from live members.
 
-    In that case the link works, and at most the gateway has failed. A node that receives nothing may have a dead link,
-    and the addresses may have other owners.
+    `silent` are the interfaces on which no neighbour replies to probes. If hosts' frames arrive, the link works, and
+    at most the gateway has failed. If nothing arrives, the link may be dead, and the addresses may have other owners.
     """
     return not any(members.hears_members(index, now) for index in silent) and any(
         link_probes.noticed_since(index, now - LONELY_S) for index in silent

@@ -48,19 +48,21 @@ class Reason(IntEnum):
     OTHER_ANNOUNCES = 6
     STRANGER_ANSWERS = 7
     LINK_NOT_PROVEN = 8
-    """None of the expected neighbours replies, so this node's link may have failed.
-    In state ANNOUNCING, this applies to one of the address's several interfaces."""
+    """Neither a member nor the gateway replies to probes, so this node's link may have failed.
+
+    With the state ANNOUNCING, it means that they reply on only some of the address's interfaces.
+    """
     NOT_OURS = 9
     TAKEN_OVER = 10
     NOT_TAKEN = 11
-    """The successor was told to take over, but no announcement was heard."""
+    """The successor was asked to take the address over, but its gratuitous ARP or NDP frame did not arrive in time."""
     FENCED = 12
     """The responder or the speaker stalled, so the claim may be outdated."""
     HOLDER_SILENT = 13
     LINK_DOWN = 14
     """The interfaces for the address are down on this node."""
     SUCCESSOR_UNHEARD = 15
-    """The handover has ended, because the successor is not heard on the address's segment."""
+    """The handover has timed out, because the successor's frames do not arrive on the address's segment."""
 
 
 class Changed(NamedTuple):
@@ -102,16 +104,16 @@ class TellMembers(NamedTuple):
 
 
 class Alarm(NamedTuple):
-    """Something other than a member's responder answers for an address or announces it, from `mac`.
+    """Reports that something other than a member's responder answers for an address or announces it, from `mac`.
 
-    The code that reports the alarm looks up whether the MAC is or was a member's. That search covers thousands
-    of MACs, and a conflicting host can cause any number of alarms.
+    Whether `mac` is or was a member's is looked up later, when the alarm is reported. Searching thousands of MACs for
+    every frame of a conflicting host would be too slow.
     """
 
     address: bytes
     mac: bytes
     marked: bool = False
-    """The sender signs like a speaker with another ring secret."""
+    """Whether the frame has a speaker's signature that seems to be made with another secret than this ring's."""
 
 
 ClaimOutput: TypeAlias = Changed | Announce | Silence | Reannounce | TellMembers | Alarm
