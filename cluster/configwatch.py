@@ -28,7 +28,7 @@ log = structlog.get_logger()
 GATHER_S: Final = 0.1
 """The debounce time after a resource changes, so that all changes of one `kubectl apply` are read together."""
 STORED_S: Final = 3.0
-"""How long startup waits for the saved copy of the last valid pools. A later copy is applied when it arrives."""
+"""How long startup waits for the ConfigMap with the last valid pools. If it arrives later, it is applied then."""
 CATCH_UP_S: Final = 8.0
 """The timeout of `ConfigWatch.caught_up`. It must exceed the random delay before a watch lists again."""
 
@@ -37,13 +37,14 @@ class ConfigWatch:
     """Watches the configuration, and calls `on_reading` after the initial lists and after each change.
 
     If the CRDs are missing or RBAC denies them, the cluster counts as having no resources, and is checked again within
-    30 s. The other kinds are watched once pools can be listed, Secrets once a BGP peer names one, and Nodes once their
-    labels decide a conflict. Only BGP needs Secrets and Nodes, so a missing permission for them blocks nothing. The
-    saved copy of the last valid pools is watched only by a process that starts while the live pools are invalid.
+    30 s. The other `metallb.io` kinds are watched once IPAddressPools can be listed. Secrets are watched once a BGP
+    peer names one, and Nodes once their labels are needed to check BGP objects for conflicts. Only BGP needs Secrets
+    and Nodes, so a missing permission for them blocks nothing. The saved copy of the last valid pools is watched only
+    by a process that starts while the live pools are invalid.
 
-    `on_trouble` receives the kind's plural name. `on_sources` is called after every change of `sources` or `complete`,
-    even if the configuration stays the same. Speakers set `on_every_node`, which staggers their lists of Nodes in a
-    large cluster.
+    `on_trouble` is called with a kind's plural name when its watch fails, recovers or skips an object. `on_sources` is
+    called after every change of the attributes `sources` or `complete`, even if the configuration stays the same.
+    Speakers set `on_every_node`, so that they do not all list the Nodes at once in a large cluster.
     """
 
     def __init__(
@@ -204,7 +205,11 @@ class ConfigWatch:
         feed: Callable[[str, T | None], bool],
         field_selector: str = "",
     ) -> None:
-        """Begin to watch a kind, unless that is done already."""
+        """Start watching the objects at the API path `path`, unless their kind is already watched.
+
+        `feed` gets each changed object's name and content (None if deleted), and returns whether the configuration may
+        have changed.
+        """
         plural = path.rpartition("/")[2]
         if plural in self._watched:
             return

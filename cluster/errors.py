@@ -33,7 +33,7 @@ class BadResponseError(ClusterError):
 
 
 class TooLargeError(BadResponseError):
-    """The answer was not read to its end, because it is larger than a process may hold."""
+    """An API response exceeded the size limit that protects this process's memory, and was not read to its end."""
 
 
 class ApiError(ClusterError):

@@ -10,9 +10,10 @@ _SECRET: Final = "ml-secret-key"  # noqa: S105 - a flag's name
 
 
 def flags_of(words: Iterable[str], switches: Container[str] = ()) -> dict[str, str | None]:
-    """The last value of each flag, by its name without dashes. It is None for a flag without a value.
+    """Return the last value of each flag, keyed by its name without leading dashes. A flag without a value has None.
 
-    `switches` are a Go program's boolean flags, which take a value only after `=`. vipring's take the next word too.
+    `switches` names a Go program's boolean flags, which accept a value only as `--flag=value`. Other flags, including
+    vipring's boolean ones, also accept `--flag value`.
     """
     found: dict[str, str | None] = {}
     awaiting = ""

@@ -21,9 +21,10 @@ Port = Annotated[int, msgspec.Meta(ge=1, le=0xFFFF)]
 
 
 class MarkedAddress(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True):
-    """An address of a marked Pod, and TCP ports of its endpoints.
+    """The IP address and TCP endpoint ports of a Pod that the reporter has marked as not ready.
 
-    With `host_network`, the address is the node's, and only these ports are the Pod's. Otherwise the first port is for probes.
+    With `host_network`, the address is the node's, and only these ports belong to the Pod. Otherwise the whole address
+    is the Pod's, and the first port serves to probe whether the Pod is reachable.
     """
 
     address: Annotated[str, msgspec.Meta(max_length=45)]

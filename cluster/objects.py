@@ -177,7 +177,7 @@ class EndpointSlice(Object, frozen=True):
 
     @property
     def size(self) -> int:
-        """How many endpoints this slice counts towards its Service's limit. An empty slice counts as one."""
+        """The slice's number of endpoints, but at least 1, for checking its Service against the limit MAX_ENDPOINTS."""
         return max(1, self.folded.total if self.folded else len(self.endpoints or ()))
 
     @property
@@ -245,7 +245,7 @@ class Node(Object, frozen=True):
 
     @property
     def host_ip(self) -> str:
-        """The address that its Pods have as `status.hostIP`; empty if it has none."""
+        """The address that this Node's Pods have as `status.hostIP`, or empty if there is none."""
         return host_ip_of(self.status.addresses)
 
 

@@ -173,8 +173,8 @@ class StatusObjects:
         if patch is None:
             return False
         if not present.status:
-            # The node in a status is immutable once written. Make the first write conditional, because another node may
-            # have recreated the object.
+            # status.node is immutable once written. The resourceVersion keeps this first write from putting our node's
+            # name on an object that another node has recreated in the meantime.
             patch["metadata"] = {"resourceVersion": present.metadata.resource_version}
         try:
             await self._client.patch(f"{self._path}/{name}/status", patch, msgspec.Raw)

@@ -30,7 +30,8 @@ def yaml_problem(error: yaml.YAMLError | UnicodeError, text: str) -> tuple[int |
     if isinstance(error, BoundError):
         return line, problem
     if "nesting depth" in problem:
-        # Report our own depth limit. Newer C parsers have a higher one, but reach it first because they read ahead.
+        # Newer versions of PyYAML's C parser have their own nesting limit. It is above MAX_DEPTH, but can trigger first
+        # because the parser reads ahead. Name MAX_DEPTH anyway, since that is the limit that users must meet.
         problem = f"nested deeper than {MAX_DEPTH} levels"
     elif "unhashable" in problem:
         problem = f"{PLAIN_KEY} (a template that was not filled in?)"

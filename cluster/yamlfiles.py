@@ -94,7 +94,10 @@ def first_document(data: bytes) -> object:
 
 
 def _check_bounds(stream: str | bytes, parser: type[yaml.SafeLoader]) -> None:
-    """Raise BoundError for a text beyond the bounds. Other mistakes are left to the loader, which stops at the same place."""
+    """Raise BoundError if a YAML text is nested too deeply, or its aliases expand to too much data.
+
+    A syntax error ends the check silently. That is safe, because loading the text then fails at the same place.
+    """
     with contextlib.suppress(yaml.reader.ReaderError, yaml.scanner.ScannerError, yaml.parser.ParserError):
         for _ in bounded(yaml.parse(stream, Loader=parser)):
             pass

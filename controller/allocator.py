@@ -45,9 +45,10 @@ class Allocator(Ledger):
     def keep_for(
         self, service: str, pool: str, wanted: Mapping[Version, Address | None], terms: Terms
     ) -> None:
-        """Set aside free addresses of a pool for a Service to take later. Other Services get them only by request.
+        """Set aside free addresses of a pool for a Service to take later.
 
-        `wanted` has the requested address of each family, or None for any. Call `stop_keeping` first.
+        Another Service gets such an address only by requesting it explicitly. `wanted` has the requested address of
+        each family, or None for any. Call `stop_keeping` first, to free what was set aside for this Service before.
         """
         for version, requested in wanted.items():
             address = requested or self._first(service, self._pools.states[pool], version, terms)
@@ -75,13 +76,16 @@ class Allocator(Ledger):
         return Taken(super()._taken, self._kept, ()) if self._kept else super()._taken
 
     def spare(self, addresses: Iterable[Address]) -> None:
-        """Set the addresses that queued Services request. Automatic allocation picks them last within their pool."""
+        """Record the addresses that are explicitly requested by Services still waiting to be reconciled.
+
+        Automatic allocation picks these addresses last within their pool.
+        """
         before, self._spared = self._spared, frozenset(addresses)
         for address in before - self._spared:
             self._give_back(address)
 
     def allocate(self, service: str, version: Version, terms: Terms, pool: str | None = None) -> Address:
-        """Assign a Service one address of this IP version. It wraps `choose`, which the controller calls directly."""
+        """Assign a Service one address of this IP version, and return it. This is a convenience wrapper of `choose`."""
         return self.choose(service, [(version,)], terms, pool)[0]
 
     def choose(
@@ -93,15 +97,15 @@ class Allocator(Ledger):
         given: Sequence[Address] = (),
         rounds: Sequence[Sequence[str]] = (),
     ) -> tuple[Address, ...]:
-        """Release a Service's addresses, assign it the first ones that it can have, and return them.
+        """Release a Service's addresses, assign it the first available ones, and return them.
 
-        Each of `choices` is a set of IP versions whose addresses must come from one pool. The first choice that any
-        pool can meet wins. `given` are requested addresses that have passed `check`; no other address of their families
-        is tried.
+        `choices` lists the acceptable combinations of IP versions, best first, such as [(4, 6), (4,)]. All addresses
+        of a combination come from one pool. `given` are requested addresses that have passed `check`; no other address
+        of their families is tried. `terms` has the Service's ports and sharing keys.
 
-        The search covers `pool`, or else all pools with auto-assign in the order of the configuration. `rounds`
-        replaces that with groups of pool names, and every choice is tried in one group before the next. An address in
-        the Service's status is preferred, and then one in its spec.externalIPs.
+        The search covers `pool`, or else all pools with auto-assign in the order of the configuration. `rounds`, if
+        given, lists groups of pool names to search instead. Every combination is tried in one group before the next
+        group. An address in the Service's status is preferred, and then an address in its spec.externalIPs.
 
         Raises AllocationError if the pool is unknown or no address is left.
         """
@@ -262,7 +266,7 @@ class Allocator(Ledger):
         return best
 
     def _sharable(self, terms: Terms) -> list[tuple[Address, Assignment]]:
-        """Return the assigned addresses that a Service with `terms` could share: equal keys, and no port in common."""
+        """Return the assigned addresses whose Services have the sharing keys of `terms`, and use none of its ports."""
         shared = self._shared.get(terms.keys, {})
         if any(self._shared_ports[terms.keys, port] == len(shared) for port in terms.ports):
             return []

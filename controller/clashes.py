@@ -24,8 +24,7 @@ def seniority(service: Service) -> tuple[bool, str]:
 def predates(service: Service, other: Service) -> bool:
     """Whether `service` has a lower resourceVersion than `other`. False if the versions are not numbers.
 
-    An update that predates the cached version of the same Service reveals a restore of etcd. Not every restore is
-    detected so.
+    If a Service's resourceVersion goes backwards, etcd was restored from a backup. This test can miss a restore.
     """
     ours, theirs = service.metadata.resource_version, other.metadata.resource_version
     return ours.isdecimal() and theirs.isdecimal() and int(ours) < int(theirs)
@@ -51,8 +50,8 @@ def set_uses(key: str, used: Sequence[UsedAddress], terms: Terms, allocator: All
     before = [*_examined_at(key, allocator)]
     allocator.use(key, used, terms)
     now = [*_examined_at(key, allocator)]
-    # Only the first EXAMINED Services that use an address are checked for clashes. For each address that this Service
-    # has stopped using, find the Service that now enters that group.
+    # To bound the cost, only the first EXAMINED Services that use an address are checked for clashes. If this Service
+    # has stopped using an address, the next Service in line moves up and must now be checked.
     successors = (
         allocator.external_uses.examined(address)[EXAMINED - 1 :] for address in {*before}.difference(now)
     )
@@ -67,8 +66,9 @@ def clash_warning(key: str, allocator: Allocator) -> tuple[EventFact, ...]:
     """
     for address, holder, user in _pairs(key, allocator):
         via, terms = allocator.external_uses.users(address)[user], allocator.external_uses.terms[user]
-        # An externalIP clashes only on a common port, because kube-proxy separates Services by port. Another load
-        # balancer always clashes, because both would announce the address.
+        # An address in spec.externalIPs clashes only if both Services have a port in common, because kube-proxy
+        # separates Services by port. An address from another load balancer clashes regardless of ports, because that
+        # load balancer and vipring would both announce it.
         if via is Via.OTHER_CLASS or allocator.holders(address)[holder].common_port(terms):
             text = (
                 f"{used_by(address, user, via)}, but it is the address of {holder}, so clients may reach the wrong Service; "
@@ -93,7 +93,7 @@ def _pairs(key: str, allocator: Allocator) -> Iterator[tuple[Address, str, str]]
 def _examined_at(key: str, allocator: Allocator) -> Iterator[Address]:
     """Yield the Service's addresses from spec.externalIPs or another load balancer that need a clash check.
 
-    An address is included if the Service is among the first EXAMINED that use it.
+    To bound the cost, an address is skipped if at least EXAMINED other Services were recorded as using it earlier.
     """
     return (
         use.address

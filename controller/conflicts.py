@@ -29,9 +29,10 @@ It must exceed the rewrite interval AGAIN_S, or a lasting conflict would count a
 REMIND_S: Final = 1800.0
 """The interval at which a lasting conflict's Event is repeated. The API server deletes an Event after an hour by default."""
 FREE_WIPES: Final = 5
-"""How many times an emptied status is written again without delay.
+"""How many times a Service's emptied status or removed annotations are rewritten before rate limiting begins.
 
-Users empty a status to get another address, and `kubectl replace` removes annotations. Neither is a conflict.
+A few such changes do not indicate a competing controller: users empty a status to get another address, and `kubectl
+replace` removes annotations.
 """
 NAMED: Final = 5
 
@@ -66,9 +67,9 @@ class WriteConflicts:
     ) -> tuple[float, LogFact | None, EventFact | None]:
         """Record that another controller replaced `addresses` in a Service's status with `others`, which may be empty.
 
-        With `annotations`, the status is right and these annotations were changed instead. Returns when to write
-        again, and the log line and the Event if they are due. A conflict is logged when it begins, and whenever a new
-        foreign address appears.
+        If the other controller changed vipring's annotations instead of the status, pass their names as `annotations`.
+        Returns the time at which to rewrite the Service, a log line or None, and an Event or None. A conflict is
+        logged when it is first reported, and whenever `others` has a new entry.
         """
         known = self._annotations if annotations else self._statuses
         contest = known.get(key)
@@ -98,7 +99,10 @@ class WriteConflicts:
         )
 
     def present(self, now: float) -> dict[str, list[str]]:
-        """What other controllers have recently written into each Service's status. The list is empty if they only empty it."""
+        """Return, by Service key, the addresses that other controllers wrote into its status in an ongoing conflict.
+
+        A Service's list is empty if the other controllers merely cleared its status.
+        """
         return {
             key: sorted(contest.others)
             for key, contest in sorted(self._statuses.items())

@@ -13,17 +13,18 @@ from controller.write import Write
 
 
 def former_addresses(service: Service, write: Write | None) -> tuple[Address, ...]:
-    """Return the addresses that a Service lost when their pool was removed, from its FORMER annotation.
+    """Return the addresses that a Service lost when their pool was removed, from its former-ips annotation.
 
-    The annotation's value in `write`, the Service's unconfirmed status write, takes precedence.
+    `write` is the controller's pending update of the Service, if any. If it sets the annotation, that value is used.
     """
     return listed_addresses(_annotation(service, write))
 
 
 def with_former(service: Service, write: Write | None, outcome: Outcome, lost: Sequence[Address]) -> Outcome:
-    """Return the outcome with the `lost` addresses recorded in the FORMER annotation, so that they can be restored.
+    """Return the outcome with the `lost` addresses added to the former-ips annotation, so that they can be restored.
 
-    An address stays recorded until the Service has one of that family again.
+    An address is removed from the annotation once the Service has an address of the same IP family again, or no longer
+    qualifies for any address.
     """
     present = _annotation(service, write)
     if present is None and not lost:

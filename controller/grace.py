@@ -1,8 +1,10 @@
 """The grace period in which a Service keeps its address after its pool is deleted, in case a new pool follows.
 
-Every period restarts when the pools gain a range, because a Service's own pool may be recreated last. A Service that
-has already lost its address then gets a new period. Restarts at most double a period, which keeps it shorter than
-INFERRED_S of speaker/decide/grace.py. See docs/decisions/039-grace-period.md.
+All periods restart when an address range is added to the pools, because a user may be recreating the pools one by one.
+A Service that has already lost its address then waits again for its pool before it takes another address.
+
+Restarts at most double a period. It thus ends before a newly started speaker would stop announcing an address without
+a pool (INFERRED_S in speaker/decide/grace.py). See docs/decisions/039-grace-period.md.
 
 Pure; times are monotonic seconds.
 """
@@ -18,9 +20,10 @@ from controller.outcome import EventFact, LogFact, Outcome
 
 
 class AllocationGrace:
-    """Tracks the grace periods of Services whose address has lost its pool. A `period_s` of 0 disables them.
+    """Tracks the grace periods in which Services keep an address that is no longer in any pool.
 
-    `waiting` maps the key of each such Service to the reason.
+    A `period_s` of 0 disables grace periods. `waiting` maps the key of each Service in a grace period to a message
+    that explains why it waits for a pool.
     """
 
     def __init__(self, period_s: float) -> None:
@@ -36,8 +39,8 @@ class AllocationGrace:
     def outcome(self, service: Service, current: Sequence[Address], why: str) -> Outcome | None:
         """Start or continue a Service's grace period, and return an outcome that keeps its `current` addresses.
 
-        `why` is the reason for waiting; an empty one ends the period. Returns None if the Service is not, or no
-        longer, waiting.
+        `why` explains to the user why the Service waits for a pool. An empty `why` ends the period. Returns None if no
+        grace period applies, or if it has expired.
         """
         key = service.metadata.key
         if key in self._over:
@@ -67,7 +70,8 @@ class AllocationGrace:
     def due(self, now: float, *, paused: bool) -> list[str]:
         """Return the Services whose grace period has expired, and start the timers of new periods.
 
-        With `paused`, nothing expires and all timers are reset.
+        The caller sets `paused` while the latest pools are refused, because they may contain the Services' addresses.
+        Nothing expires then, and all timers are reset.
         """
         if paused:
             self._until.clear()

@@ -31,7 +31,7 @@ _APPLY: Final = "application/apply-patch+yaml"
 class LastValidWriter:
     """Keeps the ConfigMap with the last valid pools up to date while this controller is the leader.
 
-    It sends no request until it has been given valid objects, live or stored.
+    It sends no API request until `want` or `keep` has given it a snapshot of the pools.
     """
 
     def __init__(self, client: ApiClient, namespace: str, lease: LeaderElection, rng: random.Random) -> None:
@@ -68,7 +68,7 @@ class LastValidWriter:
             self._news.set()
 
     def keep(self, copy: LastValid) -> None:
-        """Adopt the stored snapshot that is now the active configuration. It is rewritten only if it gets deleted."""
+        """Remember a snapshot that was read from the ConfigMap, to write it back if the ConfigMap gets deleted."""
         self._wanted = self._written = encoded(copy)
         self._news.set()
 
@@ -99,10 +99,11 @@ class LastValidWriter:
             tasks.cancel_scope.cancel()
 
     def _due(self) -> bool:
-        """Whether the ConfigMap must be written, because the snapshot is new or the stored one differs.
+        """Whether the ConfigMap with the last valid pools must be written.
 
-        While the cluster's objects are invalid, another controller's snapshot is not overwritten, because it may be
-        newer.
+        It must if this controller has an unwritten snapshot, or if someone has changed or deleted the ConfigMap. While
+        the cluster's pools are invalid, a changed snapshot is left alone, because another controller may have stored a
+        newer version.
         """
         if self._wanted != self._written:
             return True

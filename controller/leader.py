@@ -1,9 +1,9 @@
-"""The leader's run loop: watches feed the reconciler, one loop takes its steps, and a few workers write statuses.
+"""The leader's tasks: watches feed the reconciler, one loop reconciles Services, and a few workers write statuses.
 
-    API server -> Reflectors -> Reconciler -> decision loop -> logs, events, queue of keys -> writers -> API server
+API server -> Reflectors -> Reconciler -> decision loop -> logs, events, queue of keys -> writers -> API server
 
-Everything runs in one thread and no method of the reconciler awaits, so there are no locks. The queue holds only keys.
-A writer asks the reconciler for the status just before it sends it.
+Everything runs in one thread and no method of the reconciler awaits, so there are no locks. The write queue holds only
+Service keys. A writer fetches the desired status from the reconciler just before each request, so that it is current.
 """
 
 from __future__ import annotations
@@ -62,9 +62,10 @@ PAGE: Final = 1000
 FINISH_S: Final = 1.0
 """How long shutdown waits for status writes in flight. A slow API server delays the exit by up to this time."""
 RECALL_S: Final = 10.0
-"""How long a new leader tries to list the Events about earlier write conflicts before it starts allocating.
+"""How long a new leader tries to list Events before it starts allocating without them.
 
-While Events cannot be read, a higher value delays every new address.
+Events record the addresses of Services whose status another controller has overwritten. While Events cannot be read, a
+higher value delays every new address.
 """
 REMIND_S: Final = 3000.0
 """The interval at which lasting warnings are posted again. The API server deletes an Event after an hour by default."""
@@ -182,7 +183,10 @@ class Leader:
         return not self._finishing and self._lease.may_write()
 
     async def _note_expiries(self) -> Never:
-        """Trigger a recheck of the resources' statuses whenever the Lease expires, because etcd may have been restored."""
+        """Trigger a recheck of the `metallb.io` resources' statuses whenever this leader's Lease expires.
+
+        An expiry suggests an API server outage, during which etcd may have been restored with older statuses.
+        """
         while True:
             await self._lease.until(lambda: not self._lease.may_write())
             self._statuses.changed()
@@ -236,9 +240,10 @@ class Leader:
         await reflector.run(changed)
 
     async def _recall(self, client: ApiClient) -> None:
-        """Once the Services are listed, read the Events about earlier write conflicts, and then let the decisions begin.
+        """Recover from Events the addresses that other controllers overwrote in statuses, then let reconciling begin.
 
-        The wait is bounded, because the API server may keep Events in a separate etcd that is down.
+        It waits for the list of Services first. Reading the Events is abandoned after RECALL_S, because the API server
+        may keep them in a separate etcd that is down.
         """
         await self._listed.wait()
         backoff = Backoff(self._rng)
@@ -372,7 +377,7 @@ class Leader:
         elif step.write:
             self.writes.add(key)
         if step.write:
-            # Wake the writers first, so that the status does not wait behind the Events.
+            # Wake the status writers first, so that their requests are not queued behind those that post Events.
             self._write_news.set()
         self._log(facts)
         ref = reference("Service", step.service.metadata)

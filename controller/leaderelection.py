@@ -84,7 +84,10 @@ class LeaderElection:
 
     @contextmanager
     def guard(self) -> Iterator[anyio.CancelScope]:
-        """Return a cancel scope that aborts a write when the Lease expires. A request can wait long for a connection."""
+        """Provide a cancel scope that aborts an API write when the Lease expires.
+
+        Checking the Lease before the write is not enough, because a request can wait long for a connection.
+        """
         with anyio.CancelScope(deadline=self._deadline()) as scope:
             self._writes.add(scope)
             try:
@@ -141,8 +144,9 @@ class LeaderElection:
                 if isinstance(request, Read):
                     core.receive_read(await self._read(client), time.monotonic())
                 elif self._name != self._of_class and (record := await self._read_of_class(client)):
-                    # RBAC now allows the Lease of this load balancer class. Switch to it from the default Lease,
-                    # because a newly started controller would use it.
+                    # This process had fallen back to the default Lease, because RBAC forbade the Lease named after its
+                    # load balancer class. That one is readable now, so switch to it: a newly started controller would
+                    # use it too.
                     core.receive_read(record, time.monotonic())
                 else:
                     core.receive_claimed(await self._write(client, core.identity, request.version))

@@ -15,7 +15,10 @@ from cluster.errors import ClusterError
 LEASE_S: Final = 10
 """Another controller may take the Lease after it has seen no change for this long."""
 WRITE_S: Final = 7.0
-"""How long the holder may write after it sent a successful renewal. The rest of LEASE_S is for writes in flight."""
+"""How long the leader may write to the API server, counted from when it sent its last successful Lease renewal.
+
+It is shorter than the Lease's duration, so that writes in flight end before another controller takes over.
+"""
 RENEW_S: Final = 2.0
 """The interval between renewals, and the longest backoff after failed requests."""
 POLL_S: Final = 1.0
@@ -32,7 +35,7 @@ The RBAC Role of releases up to 0.5.0 forbids watching the Lease.
 """
 RETRY_S: Final = 0.25
 BARRED_S: Final = 30.0
-"""The interval between reads for a controller whose Role forbids the Lease."""
+"""The interval at which a controller that leads without the Lease, because it cannot access it, tries again."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,11 +77,12 @@ Request = Read | Claim | Watch
 class Candidate:
     """The leader election state machine of one process. It has at most one request in flight.
 
-    `name` is its Pod, and `nonce` distinguishes it from an earlier process in that Pod. Unless the Lease is
-    `required`, a process that has no permission for the Lease acts as the leader anyway.
+    `name` is the Pod's name, and `nonce` distinguishes this process from an earlier one in that Pod. If `required` is
+    false, a process that has no permission for the Lease acts as the leader anyway.
 
-    `term` numbers its periods as the leader, and is None between them. No other controller writes during a term, so
-    the leader's state stays valid. It may write until `write_until`.
+    `term` numbers this process's periods as the leader, and is None between them. No other controller writes during a
+    term, so the leader's state stays valid. `write_until` is the time at which its right to write to the API server
+    expires.
     """
 
     def __init__(self, name: str, nonce: str, *, required: bool) -> None:
@@ -95,7 +99,10 @@ class Candidate:
         self._sent_at = self._read_at = 0.0
         self._unchanged_s = 0.0
         self._longest_gap_s = 0.0
-        """The most time between two reads that counts towards the Lease's expiry. A longer gap may be an API outage."""
+        """A cap on the time that one read adds to `_unchanged_s`, the timer after which an unrenewed Lease is taken over.
+
+        A longer gap between two reads may be an API server outage, during which the leader could not renew.
+        """
         self._watch_at = -math.inf
         self._failures = 0
 

@@ -71,10 +71,10 @@ class Ledger:
         )
 
     def set_pools(self, pools: Sequence[Pool], source: Source = "configmap") -> None:
-        """Replace the pools. Each held address moves to the new pool that contains it.
+        """Replace the pools. Each assigned address moves to the new pool that contains it.
 
-        A held address may be in no new pool, or be barred by avoid-buggy-ips. With resources, its Services then lose
-        it. With a ConfigMap, this raises IncompatiblePoolsError.
+        An assigned address can be outside all new pools, or be excluded by avoid-buggy-ips. If `source` is
+        "resources", its Services then lose it. If `source` is "configmap", IncompatiblePoolsError is raised instead.
         """
         config = Config(tuple(pools), source=source)
         if refusal := self.conflict(config):
@@ -98,9 +98,9 @@ class Ledger:
                 state.services += 1
 
     def show(self, service: str, addresses: Iterable[Address], terms: Terms) -> None:
-        """Set all addresses that the API server may have in a Service's status.
+        """Record the addresses that are in a Service's status, or that an unconfirmed write may have put there.
 
-        Addresses outside the pools are kept too, because a later pool may contain them.
+        They count as taken. Addresses outside the pools are recorded too, because a later pool may contain them.
         """
         before, now = self._shows.get(service, frozenset()), frozenset(addresses)
         for address in before - now:
@@ -126,8 +126,8 @@ class Ledger:
 
         Some of them may also be assigned to it.
         """
-        # Count a release, so that pending Services are retried. Another load balancer may be giving up an address that
-        # one of them has in spec.externalIPs.
+        # Incrementing `releases` makes the controller retry pending Services. This Service may be giving up an address
+        # from another load balancer, which a pending Service that lists it in spec.externalIPs could then get.
         self.releases += any(use.via is Via.OTHER_CLASS for use in self.external_uses.of(service))
         ended = self.external_uses.set(service, used, terms)
         for address in chain(ended, (use.address for use in used)):
@@ -167,8 +167,8 @@ class Ledger:
     def check(self, service: str, address: Address, terms: Terms) -> None:
         """Raise AllocationError if the address cannot be assigned to a Service with these ports and sharing keys.
 
-        That is the case if it is in no pool, or if a Service that cannot share it has it, by assignment or only in its
-        status.
+        The address must be in a pool. If it is assigned to another Service, or appears in another Service's status,
+        the two Services must be able to share it.
         """
         assignment = self._assignments.get(address)
         if assignment is not None and assignment.holders.get(service) == terms:
@@ -196,7 +196,10 @@ class Ledger:
             raise self._refusal(address, [taken[1]], port_in_use(taken[0], address, taken[1]))
 
     def _refusal(self, address: Address, others: Sequence[str], why: str) -> AllocationError:
-        """Build the error for an address that `others` occupy. If all are terminating, it names finalizers, not `why`."""
+        """Build the error for an address that the Services `others` occupy, with the message `why`.
+
+        If all of them are being deleted, the message instead names the finalizers that delay the first one's deletion.
+        """
         if all(other in self._deleted for other in others):
             why = held_while_deleted(address, others[0], self._deleted[others[0]])
         return AllocationError(why)
@@ -259,8 +262,8 @@ class Ledger:
         if terms.sharing_key:
             self._shared.setdefault(terms.keys, {})[address] = assignment
             self._shared_ports.update((terms.keys, port) for port in terms.ports)
-            # An address in this Service's spec.externalIPs becomes sharable once assigned to it, so retry pending
-            # Services.
+            # Automatic allocation gives no other Service an address in this Service's spec.externalIPs. Once assigned
+            # to this Service, the address can be shared, so increment `releases` to have pending Services retried.
             self.releases += service in self.external_uses.users(address)
 
     def _drop(self, service: str, address: Address) -> None:

@@ -152,7 +152,7 @@ class Controller:
         events.give_up()
 
     async def _elect(self, client: ApiClient) -> None:
-        """Join the leader election, once no older Pod is left that may work without the Lease."""
+        """Join the leader election, after waiting for older controller Pods that might assign addresses without a Lease."""
         namespace = self._options.namespace or client.namespace
         while True:
             try:

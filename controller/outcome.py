@@ -31,7 +31,8 @@ class EventFact:
 class LogFact:
     """A log line to emit. `name` is the log event, or the error message if `op` names a failed operation.
 
-    A line about the configuration may have an `event` to post on the ConfigMap, or on the first pool.
+    For a line about the configuration, `event` is an optional Kubernetes Event. It is posted on the configuration's
+    ConfigMap, or else on the first IPAddressPool by name.
     """
 
     name: str
@@ -45,9 +46,12 @@ class Outcome:
     """The desired state of a Service. If `address` is None, status.loadBalancer is empty.
 
     `pool` is the pool of the address. `second` is a dual-stack Service's other address, and `lacks` says why that is
-    missing. `error` says why a Service is pending, `obstacle` why it must have no address, and `lost` why it could not
-    keep one. `reserved` is the new value of the annotation RESERVED: empty removes it, and None leaves it as it is.
-    `former` is the same for the annotation FORMER.
+    missing. `error` says why allocation failed. `obstacle` is a code for why none was attempted, such as
+    "notLoadBalancer". `lost` says why the Service could not keep an earlier address.
+
+    `reserved` and `former` are the new values of the annotations vipring.io/reserved-ips (addresses that another
+    controller overwrote) and vipring.io/former-ips (addresses lost with their pool). An empty string removes the
+    annotation, and None leaves it unchanged.
     """
 
     address: Address | None
@@ -173,7 +177,10 @@ class Findings:
         self._events.append(EventFact("Normal", "IPAllocated", text))
 
     def one_only(self, kept: Address, error: str, *, needs_both: bool) -> None:
-        """Record that a dual-stack Service keeps one address, but gets none of the other family."""
+        """Record that a dual-stack Service keeps one address, but gets none of the other family.
+
+        `needs_both` is true for RequireDualStack, and makes the resulting Event a warning.
+        """
         self._lacks = error
         if needs_both:
             text = f'Failed to allocate IP for "{self._key}": {error}; it keeps "{kept}"'

@@ -166,8 +166,8 @@ _WORD: Final = re.compile(r"[A-Z]?[a-z]+|[A-Z]+|.", re.DOTALL)
 def _may_be_named(field: str, *, secret: bool) -> bool:
     """Whether an error message may quote this top-level key.
 
-    `secret` means that the document contains a password. If that is broken over two lines, part of it can become a
-    top-level key.
+    `secret` means that the document contains a password. YAML can read part of a line-wrapped password as a key, so a
+    key is then quoted only if it resembles a known field.
     """
     if secret:
         return field in FIELDS or resembles(field[:100].lower(), FIELDS, cutoff=0.7)
@@ -243,7 +243,8 @@ def _explained(error: str) -> str:
     path = path.removesuffix("`").removeprefix(".")
     place = re.sub(r"\[\d+\]", "[]", path)
     if not problem or (_UNKNOWN.fullmatch(problem) and place not in _STRUCT_AT):
-        # A top-level error has no path suffix. Anything that looked like one is part of the unknown field's name.
+        # msgspec appends " - at <path>" only to errors in nested fields. This error is at the top level, so undo the
+        # split: any such text was part of an unknown field's name.
         problem, path, place = error, "", ""
     if found := _UNKNOWN.fullmatch(problem):
         return _unknown(found[1], path, place)

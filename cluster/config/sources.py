@@ -37,14 +37,16 @@ from cluster.text import few, shown
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """The result of reading the active configuration source, which is the ConfigMap or the resources.
+    """The result of reading the active configuration source: the ConfigMap or the `metallb.io` resources.
 
-    If `found` is MISSING, `source` is the one that the user presumably intends. `unused` is a warning about the
-    inactive source, if both exist. `about` is the object that gets Events about the configuration: the ConfigMap, or
-    else the first pool. `advertisements` has all valid advertisement resources.
+    `found` is the configuration, or the reason why it is refused. If no configuration exists, `source` is the source
+    that the user presumably intends. `unused` is a warning about the inactive source, if both exist. `about` is the
+    object that gets Events about the configuration: the ConfigMap, or else the first pool. `advertisements` has all
+    valid advertisement resources.
 
-    While the live pools and L2Advertisements are active, `valid` is their snapshot for the controller to store. While
-    a stored snapshot is active instead, `copy` is that snapshot.
+    The controller saves a snapshot of valid pools and L2Advertisements, as a fallback in case they become invalid.
+    `valid` is the snapshot to save, while the cluster's current objects are in use. `copy` is the saved snapshot,
+    while it is in use instead of them.
     """
 
     found: Config | Refusal
@@ -57,11 +59,11 @@ class Reading:
 
 
 class Sources:
-    """Tracks the ConfigMap, the resources and the Services' addresses, to select the active configuration.
+    """Selects the ConfigMap or the `metallb.io` resources as the configuration, by the addresses that Services have.
 
-    Each `set_*` method returns whether the result of `reading` may have changed. A Service update costs one lookup,
-    and only if both sources exist. Services of a class other than `lb_class` are ignored, because another load
-    balancer assigned their addresses.
+    Each `set_*` method returns whether the result of `reading` may have changed. A Service's addresses are looked up
+    in both sources' pools when it changes, if both sources exist. Services of a class other than `lb_class` are
+    ignored, because another load balancer assigned their addresses.
     """
 
     def __init__(self, lb_class: str = "") -> None:
@@ -163,7 +165,7 @@ class Sources:
 
     @property
     def both(self) -> bool:
-        """Whether both a ConfigMap configuration and IPAddressPools exist. The addresses in use then select one."""
+        """Whether both a ConfigMap configuration and IPAddressPools exist, so that `source` must choose between them."""
         return bool(self.resources[POOL]) and (self._config_map is not None or bool(self._last_good.pools))
 
     @property
@@ -235,10 +237,11 @@ class Sources:
         return read_resources(resources, self._secrets, self._nodes.values(), self._last_good_bgp)
 
     def _with_stored(self, reading: Reading) -> Reading:
-        """Add the stored last valid pools to a refused reading, so that a starting process can apply them.
+        """Add the saved copy of the last valid pools to a refused configuration, as a fallback for a starting process.
 
-        If running speakers evidently use other pools, the stored ones are not marked as active. They then replace the
-        fallback `Refusal.rest` only if they announce more of the addresses in use.
+        The copy normally replaces `Refusal.rest`, the usable part of the configuration, and `Refusal.stored` is set.
+        If the copy is outdated, `stored` stays false, and the copy replaces `rest` only if it announces more of the
+        Services' addresses.
         """
         refusal, left = reading.found, lastvalid.surviving(self.stored, self.resources)
         if not left.pools or not isinstance(refusal, Refusal) or refusal.rest is None:
@@ -258,9 +261,9 @@ class Sources:
     def _outdated(self, stored: Config, valid_part: Config) -> bool:
         """Whether the saved copy of the last valid pools (`stored`) is too old to apply.
 
-        It is if it lacks a pool address in use, or does not advertise one that the valid live resources (`valid_part`)
-        do. A saved pool that was since deleted or renamed counts as lacking, because running speakers still announce
-        it.
+        The copy is too old if it lacks an address that a Service got from a pool. That includes addresses of saved
+        pools that were since deleted or renamed, because running speakers still announce them. The copy is also too
+        old if it fails to advertise a Service's address that the currently valid resources (`valid_part`) advertise.
         """
         networks = (network for each in self.stored.pools for network in networks_in(each))
         before = Pool("", networks=tuple(networks))
@@ -296,9 +299,9 @@ class Sources:
         )
 
     def _guarded(self, found: Config | Refusal) -> Config | Refusal:
-        """Return the ConfigMap's configuration, or a Refusal if it would revoke an address from an IPAddressPool.
+        """Return the ConfigMap's configuration, or a Refusal if a Service would lose its IPAddressPool address by it.
 
-        This also applies to a controller that has just started.
+        The check reads the addresses from the Services, so it also works in a controller that has just started.
         """
         if isinstance(found, Refusal):
             return found

@@ -26,5 +26,5 @@ def single_datagram_ports(service: Service) -> frozenset[int]:
         listed = None
     if listed is None:
         return udp & WELL_KNOWN
-    # The value "none" turns off the well-known ports too.
+    # `listed` is empty if the annotation's value is "none", which excludes even the default ports in WELL_KNOWN.
     return udp & (WELL_KNOWN | listed) if listed else frozenset()

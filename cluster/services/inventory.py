@@ -88,7 +88,8 @@ def inventory_in_batches(
             entries[service.metadata.key] = shown
             for text in shown.addresses if service.is_of_class(lb_class) else ():
                 holders.setdefault(lenient_address(text), []).append(service)
-    # Pass empty Reservations, so that uses of reserved pools are reported too: kube-proxy ignores serviceAllocation.
+    # An empty `Reservations` makes the reader include pools that serviceAllocation reserves for other Services.
+    # kube-proxy ignores that field, so a Service can still divert the traffic of such a pool's address.
     reader = None if config is None else UseReader(config, Reservations(), lb_class)
     uses: list[Use] = []
     for service in _in_batches(services):
@@ -113,7 +114,10 @@ def _in_batches(services: Sequence[Service]) -> Iterator[Service | None]:
 
 
 def _worst(used: Sequence[UsedAddress], assigned: Container[Address | None]) -> Iterator[UsedAddress]:
-    """Select at most `MOST` used addresses to report, preferring those that are assigned to another Service."""
+    """Select which of a Service's addresses from spec.externalIPs or another load balancer to report.
+
+    At most `MOST` are returned. Those that vipring has `assigned` to another Service come first.
+    """
     clashing = (each for each in used if each.address in assigned)
     return islice(chain(clashing, (each for each in used if each.address not in assigned)), MOST)
 

@@ -25,7 +25,10 @@ _ALIKE: Final = 0.75
 _SAME_DOMAIN: Final = 0.9
 """The minimum similarity at which a key's domain counts as MetalLB's or vipring's. metal3.io scores below it."""
 _COMMON_WORD: Final = len("maintenance")
-"""A key without a domain is checked for typos only above this length. A short one may be the user's own."""
+"""The length above which an annotation or label key without a domain prefix is checked for typos.
+
+A shorter key may be an ordinary word that the user chose for another purpose.
+"""
 
 
 def near_misses(kind: str, metadata: ObjectMeta) -> Iterator[str]:
@@ -43,8 +46,8 @@ def near_misses(kind: str, metadata: ObjectMeta) -> Iterator[str]:
             # a label, or vipring does not read the similar key on this kind of object.
             if sum(("/" not in key, place == "label", kind not in kinds)) > 1:
                 continue
-            # No warning if the right key is set too: Helm charts copy annotations to labels, and some set both
-            # spellings.
+            # The "did you mean" warning below is skipped if the intended key is set too. Helm charts copy annotations
+            # to labels, and some charts set both spellings.
             if kind not in kinds:
                 yield f"the {place} {shown(key)} has no effect: {meant} is read only on a {' or '.join(kinds)}"
             elif meant not in places[proper]:

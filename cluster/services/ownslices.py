@@ -14,18 +14,19 @@ from cluster.services.slim import folded, slim_slice
 
 ALL_SLICES: Final = "/apis/discovery.k8s.io/v1/endpointslices"
 MAX_NAMES: Final = 1000
-"""The maximum number of Service names in the watch's label selector. With more, all EndpointSlices are watched.
+"""The most Service names in the EndpointSlice watch's label selector. With more, all EndpointSlices are watched.
 
-The API server compares every changed slice with each name, for every speaker.
+The limit protects the API server, which compares every changed slice with each name, for every speaker.
 """
 NAMES_A_LIST: Final = 100
 """The maximum number of Service names in one list request. More may exceed the 8 KiB URL limit of proxies."""
 
 
 class PartialList(NamedTuple):
-    """A list request that refreshes the EndpointSlices of some Services in one namespace.
+    """A list request that refreshes the cached EndpointSlices of some Services in one namespace.
 
-    `services` has their keys, including removed Services. `names` has the names of those that are still tracked.
+    `services` has the `namespace/name` of each, including Services that are no longer tracked and whose slices must
+    leave the cache. `names` has the names of the Services that are still tracked, for the label selector.
     """
 
     namespace: str
@@ -82,8 +83,9 @@ class _Sizes:
 class OwnSlices:
     """Tracks the Services whose EndpointSlices a speaker caches, by `namespace/name`.
 
-    An added or removed Service is outdated until its slices are listed again. For an added one, that list must wait
-    until the watch's selector includes its name. `nodes` is a live view of the names of all Nodes.
+    Adding or removing a Service schedules a list request that refreshes its cached slices. For an added Service, the
+    request waits until the EndpointSlice watch selects its name, so that no later change is missed. `nodes` is a live
+    view of the names of all Nodes.
     """
 
     def __init__(self, nodes: Container[str]) -> None:
@@ -135,7 +137,10 @@ class OwnSlices:
         return "" if self._selected is None else _selector(names)
 
     def take_list(self, busy: Container[str]) -> PartialList | None:
-        """Dequeue the next list request, round-robin over the namespaces that are not `busy`. None if there is none."""
+        """Dequeue the next EndpointSlice list request, round-robin over namespaces. Returns None if there is none.
+
+        The namespaces in `busy` are skipped, because the caller is still handling an earlier request for them.
+        """
         namespace = next((each for each in self._outdated if each not in busy), None)
         if namespace is None:
             return None

@@ -41,7 +41,7 @@ class PastEvent(Object, frozen=True):
 
 
 def addresses_in(events: list[PastEvent]) -> dict[str, tuple[Address, ...]]:
-    """Return, for each Service UID, the reserved addresses that its latest Event names."""
+    """Return, by Service UID, the addresses that another controller overwrote, according to the latest Event."""
     found: dict[str, tuple[Address, ...]] = {}
     for event in sorted(events, key=lambda each: each.last_timestamp or ""):
         texts = _IN_PLACE_OF.findall(event.message)
@@ -66,10 +66,10 @@ async def contested_addresses(
 
 
 def _read(homes: Mapping[str, str] | None, raw: msgspec.Raw) -> PastEvent | None:
-    """Decode an Event, and cut its message down to the phrase that names the reserved addresses.
+    """Decode an Event, and cut its message down to the phrase that names a Service's overwritten addresses.
 
-    Returns None if there is no such phrase, or if the Event is outside its Service's namespace, which `homes` gives by
-    UID.
+    Returns None if there is no such phrase. `homes`, if given, maps Service UIDs to namespaces. An Event outside its
+    Service's namespace then also gives None, because another tenant may have forged it.
     """
     event = msgspec.json.decode(raw, type=PastEvent)
     if homes is not None and homes.get(event.involved_object.uid) != event.metadata.namespace:

@@ -112,7 +112,8 @@ class SliceWatch:
                 with anyio.move_on_after(LONGEST_PAUSE_S) as quiet:
                     await self._until(lambda: self._own.needs_selector)
                 pause_s = FIRST_PAUSE_S if quiet.cancelled_caught else min(2 * pause_s, LONGEST_PAUSE_S)
-                # Restart only while the watch is open. At other times, cancelling might abort a full list.
+                # A new label selector requires restarting the reflector. Wait until its watch is open, because at other
+                # times a restart might abort a list of all EndpointSlices.
                 await self._until(lambda: self._watching and self._own.needs_selector)
                 self._set_watching(False)
                 tasks.cancel_scope.cancel()

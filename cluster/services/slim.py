@@ -95,7 +95,8 @@ def read_namespace(raw: msgspec.Raw) -> Namespace:
 def slim_service(service: Service, *, allocating: bool = True) -> Service:
     """Reduce a Service to the fields that vipring uses. The result's `past_limits` lists the exceeded size limits.
 
-    spec.externalIPs, the creation time and a terminating Service's finalizers are kept only with `allocating`.
+    Speakers assign no addresses and pass `allocating=False`. That also drops spec.externalIPs, the creation time and a
+    terminating Service's finalizers.
     """
     meta, spec, ingress = service.metadata, service.spec, service.status.load_balancer.ingress
     annotations = _annotations(meta.annotations)
@@ -107,7 +108,8 @@ def slim_service(service: Service, *, allocating: bool = True) -> Service:
     labels, many_ports = meta.labels, len(spec.ports) > MAX_PORTS
     past = {
         Limit.LABELS: len(labels) > MAX_LABELS or sum(map(len, chain(*labels.items()))) > MAX_LABEL_TEXT,
-        # The port limit is flagged only with a sharing key, because only address sharing needs the full port list.
+        # Too many ports are reported only for a Service with the allow-shared-ip annotation, because only address
+        # sharing needs the full port list.
         Limit.PORTS: many_ports and bool(sharing_key(service)),
         Limit.INGRESS: len(ingress) > MAX_INGRESS,
         Limit.EXTERNAL_IPS: len(spec.external_ips) > MAX_EXTERNAL_IPS,
@@ -191,7 +193,7 @@ def _external_ips(texts: tuple[str, ...]) -> tuple[str, ...]:
 def _ports(ports: list[ServicePort]) -> list[ServicePort]:
     """Keep the first MAX_PORTS ports, plus one port for each protocol among the rest.
 
-    Every protocol must stay visible, because the relay between nodes does not support all of them.
+    A speaker must see all of a Service's protocols, because some protocols cannot be relayed to another node.
     """
     further = {each.protocol: each for each in ports[MAX_PORTS:]}
     return [

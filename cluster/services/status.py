@@ -20,7 +20,10 @@ _NONE: Mapping[str, str | None] = MappingProxyType({})
 
 
 def shows(service: Service, ingress: Sequence[LoadBalancerIngress]) -> bool:
-    """Whether the status has exactly these addresses. Hostnames beside them do not count, nor does `ipMode` or `ports`."""
+    """Whether the Service's status has exactly the IPs of `ingress`, in the same order.
+
+    Hostnames, `ipMode` and `ports` are not compared. An empty `ingress`, however, matches only an empty status.
+    """
     present = service.status.load_balancer.ingress
     if not ingress:
         return not present
@@ -30,7 +33,7 @@ def shows(service: Service, ingress: Sequence[LoadBalancerIngress]) -> bool:
 def displaced(service: Service, ingress: Sequence[LoadBalancerIngress]) -> tuple[str, ...]:
     """Return the IPs and hostnames that writing `ingress` would remove from the Service's status.
 
-    Hostname entries are preserved if at least one present IP is.
+    Entries with only a hostname survive the write if `ingress` keeps at least one of the status's current IPs.
     """
     wanted, stays = {each.ip for each in ingress}, _keeps_address(service, ingress)
     return tuple(
@@ -104,7 +107,8 @@ class StatusWriter:
             attempts=_AFTER_PATCH,
             keep_additions=True,
         )
-        # Stop using PATCH if it got a 403 and the PUT did not. A 403 alone could have come from an admission webhook.
+        # If PATCH got a 403 but the fallback to GET and PUT worked, assume that RBAC forbids PATCH, and stop using it.
+        # The 403 alone would not show that, because an admission webhook can return it too.
         self._may_patch = self._may_patch and not forbidden
         return written
 
@@ -119,15 +123,17 @@ async def write_ingress(
     annotations: Mapping[str, str | None] = _NONE,
     keep_additions: bool = False,
 ) -> Service | None:
-    """Make status.loadBalancer.ingress of the Service `namespace/name` equal to `ingress`.
+    """Set status.loadBalancer.ingress of the Service `key` (`namespace/name`) to `ingress`, by GET and PUT.
 
-    The object is read whole and sent back whole with its resourceVersion, so that nothing else in it changes
-    (a PUT to /status takes labels, finalizers and conditions from the body too); on a conflict it is read
-    again. Returns the Service as it is on the server then, or None when it is gone, or is another object than
-    the one of `uid`. Writes nothing when the status is right already. Raises ClusterError: of the client, or
-    the last conflict after `attempts`.
+    The whole object is sent back with its resourceVersion, because a PUT to /status also takes labels, finalizers and
+    conditions from the body. A conflict restarts from the GET. Nothing is written if the Service is already up to
+    date.
 
-    With `keep_additions`, an address that stays keeps its whole entry, and the entries with only a hostname stay beside it.
+    Returns the stored Service, or None if it was deleted or its UID differs from a given `uid`. Raises ClusterError if
+    a request fails, or if all `attempts` end in a conflict.
+
+    `keep_additions` preserves what other controllers have added, provided that an address stays in the status: the
+    other fields of that address's entry, and the entries with only a hostname.
     """
     namespace, _, name = key.partition("/")
     path = f"/api/v1/namespaces/{namespace}/services/{name}"

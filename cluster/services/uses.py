@@ -51,8 +51,9 @@ class UseReader:
         """Return the pool addresses in a Service's spec.externalIPs and, if it has another class, in its status.
 
         The Service may be of any type. Each address is returned once, even if it is also assigned to the Service.
-        Pools reserved for other Services are skipped, so that no tenant can block them. With `labels_expected`, a pool
-        is not skipped merely because the Namespace's labels are still unknown.
+        Pools that serviceAllocation reserves for other Services are skipped, so that a tenant cannot occupy another's
+        addresses by listing them. `labels_expected` means that the labels of the Service's Namespace may still arrive.
+        A pool that selects Namespaces by label is then not skipped merely because those labels are unknown.
         """
         entries = [*map(self._external, service.spec.external_ips[:MAX_EXTERNAL_IPS])]
         if not service.is_of_class(self._lb_class):

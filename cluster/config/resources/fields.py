@@ -66,7 +66,7 @@ IPV6: Final = "[0-9a-fA-F]*:[0-9a-fA-F:.]+"
 _16_BITS: Final = "([0-5]?[0-9]{1,4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])"
 IS_COMMUNITY: Final = f"self.matches('^(0*{_16_BITS}:0*{_16_BITS}|large(:0*[0-9]{{1,10}}){{3}})$')"
 NUMBERS: Final = "[0-9]+:[0-9]+|large(:[0-9]+){3}"
-"""The pattern of a numeric BGP community. An advertisement's other `communities` are aliases, even with colons."""
+"""The pattern of a numeric BGP community. An entry of spec.communities that does not match is an alias name."""
 COMMUNITY: Final = (
     "must be two numbers of 16 bits such as 64512:100, or three of 32 bits such as large:64512:1:2"
 )

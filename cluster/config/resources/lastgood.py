@@ -44,9 +44,10 @@ class LastGood:
         object.__setattr__(self, "_homes", homes)
 
     def advertisements(self, now: WrittenPool) -> dict[str, BgpAdvertisement]:
-        """Return the BGPAdvertisements that last applied to a pool, even if it was since renamed, split or enlarged.
+        """Return the BGPAdvertisements that the last applied configuration had for the pool `now`.
 
-        If the pool has new addresses, advertisements whose aggregate route would extend beyond the pool are omitted.
+        A renamed or split pool is recognised by its addresses. If a pool has kept its name and gained addresses,
+        advertisements whose aggregate route would extend beyond the pool are omitted.
         """
         same = self.routed.get(now.pool.name)
         before = same or next((self._homes.find(each[0]) for each in now.pool.networks), None)
@@ -65,9 +66,12 @@ def usable(
 ) -> dict[str, T]:
     """Select a conflict-free set of BGPPeers or BGPAdvertisements to apply.
 
-    `written` has the objects that could be parsed, oldest first, and `last` their last valid versions. Every valid
-    object is selected. The `invalid` ones are added where they cause no conflict: last valid versions first, then
-    objects for all nodes, then older ones. `conflicts` must be an empty index.
+    `written` has the current objects that could be parsed, oldest first. `last` has the last valid version of each
+    object, and `invalid` names the objects that now have an error. Pass an empty `conflicts`, which this function
+    fills to detect conflicts.
+
+    Every valid object is selected. Invalid objects are then added if they cause no conflict, first from `last` and
+    then from `written`. In both passes, objects that select all nodes are tried first.
     """
     kept = {name: each for name, each in written.items() if name not in invalid}
     for name, each in kept.items() if invalid else ():

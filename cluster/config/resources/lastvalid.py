@@ -46,9 +46,10 @@ NOTHING: Final = LastValid(1, (), ())
 
 
 def last_valid_of(resources: Resources, config: Config) -> LastValid:
-    """Build the snapshot to store from valid resources, with the ping and spread settings active in `config`.
+    """Build a snapshot of valid pools and L2Advertisements, for the controller to store in a ConfigMap.
 
-    Annotations of other programs are omitted, because they can contain secrets.
+    The pools' annotations vipring.io/ping and vipring.io/spread are stored with the values that are active in
+    `config`. Other annotations are omitted, because they can contain secrets.
     """
     flags = {pool.name: {PING: pool.ping, SPREAD: pool.spread} for pool in config.pools}
     return LastValid(
@@ -99,9 +100,10 @@ def surviving(stored: LastValid, live: Resources) -> LastValid:
 
 
 def _cautious(stored: Resource, live: Resource) -> Resource:
-    """Return the stored pool, with autoAssign off if the live pool has dropped addresses or has autoAssign off.
+    """Return a pool's saved version, with autoAssign turned off if allocating from it may no longer be wanted.
 
-    A dropped address may belong to another machine by now.
+    That is the case if the pool's current version, `live`, has autoAssign off. It is also the case if `live` lacks
+    some of the saved addresses, which may belong to other machines by now.
     """
     listed = set(networks_in(live))
     kept = all(
@@ -125,8 +127,8 @@ def in_place_of(live: Resources, stored: LastValid) -> Resources:
 def lost_advertisement(stored: LastValid, left: LastValid) -> bool:
     """Whether a stored L2Advertisement was deleted although a pool that it selected still exists.
 
-    `left` is the part of `stored` that still exists. Running speakers still use the deleted advertisement to elect
-    owners.
+    `left` is the part of the snapshot `stored` that still exists. Running speakers still use the deleted
+    advertisement, so a speaker that starts from `left` could elect a different node to announce an address.
     """
     if len(stored.l2_advertisements) == len(left.l2_advertisements):
         return False

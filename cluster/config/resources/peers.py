@@ -92,7 +92,10 @@ def peer_of(resource: Resource, profiles: Mapping[str, BfdProfile], secrets: Map
 
 
 def _router_as(spec: specs.PeerSpec, *, written: bool) -> tuple[int, Literal["", "internal", "external"]]:
-    """Return `Peer.peer_asn` and `Peer.dynamic_asn` for a spec. `written` is whether it has dynamicASN."""
+    """Return the router's AS number and "", or else 0 and the dynamicASN mode.
+
+    `written` is whether the field dynamicASN is present in the spec, in which case an empty value is an error.
+    """
     match spec.dynamic_asn:
         case "internal" if spec.local_asn is not None:
             # As in FRR, "internal" means that the router is in myASN, even if localASN presents another AS to it.

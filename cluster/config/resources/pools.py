@@ -28,7 +28,10 @@ class WrittenPool(NamedTuple):
     labels: Mapping[str, str]
     entries: list[list[Network]]
     blocks: list[list[Network]]
-    """The largest networks of the address entries, against which BGP aggregation lengths are checked."""
+    """The largest CIDR of each entry in spec.addresses, against which BGP aggregation lengths are checked.
+
+    CIDRs with the same IP family and prefix length give the same result, so only the first of them is kept.
+    """
     host_bits: tuple[str, ...] = ()
     """A warning for each CIDR in spec.addresses that has host bits set."""
 

@@ -79,7 +79,10 @@ class State(Part, frozen=True):
 
 
 def state_of(condition: str, errors: Sequence[str]) -> State:
-    """Build a process's ConfigurationState status from its configuration errors. It lists at most the first 20."""
+    """Build a process's ConfigurationState status, which lists up to 20 of its configuration errors.
+
+    `condition` is the `type` of the single condition in that status.
+    """
     if not errors:
         return State("Valid", conditions=(Condition(condition, "True", "Reconciled", ""),))
     summary = "\n".join(errors[:20])

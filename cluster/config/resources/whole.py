@@ -234,7 +234,7 @@ class _Reader:
     def _next_hops(self) -> dict[str, str]:
         """Return the next-hops annotation of each BGPPeer, by name.
 
-        Invalid BGPPeers are included, because other routers in the same network use their next hops too.
+        Invalid BGPPeers are included, because one peer's annotation also applies to other peers in the same network.
         """
         hops: dict[str, str] = {}
         for name, resource in self._oldest_first(PEER).items():
@@ -277,7 +277,8 @@ class _Reader:
         written: dict[str, dict[str, BgpAdvertisement]] = {name: {} for name in pools}
         invalid: dict[str, set[str]] = {name: set() for name in pools}
         unreadable: set[str] = set()
-        # Copies of the pools that pass every aggregation length check. The loop checks each pool separately instead.
+        # Emptying `blocks` disables the aggregation length check in `bgp_of`, where one pool's failure would reject the
+        # advertisement for all pools. The loop below runs that check for each pool separately.
         lenient = {name: each._replace(blocks=[]) for name, each in pools.items()}
         labelled = pool_labels(pools)
         for name, resource in self._oldest_first(BGP_ADVERTISEMENT).items():
@@ -319,7 +320,10 @@ class _Reader:
     def _unreached_peers(
         self, found: Mapping[str, Attached[BgpAdvertisement]], peers: Mapping[str, Peer]
     ) -> None:
-        """Warn about advertisements that name unknown peers, or prepend the AS path for iBGP peers, which see a loop."""
+        """Warn about BGPAdvertisements that name unknown peers, or that use asPathPrepend towards iBGP peers.
+
+        An iBGP router drops such a route, because it finds its own AS in the path.
+        """
         internal = [peer for _, peer in sorted(peers.items()) if peer.internal]
         for name, (each, _, _) in found.items():
             if unknown := sorted(one for one in each.peers if one not in self._resources.get(PEER, {})):
