@@ -1,9 +1,9 @@
 """Handles frames without a valid signature: from hosts, other speakers, or members on some networks. Sans-IO.
 
-If a network strips or clears the padding of ARP frames, a member is recognised by its MAC. The ring supplies its
-address, and its requests, including hellos, show the MAC for that address. Its probes and announcements then count as
-signed. Its reply counts if it echoes the nonce of a probe that only a responder answers
-(announcer/layer2/wire/echo.py).
+If a network strips or clears the padding of ARP frames, which holds the signature, a member is recognised by its MAC.
+The ring supplies the member's IP address, and ARP requests from that address reveal the MAC. Probes and announcements
+from that MAC are then treated as signed. A reply is trusted if it echoes the nonce of a special probe, which speakers
+answer and kernels ignore (announcer/layer2/wire/echo.py).
 """
 
 from announcer.layer2.claims.book import ClaimBook
@@ -18,7 +18,10 @@ from announcer.layer2.wire.signed import Kind
 
 
 class UnsignedFrames:
-    """Identifies the senders of unsigned frames, and passes the frames to the claims. Times are monotonic seconds."""
+    """Identifies the senders of unsigned ARP/NDP frames, and updates this node's address claims accordingly.
+
+    Times are monotonic seconds.
+    """
 
     def __init__(
         self, *, neighbours: Neighbours, places: Places, claims: ClaimBook, conflicts: ConflictDetector
@@ -63,7 +66,7 @@ class UnsignedFrames:
         return True
 
     def answer(self, interface: int, probe: Said, reply: bytes, now: float) -> bytes:
-        """Return the reply to a member's unsigned unicast probe, with the release bit set if the member may take over."""
+        """Return `reply` for a member's unsigned unicast probe, flagged if the member is allowed to take the address."""
         if probe.destination == BROADCAST or not self._neighbours.selection.is_home(
             interface, probe.target_ip
         ):
@@ -117,8 +120,8 @@ class UnsignedFrames:
     def _is_kernel(self, heard: Said, now: float) -> bool:
         """Whether the frame comes from the kernel of a member's node that has the address on `lo`.
 
-        Such a kernel answers the owner's probes, and uses the address as the sender of its own requests. Every node
-        may do that, so reporting these frames as conflicts would never end.
+        Such a kernel answers probes for the Service address, and uses it as the sender of its own requests. This can
+        happen on all nodes at once, so reporting these frames as address conflicts would never end.
         """
         address = heard.sender_ip
         if heard.operation == REPLY:

@@ -1,4 +1,4 @@
-"""Starts the relay's process. Imports next to nothing, because it runs before the responder is forked."""
+"""Starts the relay's process. Imports very little, because the responder is forked later and would inherit it."""
 
 from __future__ import annotations
 

@@ -21,13 +21,14 @@ from announcer.relay.ruleset.unknown import TAGS
 from announcer.relay.table import Table
 
 FIRST_REFRESH_S: Final = 60.0
-"""The delay from the creation of the client lists until open connections are first reported to the neighbours.
+"""The delay from enabling the recording of TCP clients until this node first reports all its open connections.
 
-Until then, connections from before a start or an upgrade may be in no list.
+Neighbours record them, to reset them if this node dies. Until that report, connections from before a start or an
+upgrade might be recorded nowhere.
 """
 MEASURE_S: Final = 10.0
 MEASURE_SHARE: Final = 0.01
-"""The largest fraction of time spent counting the entries of client lists. Long lists are counted less often."""
+"""The largest fraction of time spent counting recorded TCP connections. Large sets are counted less often."""
 _A_STEP: Final = 2000
 
 
@@ -44,7 +45,7 @@ class ListKeeper:
         self._report = report
         self._jobs = jobs
         self._refresh_at = math.inf
-        """When to report this node's open connections to its neighbours again. Infinite without client lists."""
+        """When to report this node's open connections to its neighbours again. Infinite while reporting is off."""
         self._measure_at = -math.inf
         self._reported = ClientListUsage()
         self._refused: dict[tuple[int, int], tuple[int, int, float]] = {}
@@ -55,7 +56,11 @@ class ListKeeper:
         """
 
     def check(self, now: float, *, measure: bool) -> None:
-        """Start the jobs that refresh and, with `measure`, count the client lists, if they are due."""
+        """Start the jobs that are due.
+
+        One job reports this node's open connections to its neighbours again. With `measure`, another counts the
+        connections that this node has recorded for other nodes.
+        """
         tables = {version: each for version, each in self._tables.items() if each.works and each.client_lists}
         if not tables:
             self._refresh_at = math.inf
@@ -88,9 +93,10 @@ class ListKeeper:
         self._measure_at = started + max(MEASURE_S, (monotonic() - started) / MEASURE_SHARE)
 
     def _has_refused(self, key: tuple[int, int], counter: int, size: int) -> bool:
-        """Whether a client list has overflowed so recently that an open connection may be missing from it.
+        """Whether a set of recorded connections has overflowed so recently that an open one may be missing.
 
-        That lasts for about one refresh interval, in which the connection is either added or overflows the list again.
+        `key` is the IP version and the set's number, `counter` its overflow count, and `size` its capacity. An
+        overflow is remembered for a little over REFRESH_S, within which each open connection is reported again.
         """
         before, its_size, until = self._refused.get(key, (0, size, -math.inf))
         if size > its_size:
@@ -102,9 +108,10 @@ class ListKeeper:
 
 
 def _refreshes(version: int, table: Table) -> Iterator[tuple[bytes, list[bytes]] | None]:
-    """Yield the next hop of each open connection, and the packet that renews it in that neighbour's client list.
+    """For each open connection, yield the neighbour that records it and the packet that renews that record.
 
-    Clients on this node or in its Pods are skipped, because they die with the node. None lets other jobs run.
+    Clients on this node or in its Pods are skipped, because they die with the node. None is yielded at times to let
+    other jobs run.
     """
     next_hops, outside = table.entries.next_hops(), {None, *table.entries.interfaces}
     with closing(KernelRoutes()) as routes:

@@ -12,7 +12,8 @@ Packed: TypeAlias = Annotated[bytes, (4, 16)]
 Scope: TypeAlias = Annotated[bytes, (0, 4, 16)]
 """The packed Service address to which a command about an endpoint is limited. Empty means no limit.
 
-The speaker always gives one, because an EndpointSlice may list any address, even that of another namespace's Pod.
+The speaker always sets the limit. An EndpointSlice can list another namespace's Pod, and an unlimited command would
+then affect that namespace's Services too.
 """
 InterfaceIndex: TypeAlias = Annotated[int, range(1, 2**31)]
 Version: TypeAlias = Annotated[int, (4, 6)]
@@ -32,7 +33,7 @@ FULL_LIST_SIZE: Final = 65_535
 NODE_NUMBERS: Final = range(1, 0x8000)
 """The range of the numbers that identify nodes across the cluster.
 
-A relayed packet carries the number of the node that began the search for its connection.
+A packet that is relayed from node to node to find its connection carries the number of the first node.
 """
 
 
@@ -46,9 +47,9 @@ class Segment(NamedTuple):
 
 
 class ServiceAddress(NamedTuple):
-    """Registers a Service's address. Conntrack entries are counted or deleted by address only for registered ones.
+    """Registers a Service's address, so that CountConnections and DeleteFlows include its conntrack entries.
 
-    The address need not have a NextHop.
+    This also works for an address that is not relayed, and so has no `NextHop` entry.
     """
 
     address: Packed
@@ -63,7 +64,7 @@ class NextHop(NamedTuple):
     via: Packed
     """The neighbour's address. With `present=False`, any address of the same IP version will do."""
     large: bool = False
-    """Whether the relay group may have more than `ttl.SMALL_GROUP` members."""
+    """Whether a packet might have to visit more than `ttl.SMALL_GROUP` nodes to find its connection, as with BGP."""
     present: bool = True
 
 
@@ -98,7 +99,10 @@ class Dropped(NamedTuple):
 
 
 class Rejected(NamedTuple):
-    """Reset an unknown TCP connection to `address` when kube-proxy picks `endpoint`. Key: address, endpoint."""
+    """Reset a TCP connection to `address` that conntrack does not know, when kube-proxy picks `endpoint` for it.
+
+    An entry is identified by its address and endpoint.
+    """
 
     endpoint: Packed
     present: bool = True
@@ -108,7 +112,7 @@ class Rejected(NamedTuple):
 class InGrace(NamedTuple):
     """Drop TCP packets of unknown connections to `address` instead of resetting them.
 
-    The connections may belong to an unreachable node that is still in its grace period.
+    The connections might belong to an unreachable node, which gets a grace period in which to come back.
     """
 
     address: Packed
@@ -172,7 +176,7 @@ class SpreadAddress(NamedTuple):
 
 
 class OtherPort(NamedTuple):
-    """New connections to this port of a SpreadAddress are not spread. Key: all fields."""
+    """Exempts a port of a `SpreadAddress`: its new connections are not spread over other nodes. Key: all fields."""
 
     address: Packed
     protocol: Annotated[int, range(256)]
@@ -204,8 +208,8 @@ class BucketMap(NamedTuple):
     hops: Annotated[bytes, (0, 4 * BUCKETS)] = b""
     """32 bits for each bucket, in host byte order, holding three neighbour numbers (0 for none).
 
-    From the lowest bits up: the bucket's target node, the first node of the bucket's relay group, and the next node in
-    that group. An empty value removes the map.
+    From the lowest bits up: the node that gets the bucket's new connections, the first of the nodes that are searched
+    for an existing connection, and the node after this one in that search. An empty value removes the map.
     """
 
 
@@ -220,8 +224,8 @@ class NeighbourNumber(NamedTuple):
 class Commit(NamedTuple):
     """Apply the entries sent since the last Commit in one transaction. The reply is `Applied`.
 
-    With `replace`, they replace the whole state. Until the first Commit with `replace`, entries are ignored and only
-    the rules are written, so the previous speaker's set elements stay in the kernel.
+    With `replace`, they replace all earlier entries. A new relay process ignores entries until its first Commit with
+    `replace`, and writes only the rules. So the set elements from before a restart stay in effect until then.
     """
 
     serial: int
@@ -235,9 +239,10 @@ class Remove(NamedTuple):
 
 
 class DeleteFlows(NamedTuple):
-    """Delete unreplied TCP entries of conntrack from `address` to `endpoint`. Send it after the Commit.
+    """Delete the unreplied TCP conntrack entries that are DNATed from `address` to `endpoint`.
 
-    Commands that are sent together share one pass over the conntrack table. The answer is FlowsDeleted.
+    Send it after the `Commit` that keeps new flows away from the endpoint, or the entries could be created again.
+    Commands that are sent together share one pass over the conntrack table. The reply is `FlowsDeleted`.
     """
 
     endpoint: Packed
@@ -267,7 +272,10 @@ class DeleteClosed(NamedTuple):
 
 
 class ListConnections(NamedTuple):
-    """Take a snapshot of the open TCP connections. A ResetConnections with the same `death` resets only those."""
+    """Take a snapshot of the open TCP connections, for the node failure with the ID `death`.
+
+    A later ResetConnections with the same ID resets only connections in this snapshot.
+    """
 
     death: Death
 
@@ -314,15 +322,15 @@ class StopResets(NamedTuple):
     port: Port = 0
 
     def covers(self, work: tuple[int, bytes, int]) -> bool:
-        """Whether this command cancels `work`, a reset or refusal given as (death, endpoint, port)."""
+        """Whether this command cancels `work`, a reset or refusal given as (node failure ID, endpoint, port)."""
         return work == self if self.endpoint else work[0] == self.death
 
 
 class ProbeClients(NamedTuple):
     """Send TCP keepalive probes to the recorded clients of the dead node `node`, so that their ACKs get a reset.
 
-    The clients are then removed from the client lists. The replies are `ConnectionsReset` events with the fields of
-    `order`. With `stop`, probing is cancelled and the clients stay recorded.
+    The records of these clients are then deleted. Progress is reported by `ConnectionsReset` events. With `stop`,
+    probing is cancelled and the clients stay recorded.
     """
 
     node: Annotated[int, NODE_NUMBERS]
@@ -330,9 +338,9 @@ class ProbeClients(NamedTuple):
 
     @property
     def order(self) -> tuple[int, bytes, int]:
-        """The (death, endpoint, port) that identify the `ConnectionsReset` replies to this command.
+        """The values of `death`, `endpoint` and `port` in the `ConnectionsReset` replies to this command.
 
-        The endpoint is 0.0.0.0, which no Pod has, and the port holds the node's number.
+        They are placeholders: 0 for no node failure ID, the address 0.0.0.0, which no Pod has, and the node's number.
         """
         return 0, bytes(4), self.node
 
@@ -397,7 +405,7 @@ class Reason(StrEnum):
     """The kernel lacks a module, or refused the rules for another reason."""
     NO_KUBE_PROXY = "NoKubeProxyRules"
     IPVS = "KubeProxyIPVS"
-    """kube-proxy runs in IPVS mode, which disables parts of the relay. In earlier releases it disables all of it."""
+    """kube-proxy runs in IPVS mode, which disables parts of the relay. Earlier releases disable the whole relay."""
     CILIUM = "CiliumReplacement"
     ANTREA = "AntreaProxyAll"
     CALICO = "CalicoEBPF"
@@ -437,16 +445,16 @@ class Available(NamedTuple):
     proxy_mode: str
     """Which rules of kube-proxy were found: nftables, iptables-nft, iptables-legacy or ipvs."""
     cannot_spread: str = ""
-    """The error, if the rules of spreading could not be loaded. Sent again when this changes."""
+    """The error from loading the rules that spread connections over several nodes, or empty if there was none."""
     tee: bool = False
     """The kernel lacks `dup`, so the rules use the xtables target TEE."""
     proxy_missing: bool = False
-    """kube-proxy's rules have just disappeared, as when it changes its mode. The relay keeps its own for a while."""
+    """kube-proxy's rules have just disappeared, as when it changes its mode. The relay's rules stay for a while."""
     reset_limits: tuple[ResetLimit, ...] = ()
 
 
 class Unavailable(NamedTuple):
-    """Nothing of this IP version is relayed. The process keeps the entries, and tries again."""
+    """Reports that relaying does not work for this IP version. The relay keeps its configuration, and retries."""
 
     version: Version
     reason: Reason
@@ -454,14 +462,14 @@ class Unavailable(NamedTuple):
 
 
 class Applied(NamedTuple):
-    """A Commit or Remove is done, for every IP version that is available."""
+    """Confirms that a Commit or Remove has been applied, for each IP version whose relay rules work."""
 
     serial: int
     seconds: float
 
 
 class Restored(NamedTuple):
-    """Another program deleted or flushed the table, and it was written again."""
+    """Reports that the relay has rewritten its nftables table, after another program deleted or flushed it."""
 
     version: Version
 
@@ -474,9 +482,10 @@ class FlowsDeleted(NamedTuple):
 
 
 class ConnectionsReset(NamedTuple):
-    """Reports how many more connections were reset.
+    """Reports how many connections were reset since the previous event for the same command.
 
-    `death`, `endpoint` and `port` repeat the ResetConnections command. For a DeleteFlows, `death` and `port` are 0.
+    `death` (the node failure's ID), `endpoint` and `port` repeat the ResetConnections command. For a DeleteFlows,
+    `death` and `port` are 0.
     """
 
     death: int
@@ -495,7 +504,8 @@ class Counters(NamedTuple):
     second_choices: int = 0
     """SYNs and UDP datagrams that were relayed so that another node's kube-proxy picks the endpoint.
 
-    The local kube-proxy had picked a Pod on an unreachable node, or no Pod for a spread address.
+    Either the local kube-proxy had picked a Pod on an unreachable node, or it had no Pod for an address whose
+    connections are spread over several nodes.
     """
     unknown: int = 0
     """Packets whose connection no node of the relay group had."""
@@ -504,7 +514,7 @@ class Counters(NamedTuple):
     spread: int = 0
     """Packets that spreading sent to their hash bucket's target node, or relayed for lack of a local endpoint."""
     held: int = 0
-    """Packets whose connection no node had, and that were dropped instead of reset because it may still be open."""
+    """Packets that were dropped instead of reset: their connection was found on no node, but might still be open."""
     refused: int = 0
     """SYNs that got a reset because of a RefuseConnections."""
 
@@ -529,7 +539,10 @@ class ListUsage(NamedTuple):
 
 
 class ClientListUsage(NamedTuple):
-    """The fill levels of all client lists. Sent after each change, once a ReadCounters has set `follow`."""
+    """Reports how full the nftables sets are that record other nodes' TCP connections.
+
+    It is sent when a measurement differs from the last, once the speaker has subscribed by `ReadCounters.follow`.
+    """
 
     lists: tuple[ListUsage, ...] = ()
 

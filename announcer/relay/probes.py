@@ -23,10 +23,10 @@ The probed node's address follows, and for `Kind.PATH` also the probe's source a
 """
 TAG_OFFSET: Final = 8
 PROVEN: Final = b"prviingP"
-"""The payload tag of the reply to a relay probe.
+"""The payload tag that marks the reply to a successful relay probe.
 
-Only the relay's nftables rules write it: if the sender's rules are gone, the probe is echoed unchanged. It equals the
-tag of `Kind.PROOF` or `Kind.PATH` with two 16-bit words swapped, so the checksum stays valid.
+Only the relay's nftables rules write this tag, so an ordinary echo reply from a kernel is not mistaken for success. It
+equals the tag of `Kind.PROOF` or `Kind.PATH` with two 16-bit words swapped, so the checksum stays valid.
 """
 _OPENER: Final = b"vipringO"
 _BARE_ACK: Final = struct.pack("!HHIIBBHHH", 49152, 9, 0, 0, 5 << 4, 0x10, 1024, 0, 0)
@@ -73,8 +73,8 @@ def version_of(address: bytes) -> int:
 def requests(probe: Probe, identifier: int, token: bytes) -> list[bytes]:
     """Build the ICMP echo requests of a probe, in sending order. `token` is 8 random bytes.
 
-    A relay probe leaves no conntrack entry. So a plain request precedes it, which makes a stateful firewall admit the
-    reply.
+    A relay probe (`Kind.PROOF`) creates no conntrack entry, so a stateful firewall would drop its reply. An ordinary
+    echo request is therefore sent first, to create the entry.
     """
     tags = [_OPENER, probe.kind.value] if probe.kind is Kind.PROOF else [probe.kind.value]
     return [_request(probe.address, (identifier, probe.sequence & 0xFFFF, tag, token)) for tag in tags]
@@ -91,7 +91,8 @@ def _request(address: bytes, fields: tuple[int, int, bytes, bytes]) -> bytes:
 def relay_probe(probe: Probe, own: bytes, request: bytes) -> bytes:
     """Build the IP packet of a relay probe from this node's address `own`. `request` is the last of `requests()`.
 
-    Such a packet stays routed to the neighbour when the rules rewrite its destination, so they need no `dup` for it.
+    A packet that is sent with its own IP header keeps its route to the neighbour when nftables rewrites its
+    destination. So the rules need no `dup` statement to deliver it.
     """
     return _icmp_packet(own, probe.address, request[:2] + bytes(2) + request[4:])
 
@@ -118,11 +119,12 @@ def _icmp_packet(source: bytes, destination: bytes, message: bytes) -> bytes:
 def firewall_test(address: bytes) -> bytes:
     """Build a TCP ACK that tests whether this node's output firewall passes relayed packets.
 
-    Send it just before a relay probe, which the rules let out only if the test got through. The test has the source
-    `FOREIGN` and never leaves the node. Output firewalls often pass all ICMP, but only tracked TCP, or only packets to
-    other nodes. So `address` should be a Service's.
+    Send it just before a relay probe: the nftables rules let the probe out only if this ACK has passed the firewall.
+    The ACK has the source `FOREIGN` and never leaves the node.
 
-    The test uses port 9 and one Service's address for each interface, so it misses rules for other ports or addresses.
+    The ICMP probe alone would miss a firewall that drops untracked TCP, or destinations other than nodes. So
+    `address`, the ACK's destination, should be a Service's. Only port 9 of one address is tested for each interface,
+    so firewall rules for other ports or addresses go unnoticed.
     """
     return ip_packet(FOREIGN[version_of(address)].packed, address, _TCP, 1, _BARE_ACK)
 

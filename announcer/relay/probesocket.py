@@ -115,7 +115,8 @@ class ProbeSocket:
         family = socket.AF_INET if probes.version_of(endpoint.address) == 4 else socket.AF_INET6
         with contextlib.ExitStack() as stack:
             connection = stack.enter_context(socket.socket(family, socket.SOCK_STREAM | socket.SOCK_NONBLOCK))
-            # The handshake's last ACK is delayed, and closing sends a reset. So the Pod's program sees no connection.
+            # Hide the probe from the Pod's application by not completing the handshake: TCP_DEFER_ACCEPT delays the
+            # last ACK, and a zero SO_LINGER makes closing send a reset.
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_DEFER_ACCEPT, 1)
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _SYN_TIMEOUT_MS)

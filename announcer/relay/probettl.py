@@ -4,7 +4,10 @@ import _socket as socket
 from typing import Final
 
 PROBE_TTL: Final = 255
-"""The TTL by which the rules recognise our TCP probes. Other programs use 64 or 128. It needs no privilege."""
+"""The TTL by which the nftables rules recognise vipring's TCP probes.
+
+Other programs normally use 64 or 128, and setting a TTL needs no privilege.
+"""
 TTL_OPTIONS: Final[dict[int, tuple[int, int]]] = {
     socket.AF_INET: (socket.IPPROTO_IP, socket.IP_TTL),
     socket.AF_INET6: (socket.IPPROTO_IPV6, socket.IPV6_UNICAST_HOPS),

@@ -12,7 +12,7 @@ GENERAL_GAP_S: Final = 1.0
 SPECIFIC_GAP_S: Final = 0.1
 """The minimum interval between replies to group-specific MLD queries."""
 MAX_ASKED: Final = 256
-"""The most group-specific queries that wait for a reply. One more counts as a general query."""
+"""The most multicast groups with a pending MLD query. A further query is answered by reporting all groups."""
 V1_S: Final = 260.0
 """How long all reports use MLDv1 after a general query of that version. Derived from RFC 3810 9.12."""
 
@@ -32,10 +32,10 @@ class Querier:
         return min(self._general_at, self._specific_at)
 
     def hear(self, query: Query, chance: float, now: float) -> None:
-        """Handle a query. `chance` is random, from 0 to 1.
+        """Schedule the reply to an MLD query. `chance` is a random number from 0 to 1 that sets the delay.
 
-        The delay lies in the first half of the maximum response delay, which leaves the second half for sending
-        many reports.
+        The delay lies in the first half of the query's maximum response delay, which leaves the second half for
+        sending many reports.
         """
         group, due_at = query.group, now + chance * query.max_delay_s / 2
         if group is None and query.version == 1:
@@ -49,7 +49,7 @@ class Querier:
             self._specific_at = min(self._specific_at, max(due_at, self._specific_from))
 
     def take_due(self, addresses: Collection[bytes], now: float) -> Collection[bytes]:
-        """The addresses whose groups must be reported now."""
+        """Return those `addresses` whose multicast groups need an MLD report now, and clear the answered queries."""
         if now < self.due_at:
             return ()
         queried, self._queried = self._queried, set()

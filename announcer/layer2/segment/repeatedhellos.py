@@ -1,6 +1,7 @@
-"""Recognises a periodic hello that repeats the member's previous one, without parsing or verifying it again. Sans-IO.
+"""Skips parsing and verifying a hello that is identical to its sender's previous hello. Sans-IO.
 
-A hello has no nonce, so equal bytes have an equally valid signature. With 1,000 nodes, 33 hellos arrive each second.
+A hello is the signed ARP/NDP frame by which a speaker periodically advertises its MAC. It has no nonce, so equal bytes
+have an equally valid signature. With 1,000 nodes, 33 hellos arrive each second.
 """
 
 from announcer.layer2.segment.hellos import YOUNG_S
@@ -10,19 +11,25 @@ from announcer.layer2.segment.ringmembers import RingMembers
 
 
 class RepeatedHellos:
-    """The last hello of each live member on each interface. Names are hashed, and times are monotonic seconds."""
+    """Caches each live member's last hello (the frame that advertises its MAC), to verify it only once.
+
+    Member names are hashed, and times are monotonic seconds.
+    """
 
     def __init__(self, ring: RingMembers, members: MemberTable, link_probes: LinkProbes) -> None:
         self._ring = ring
         self._members = members
         self._witnesses = link_probes
         self._frames: dict[int, dict[bytes, bytes]] = {}
-        """The bytes of each member's last verified hello, by interface and member name."""
+        """The last verified frame in which each member advertised its MAC, by interface and member name."""
         self._senders: dict[tuple[int, bytes], tuple[bytes, SegmentMember]] = {}
-        """By interface and frame: the member's name, and the record that the frame left in the member table."""
+        """The sender of each cached frame, as its name and its `MemberTable` record, by interface and frame bytes."""
 
     def remember(self, interface: int, name: bytes, frame: bytes) -> None:
-        """Cache a verified hello that had no flags and needed no reaction, so that its repeats skip verification."""
+        """Cache a member's verified hello (MAC advertisement), so that identical frames skip verification.
+
+        Pass only hellos that have no flags and need no reaction, because their repeats will get none.
+        """
         member = self._members.on(interface).get(name)
         if member is not None and self._ring.is_alive(name):
             frames = self._frames.setdefault(interface, {})
@@ -31,7 +38,10 @@ class RepeatedHellos:
             self._senders[interface, frame] = name, member
 
     def hear(self, interface: int, frame: bytes, now: float) -> bool:
-        """Handle the frame if it is a repeated hello. False if it needs the full processing."""
+        """If the frame equals a cached, already verified frame, update when its sender was last seen.
+
+        Return False if the caller must parse and verify the frame.
+        """
         sender = self._senders.get((interface, frame))
         if sender is None:
             return False
@@ -43,12 +53,12 @@ class RepeatedHellos:
         return True
 
     def forget(self, *names: bytes) -> None:
-        """Drop the cached hellos of these members, so that their next ones are verified."""
+        """Drop the cached frames of these members, so that their next frames are verified again."""
         for interface, frames in self._frames.items():
             for name in names:
                 self._senders.pop((interface, frames.pop(name, b"")), None)
 
     def clear(self) -> None:
-        """Drop all cached hellos. Call it when the keys or the interfaces change."""
+        """Drop all cached frames. Call it when the signing keys or the interfaces change."""
         self._frames.clear()
         self._senders.clear()

@@ -10,12 +10,15 @@ from typing import Final, NamedTuple
 from announcer.layer2.wire.frame import BROADCAST, REQUEST, Said, is_unspecified
 
 MAX_REQUESTERS: Final = 256
-"""The most pairs of host and address on one interface. The least recently heard pair is evicted."""
+"""The most (requesting host, requested address) pairs kept for one interface. The least recent is evicted."""
 KEPT_S: Final = 1_200.0
-"""How long a host is remembered. Most hosts repeat their request sooner while they use the address.
-With a lower value, more hosts depend on the broadcast announcements alone after a takeover."""
+"""How long a host's ARP/NDP request is remembered, so that the host gets a unicast update after a takeover.
+
+Most hosts repeat their request sooner while they use the address. With a lower value, more hosts depend on the
+broadcast announcements alone.
+"""
 MAX_SHARED: Final = 65_536
-"""The most addresses, announced by any member, whose requesters are recorded. The oldest is evicted."""
+"""The most Service addresses for which ARP/NDP requests are recorded. Beyond it, the oldest is evicted."""
 
 
 class Requester(NamedTuple):
@@ -31,7 +34,7 @@ class Requesters:
     def __init__(self) -> None:
         self._heard: dict[int, OrderedDict[tuple[bytes, bytes], float]] = {}
         self._senders: dict[tuple[int, bytes], dict[bytes, bytes]] = {}
-        # A set of this size would take twice the memory of a dict.
+        # The addresses for which requests are recorded. A set would take twice the memory of this dict.
         self._shared: dict[bytes, None] = {}
 
     def share(self, address: bytes) -> None:
@@ -47,9 +50,9 @@ class Requesters:
         self._shared.pop(address, None)
 
     def hear(self, interface: int, frame: Said, now: float) -> None:
-        """Record a request.
+        """Record the sender of a broadcast ARP/NDP request for an address that a member announces.
 
-        Probes and gratuitous requests are ignored, because their senders have no entry to update.
+        Probes and gratuitous requests are ignored, because their senders have no neighbour cache entry to update.
         """
         wanted, sender = frame.target_ip, frame.sender_ip
         if wanted not in self._shared or frame.operation != REQUEST or frame.destination != BROADCAST:

@@ -8,7 +8,11 @@ from announcer.layer2.segment.selection import InterfaceSelection
 from announcer.layer2.wire.frame import Network
 
 MANY: Final = 32
-"""With this many other members, the rules for large clusters apply (decisions 101 and 102)."""
+"""The number of other members from which a cluster counts as large, and speakers limit their ARP/NDP traffic.
+
+For example, they then stagger their replies to a new member, and routinely probe only a few peers (decisions 101 and
+102).
+"""
 
 
 class RingMembers:
@@ -20,10 +24,13 @@ class RingMembers:
         self._selection = selection
         self._alive: set[bytes] = set()
         self._rejoined: set[bytes] = set()
-        """The live members that were not heard since they joined or rejoined the ring."""
+        """The live members that have not advertised their MAC to this node since they joined or rejoined the ring."""
         self._ineligible: dict[bytes, tuple[Network, ...]] = {}
-        """The live members that are ineligible for the addresses in these prefixes, or for all addresses with ().
-        Their links may be dead, so no claim waits for their replies there."""
+        """For each ineligible member, the prefixes whose addresses it must not own. () stands for all addresses.
+
+        The member's link to those prefixes may be dead, so this node claims addresses in them without waiting for the
+        member's reply.
+        """
         self._ineligible_on: dict[int, AbstractSet[bytes]] = {}
         """A cache of the ineligible members on each interface."""
 
@@ -41,9 +48,9 @@ class RingMembers:
             self.on_change(name)
 
     def set_able(self, names: Iterable[bytes], *, able: bool, lost: tuple[Network, ...] = ()) -> None:
-        """Record whether these members are eligible to own addresses.
+        """Record that these members are eligible to own addresses (`able` is True), or that they are not.
 
-        Ineligibility applies to the prefixes in `lost`, or to all addresses if that is empty.
+        Ineligibility applies to the prefixes in `lost`, or to all addresses if `lost` is empty.
         """
         for name in names:
             self._ineligible.pop(name, None)
@@ -56,7 +63,7 @@ class RingMembers:
         self._ineligible_on.clear()
 
     def take_rejoined(self, name: bytes) -> bool:
-        """Record that a member was heard. Return True the first time after it has joined or rejoined the ring."""
+        """Return True on the first call for a member since it joined or rejoined the ring, and False afterwards."""
         rejoined = name in self._rejoined
         self._rejoined.discard(name)
         return rejoined
@@ -79,7 +86,8 @@ class RingMembers:
         """The members that are ineligible for the addresses of the interface's segment."""
         found = self._ineligible_on.get(interface)
         if found is None:
-            # Compute the result by set of prefixes, because most ineligible members have lost the same ones.
+            # For each distinct tuple of lost prefixes, note whether it affects this interface. Most ineligible members
+            # have the same tuple.
             lost = {
                 prefixes: not prefixes or self._selection.is_in(interface, prefixes)
                 for prefixes in self._ineligible.values()

@@ -28,9 +28,9 @@ class Assessment(NamedTuple):
     usable: tuple[InterfaceView, ...]
     unusable: Mapping[str, PortState]
     by_routes: bool
-    """Whether the result depends on the routes. Route changes are not watched, so it must be refreshed periodically."""
+    """Whether the assessment used the routing table. If so, repeat it periodically: routes are not watched."""
     down: tuple[InterfaceView, ...] = ()
-    """The interfaces without a carrier. Their subnets show which addresses belong on no other interface."""
+    """The interfaces without a carrier. They are kept so that addresses in their subnets are not claimed elsewhere."""
 
 
 def assess(
@@ -40,10 +40,12 @@ def assess(
     filters: Mapping[str, int],
     read_routes: Callable[[], Sequence[Route] | None],
 ) -> Assessment:
-    """Judge the interfaces with and without a carrier for one IP version. `filters` has their `rp_filter`.
+    """Decide which interfaces can serve clients of one IP version.
 
-    A /32 or /128 address gets the prefix length of its on-link route, as DHCPv6 needs (RFC 5942).
-    Ordinary nodes need no routes. If `read_routes` returns None, every interface with a carrier is usable.
+    The interfaces in `up` have a carrier, and those in `down` have none. `filters` maps their names to `rp_filter`. A
+    /32 or /128 address gets the prefix length of its on-link route, as DHCPv6 needs (RFC 5942).
+
+    `read_routes` is called only if routes can affect the result. If it returns None, all of `up` are usable.
     """
     unusable = {view.name: PortState.DOWN for view in down}
     exact = {view.index for view in up if _needs_own_route(view, filters.get(view.name, 0))}
@@ -61,9 +63,10 @@ def assess(
 
 
 def _needs_own_route(view: InterfaceView, rp_filter: int) -> bool:
-    """Whether the route to a packet's source must use this interface.
+    """Whether `rp_filter` drops a packet on this interface unless the route to its source uses the interface.
 
-    Without an address, the loose filter is as strict: `__fib_validate_source` in Linux's net/ipv4/fib_frontend.c.
+    That holds in strict mode, and also in loose mode if the interface has no IPv4 address. See `__fib_validate_source`
+    in Linux's net/ipv4/fib_frontend.c.
     """
     return rp_filter == _STRICT or (rp_filter > 0 and not _own(view, 4))
 
@@ -83,9 +86,10 @@ def _depends_on_routes(
 
 
 def _exits(routes: Iterable[Route]) -> dict[int, set[int]]:
-    """For each interface with routes, the interfaces by which packets to those destinations really leave.
+    """Map each interface to the interfaces that the kernel prefers for the destinations of its routes.
 
-    A rule may select any table. Of routes with equal metrics, the kernel uses the first.
+    Each routing table contributes its best route, because a policy rule may select any table. Of routes with equal
+    metrics, the kernel uses the first.
     """
     best: dict[tuple[int, tuple[bytes, int]], Route] = {}
     exits: dict[int, set[int]] = {}

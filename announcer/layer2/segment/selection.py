@@ -9,7 +9,9 @@ from announcer.layer2.wire.frame import Network, unpacked
 
 MAX_HOMES: Final = 65_536
 """The most addresses whose interfaces are cached.
-The cache is emptied when it is full, so with fewer than the addresses in use they are computed again and again."""
+
+The cache is emptied when it is full. So a limit below the number of addresses in use causes constant recomputation.
+"""
 
 
 class InterfaceSelection:
@@ -106,14 +108,20 @@ class InterfaceSelection:
         return tuple([i for i, view in self.interfaces.items() if view.name in names])
 
     def ports(self, states: Mapping[str, PortState]) -> list[Port]:
-        """The interfaces in use, those with former prefixes, and those in `states`, which overrides their state."""
+        """List the interfaces in use as UP, and the unused ones whose prefixes are remembered as DOWN.
+
+        `states`, keyed by interface name, overrides these states and can add further interfaces.
+        """
         used = {view.name: PortState.UP for view in self.interfaces.values()}
         former = {name: PortState.DOWN for name in self._prefixes if name not in used}
         known = {**used, **former, **states}
         return [Port(name, self._prefixes.get(name, ()), state) for name, state in known.items()]
 
     def succeed(self, successors: Mapping[str, str]) -> bool:
-        """Move the prefixes of replaced interfaces to their `successors`. True if there were any."""
+        """Move stored prefixes to replacement interfaces, and return whether any replaced interface had prefixes.
+
+        `successors` maps the name of each replaced interface to the name of its replacement.
+        """
         moved = [name for name in successors if name in self._prefixes]
         for name in moved:
             self._prefixes.setdefault(successors[name], self._prefixes.pop(name))
@@ -121,11 +129,10 @@ class InterfaceSelection:
         return bool(moved)
 
     def _remember(self, view: InterfaceView, *, returned: bool) -> None:
-        """Store an interface's prefixes.
+        """Store an interface's prefixes, which show even while it is down which Service addresses belong on it.
 
-        They outlive a link that goes down, because its addresses stay on that segment.
-
-        An interface that has just `returned` may still be waiting for its own address.
+        `returned` means that the interface was not in use until now. If it then has no prefix, the stored ones are
+        kept, because it may still be waiting for its IP address.
         """
         prefixes = tuple(address.network for address in view.addresses if self._identifies_segment(address))
         if returned and not prefixes:
@@ -139,7 +146,11 @@ class InterfaceSelection:
             del self._prefixes[name]
 
     def _identifies_segment(self, address: Address) -> bool:
-        """Whether this own address shows which addresses belong on its interface. Every interface has fe80::/64."""
+        """Whether the subnet of this interface address can be used to match Service addresses to the interface.
+
+        It must have the responder's IP version. IPv6 link-local addresses are useless, because fe80::/64 is on all
+        links.
+        """
         return address.version == self._version and not (self._version == 6 and address.is_link_local)
 
     def forget_prefixes(self, *, but: Container[str]) -> bool:
@@ -152,9 +163,9 @@ class InterfaceSelection:
         return bool(forgotten)
 
     def is_in(self, interface: int, prefixes: Iterable[Network]) -> bool:
-        """Whether an interface in use has a prefix that shares addresses with one of these.
+        """Whether the interface is in use, and one of its subnets overlaps one of `prefixes`.
 
-        An interface without a prefix may have any addresses that no other interface has.
+        An interface without a subnet matches any prefix that no other interface's subnet covers.
         """
         view = self.interfaces.get(interface)
         if view is None:
@@ -168,9 +179,10 @@ class InterfaceSelection:
         )
 
     def missing(self, name: str) -> tuple[Network, ...]:
-        """The prefixes of an interface, in use or not, that no other interface covers.
+        """The stored prefixes of the interface `name` that no other interface in use covers.
 
-        An interface that is gone may have been renamed, or may belong to a bridge or a bond now.
+        These are the prefixes that the node loses with the interface. After a rename, or a move into a bridge or a
+        bond, another interface has them, so they are not lost.
         """
         others = [view.name for view in self.interfaces.values() if view.name != name]
         used = [prefix for other in others for prefix in self._prefixes.get(other, ())]

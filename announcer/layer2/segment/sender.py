@@ -1,4 +1,4 @@
-"""Builds the frames for claims, hellos and probes, and queues them. Sans-IO."""
+"""Builds and queues the ARP/NDP frames by which speakers find each other and claim addresses. Sans-IO."""
 
 from collections.abc import Set as AbstractSet
 from typing import Final
@@ -21,8 +21,9 @@ from announcer.layer2.wire.signed import FLAG_GO, FLAG_STARTING, Kind, Signer
 
 _ZERO_MAC: Final = b"\x00" * 6
 GREET_ME: Final = BROADCAST
-"""The target MAC by which a hello requests a hello in return. Other hosts ignore that field.
-It duplicates FLAG_GO, for networks that strip the signature trailer.
+"""The target MAC by which a speaker's gratuitous ARP asks the other speakers to advertise their MACs in return.
+
+Other hosts ignore that field. It duplicates FLAG_GO, for networks that strip the signature trailer.
 """
 _HOST_BITS: Final = 32
 
@@ -65,7 +66,10 @@ class Sender:
         self._send_request(interface, target, to)
 
     def announce(self, address: bytes, listeners: AbstractSet[bytes] | None) -> None:
-        """Send a signed announcement of the address on its segment, for the `listeners` or any member."""
+        """Broadcast on the address's segment that this node now answers for the address.
+
+        One signed copy is sent for each key that the members in `listeners` use, or for all keys if it is None.
+        """
         if self.signer is None:
             return
         for index in self._selection.home(address):
@@ -81,7 +85,7 @@ class Sender:
             self._send_to_member(index, address, to, Kind.OFFER)
 
     def announce_to(self, interface: int, address: bytes, to: bytes) -> None:
-        """Send a signed announcement of the address to one member, from which no other host learns."""
+        """Announce the address by signed unicast to the member `to`, so that no other host updates its cache."""
         self._send_to_member(interface, address, to, Kind.ANNOUNCEMENT)
 
     def hello(
@@ -93,10 +97,11 @@ class Sender:
         seeks: bool = False,
         starting: bool = False,
     ) -> None:
-        """Broadcast a hello, signed so that the members `listeners` can verify it. None means all members.
+        """Broadcast a hello, the signed frame that advertises this node's MAC and address to other speakers.
 
-        `welcome` requests a hello in return, and `seeks` does so only on networks that strip signatures. `starting`
-        sets FLAG_STARTING.
+        The members in `listeners`, or all if it is None, will be able to verify it. `welcome` asks the receivers to
+        reply with their own hellos. `seeks` asks only those that receive the frame with its signature stripped.
+        `starting` states that this speaker has just started, and has not answered for any address yet.
         """
         if self.signer is None:
             return
@@ -105,13 +110,13 @@ class Sender:
             flags |= FLAG_STARTING
         if welcome or seeks:
             frame = frame._replace(target_mac=GREET_ME)
-        # A hello that requests replies is signed with every key, because an unknown member may use any of them.
+        # If the frame requests replies (`welcome`), sign it with every key: an unknown member may use any of them.
         to = None if welcome else listeners
         signed = self.signer.sign_for_all(frame, Kind.HELLO, to=to, flags=flags)
         self.frames += [(interface, one) for one in signed]
 
     def greet(self, interface: int, name: bytes, mac: bytes) -> None:
-        """Send a unicast hello to one member."""
+        """Advertise this node's MAC and address to one member, in a signed unicast frame."""
         if self.signer is not None:
             frame = self._hello_frame(interface, mac)
             self.frames.append((interface, self.signer.sign(frame, Kind.HELLO, to=name)))
@@ -119,7 +124,7 @@ class Sender:
     def own_addresses(self, interface: int) -> list[Address]:
         """This node's addresses of the responder's IP version on an interface, lowest first.
 
-        A /32 address counts only if there is no other, because a load balancer may have left it behind. IPv6
+        IPv4 omits /32 addresses unless there are no others, because a load balancer may have left them behind. IPv6
         prefers the link-local address, because the others may change every day.
         """
         own = [
@@ -130,7 +135,7 @@ class Sender:
         return [one for one in own if one.network.prefixlen < _HOST_BITS] or own
 
     def _send_to_member(self, interface: int, address: bytes, to: bytes, kind: Kind) -> None:
-        """Send a signed reply from the address, if the member was heard on the interface."""
+        """Send the member `to` a signed ARP/NDP reply for `address`, if its MAC on the interface is known."""
         member = self._members.on(interface).get(to)
         if self.signer is not None and member is not None:
             mac = self._selection.interfaces[interface].mac

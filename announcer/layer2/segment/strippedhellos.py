@@ -1,6 +1,7 @@
-"""Recognises a speaker by the interval of its hellos, if neither a signature nor the ring identifies it. Sans-IO.
+"""Recognises a speaker by the timing of its frames, if neither a signature nor the ring identifies it. Sans-IO.
 
-Without its signature, a hello is an ordinary gratuitous ARP request. Hosts send those too, but rarely every HELLO_S.
+Every HELLO_S seconds, a speaker sends a hello: a signed gratuitous ARP request for its node's address. Some networks
+strip the signature. Other hosts send gratuitous requests too, but rarely at that interval.
 """
 
 from collections import OrderedDict
@@ -11,25 +12,29 @@ from announcer.layer2.segment.sender import GREET_ME
 from announcer.layer2.wire.frame import BROADCAST, REQUEST, Said
 
 SLOT_S: Final = 0.5
-"""The time resolution for recognising unsigned hellos by their regular interval, which may be off by one slot.
+"""The time resolution for recognising a speaker by the regular interval of its gratuitous ARP requests.
 
-A shorter slot misses delayed hellos, and a longer one mistakes more hosts for speakers.
+A request may arrive one slot early or late. A shorter slot misses delayed requests, and a longer slot mistakes more
+hosts for speakers.
 """
 MAX_REMEMBERED: Final = 4_096
-"""The most frames that are remembered. Any host can send more."""
+"""The most gratuitous ARP requests that are remembered. It bounds the memory that a flooding host can use up."""
 _INTERVAL: Final = round(HELLO_S / SLOT_S)
 _KEPT: Final = round(UNHEARD_S / SLOT_S)
 
 
 class StrippedHellos:
-    """The gratuitous ARP requests of the last UNHEARD_S. Times are monotonic seconds."""
+    """Recognises speakers by the regular interval of their gratuitous ARP requests.
+
+    Requests are remembered for UNHEARD_S. Times are monotonic seconds.
+    """
 
     def __init__(self) -> None:
         self._frames: OrderedDict[tuple[int, bytes, int], bool] = OrderedDict()
-        """Whether each recent gratuitous ARP counted as a hello, by interface, MAC and arrival time, oldest first."""
+        """Whether each recent gratuitous ARP seemed to be a speaker's, by interface, MAC and time slot, oldest first."""
 
     def hear(self, interface: int, frame: Said, now: float) -> bool:
-        """Handle an unsigned frame of an unknown host. True if it is probably a speaker's periodic hello."""
+        """Record an unknown host's unsigned frame. True if it is probably a speaker's periodic gratuitous ARP."""
         if (frame.operation, frame.destination, frame.target_ip) != (REQUEST, BROADCAST, frame.sender_ip):
             return False
         frames, mac, slot = self._frames, frame.sender_mac, int(now / SLOT_S)
@@ -39,8 +44,9 @@ class StrippedHellos:
         def earlier(hellos: int) -> set[bool | None]:
             return {frames.get((interface, mac, slot - hellos * _INTERVAL + off)) for off in (-1, 0, 1)}
 
-        # The frame is a hello if its sender sent one like it an interval ago, or a recognised hello two or three
-        # intervals ago. Exclude the target MAC GREET_ME, which other software often uses and periodic hellos do not.
+        # This gratuitous ARP is taken for a speaker's periodic frame (a hello) if the same MAC sent a gratuitous ARP
+        # one period (HELLO_S) ago. To tolerate loss, a recognised hello two or three periods ago is enough too. Exclude
+        # the all-ones target MAC (GREET_ME), which other software often uses and periodic hellos do not.
         is_hello = frame.target_mac != GREET_ME and (earlier(1) != {None} or True in earlier(2) | earlier(3))
         frames[interface, mac, slot] = is_hello or frames.get((interface, mac, slot), False)
         return is_hello

@@ -33,8 +33,10 @@ MINIMUM_FRAME = 60
 """Bytes of the shortest Ethernet frame without its checksum (IEEE 802.3); shorter ones are padded with zeros."""
 
 FOREIGN_BYTES = 40
-"""The socket filter marks frames for other hosts by truncating them to this length, which is too short for ARP.
-That includes frames of a VLAN that is not configured on this node, whose tag the kernel has removed.
+"""The length to which the socket's BPF filter truncates frames meant for other hosts, in order to mark them.
+
+No valid ARP frame is this short. Frames of a VLAN that is not configured on this node are marked in the same way. They
+arrive without their VLAN tag, because the kernel removes it.
 """
 
 _HEADER_BYTES = 14
@@ -96,7 +98,8 @@ def answer(frame: bytes, mac: bytes, announced: Container[bytes]) -> bytes | Dro
     of the ARP packet. A frame truncated to FOREIGN_BYTES is never answered. This follows MetalLB's
     internal/layer2/arp.go, and RFC 1812 3.3.2 for multicast sender MACs.
     """
-    # Slices are faster than `struct`, whose code has left the CPU caches between two requests (decision 009).
+    # Compare slices rather than call `struct`, which is slower here: requests are so far apart that its code is no
+    # longer in the CPU caches (decision 009).
     if frame[12:20] != _ARP_FOR_IPV4 or len(frame) < _PACKET_END:
         return _foreign(frame, mac) if len(frame) == FOREIGN_BYTES else _unreadable(frame)
     if frame[20:22] != _REQUEST:

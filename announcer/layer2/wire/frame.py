@@ -47,7 +47,7 @@ class DropReason(StrEnum):
     STALLED = "stalled"
     """The frame was queued while this process was stalled, so a reply could be outdated."""
     SIGNED = "signed"
-    """The frame is a speaker's signed reply, hello or announcement, which needs no reply."""
+    """The frame is a speaker's signed message other than a probe, so it needs no reply."""
 
 
 class Said(NamedTuple):
@@ -72,7 +72,7 @@ class Wire(Protocol):
     version: int
     """The IP version: 4 for ARP, 6 for NDP."""
     announced_as: tuple[int, ...]
-    """The operations (REQUEST, REPLY) of gratuitous frames, in sending order. Some hosts learn from only one."""
+    """The operations (REQUEST, REPLY) of gratuitous frames, in sending order. Some hosts ignore one of the two."""
     unicast_operation: int
     """The operation (REQUEST or REPLY) that updates a single host's neighbour cache.
     NDP cannot use a request. The host's reply would go to the announced address, and the kernels of its last two

@@ -44,7 +44,7 @@ class Query(NamedTuple):
 def parse_query(frame: bytes) -> Query | None:
     """The query in an Ethernet frame, if it is a valid one (RFC 3810 6.2 and 8.1). Never raises.
 
-    A query's sources are not read: a listener to all sources answers for the whole group.
+    The query's list of multicast sources is ignored, because this node listens to all sources of its groups.
 
     A query from a sender without a link-local address is ignored, as Linux does.
     """

@@ -205,8 +205,8 @@ def trailer(frame: bytes) -> bytes:
 def encode(fields: Said, trailer: bytes = b"") -> bytes:
     """Encode a solicitation or advertisement, with the signature trailer as an option if there is one.
 
-    A member's probe has the solicited-node group as its IPv6 destination, even if it goes to a single MAC. The
-    receiving kernel would forward a packet that is addressed to a target which it does not have.
+    A member's probe has the solicited-node group as its IPv6 destination, even if it goes to a single MAC. If it were
+    addressed to the probed Service address, the receiving kernel would forward it, because that address is not local.
     """
     to_mac, mac, operation, own_mac, sender, meant_for, target = fields
     option = marked[:2] + trailer + _TRAILER_PADDING if trailer else b""

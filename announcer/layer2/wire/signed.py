@@ -25,7 +25,7 @@ from announcer.layer2.wire.frame import BROADCAST, Said, Wire, unpacked
 NONCE_BYTES: Final = 8
 NO_NONCE: Final = bytes(NONCE_BYTES)
 MAX_KEY_PREFERENCES: Final = 4_096
-"""The most members whose preferred signing key is remembered. Anyone with a key could forge more names."""
+"""The most members whose signing key is remembered. It bounds memory if a key holder forges member names."""
 MAGIC: Final = b"vr"
 _TRAILER: Final = struct.Struct("!2sB4s3s8s")
 _MAC_BYTES: Final = 8
@@ -36,7 +36,7 @@ class Kind(IntEnum):
     """The message type in a frame's signature trailer."""
 
     QUESTION = 1
-    """A probe for an announced address, or for a member's own. It is unsigned, and has a nonce for the reply to sign."""
+    """A probe for a Service address or a member's node address. It is unsigned, and has a nonce for the reply to sign."""
     ANSWER = 2
     """A reply to a probe: the sender answers for the probed address."""
     HELLO = 3
@@ -48,11 +48,11 @@ class Kind(IntEnum):
 
 
 FLAG_GO: Final = 1
-"""In a reply, this flag lets the prober take the address over. In a hello, it requests a hello in return."""
+"""In a Kind.ANSWER, this flag lets the prober take the address over. In a Kind.HELLO, it requests a HELLO back."""
 FLAG_PERIODIC: Final = 2
 """Marks an announcement as the owner's periodic repeat, which means that the address has not moved."""
 FLAG_STARTING: Final = 4
-"""Marks the hello of a speaker that has just started, and has not answered for any address yet."""
+"""In a Kind.HELLO frame, this flag means that the speaker has just started and has answered for no address yet."""
 
 
 class Trailer(NamedTuple):
@@ -97,12 +97,12 @@ def read(trailer: bytes) -> Trailer | None:
 class Signer:
     """Signs this member's frames, and verifies those of other members.
 
-    As in the ring's keyring, the first of `keys` is the primary key, which signs, and all are accepted. Without keys,
-    frames are marked but not authenticated, like the packets of a ring without a secret.
+    The first of `keys` is the primary key, which signs by default. Signatures by any of them are accepted. Without
+    keys, frames still get a trailer, but anyone can forge it.
 
-    Another member may have only one of the keys. During a secret rotation, a new speaker has only the new secret, and
-    another version may derive only one key size. So a unicast frame is signed with the key that its receiver uses, and
-    a broadcast is sent once for each key that a receiver uses.
+    Another member might know just one of the keys: during a secret rotation, a new speaker has only the new secret,
+    and another release might derive a key of only one length from a secret. So a unicast frame is signed with the key
+    that its receiver uses, and a broadcast is sent once for each key that a receiver uses.
     """
 
     def __init__(self, name: str, keys: Sequence[bytes], wire: Wire = arp) -> None:
@@ -139,7 +139,10 @@ class Signer:
     def sign_rotating(
         self, frame: Said, kind: Kind, step: int, *, to: AbstractSet[bytes] | None = None, flags: int = 0
     ) -> bytes:
-        """Encode one frame of a repeated broadcast. `step` rotates through the keys that the members `to` use."""
+        """Sign one frame of a repeated broadcast, using in turn each key that the members `to` (None for all) need.
+
+        `step` is the number of the repetition, and selects the key.
+        """
         keys = self._keys_of(to)
         return self._sign(keys[step % len(keys)], frame, kind, flags, NO_NONCE)
 
@@ -172,9 +175,10 @@ class Signer:
         return self._wire.encode(frame, _TRAILER.pack(MAGIC, kind | flags << 4, *rest))
 
     def _remember(self, frame: Said, name: bytes, key: bytes) -> None:
-        """Record which key to use for a member: the one that signed its latest broadcast.
+        """Update which key signs frames for the member `name`, after `key` has verified a frame from that member.
 
-        A unicast frame uses the key that the member saw from this node, so it shows only that the member has that key.
+        This node's primary key is always adopted. Another key replaces an earlier choice only if the frame was a
+        broadcast. In a unicast frame, the member merely mirrors the key that it last saw from this node.
         """
         if key == self._keys[0]:
             self._preferred_keys.pop(name, None)
@@ -191,7 +195,7 @@ class Signer:
 def _signature(key: bytes, frame: Said, trailer: Trailer, nonce: bytes) -> bytes:
     """Compute the truncated HMAC of the frame's type, sender and nonce.
 
-    The receiver is not covered, because an offer may go to several.
+    The destination is not signed, because the same offer to hand an address over can go to several members.
     """
     message = bytes((trailer.kind, trailer.flags, frame.operation)) + b"".join(
         (trailer.name, trailer.rank, nonce, frame.source, frame.sender_mac, frame.sender_ip)

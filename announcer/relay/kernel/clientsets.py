@@ -13,7 +13,10 @@ from announcer.relay.kernel.netlink import Netfilter
 from announcer.relay.ruleset import clientrules
 
 _PARTS: Final = 8
-"""The number of transactions in which a set is refilled. A transaction that overflows the set adds nothing."""
+"""Into how many transactions the refill of an nftables set is split.
+
+A transaction that overflows the set adds nothing, so with a single transaction all elements would be lost.
+"""
 
 
 def lists_among(sizes: Mapping[str, int]) -> dict[str, int]:
@@ -24,7 +27,8 @@ def lists_among(sizes: Mapping[str, int]) -> dict[str, int]:
 def save(version: int, sizes: Mapping[str, int]) -> dict[str, dict[bytes, int]]:
     """Read up to `sizes[name]` elements of each nftables set, each with its remaining lifetime in milliseconds.
 
-    Lifetimes are not reset. Otherwise a cluster whose namespaces keep changing would never expire a client.
+    The lifetimes let `restore` continue each timeout. If timeouts restarted, the elements of a set that is often
+    recreated would never expire.
     """
     saved = {}
     for name, size in sizes.items():

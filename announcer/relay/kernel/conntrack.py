@@ -243,10 +243,11 @@ def delete(kernel: Netfilter, connection: Connection, *, if_unanswered: bool = F
 
 
 def delete_closed(versions: Iterable[int]) -> Generator[None, None, FlowsDeleted]:
-    """Delete the closed or unreplied TCP conntrack entries that another connection's packets have collided with.
+    """Delete the closed or unreplied TCP conntrack entries that match packets of a newer connection.
 
-    While such an entry exists, those packets get no reset. Other closed entries stay, because they keep SNAT from
-    reusing a port that a Pod still has in TIME_WAIT.
+    That happens when addresses and ports are reused, and it keeps the newer connection from being reset. The nftables
+    rules record such entries in MISMATCH_SETS. Other closed entries stay, because they keep SNAT from reusing a port
+    that a Pod still has in TIME_WAIT.
     """
     deleted = 0
     for version in versions:
@@ -321,7 +322,8 @@ def _entries(
         for number, entry in enumerate(kernel.dump(Request(_GET, version, only)), 1):
             if not number % _ENTRIES_A_STEP:
                 yield None
-            # The original tuple is the first attribute. Its protocol is at the same offset even if it has no ports.
+            # Read the destination and protocol from the entry's first attribute, its original tuple. The fixed offsets
+            # also hold for protocols without ports.
             _, address, protocol, _, _ = unpack(entry, 4)
             if protocol in protocols and (addresses is None or address in addresses):
                 fields = attributes(entry)

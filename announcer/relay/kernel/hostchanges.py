@@ -20,7 +20,8 @@ class HostChanges:
     def take(self, own_transactions: int) -> bool:
         """Whether rules or interfaces may have changed since the last call. Call it before reading them. Never raises.
 
-        `own_transactions` is the total of this process's transactions that are to be ignored.
+        `own_transactions` is the running total of this process's writes of nftables set elements. It is subtracted
+        from the kernel's transaction count, so that those writes are not taken for changes.
         """
         before, self._rules = self._rules, None
         try:

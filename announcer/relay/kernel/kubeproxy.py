@@ -60,7 +60,7 @@ def uses_ipvs() -> bool:
 
 
 def legacy_table_has(version: int, table: _SearchedTable, text: bytes, *, beside: str = "") -> bool:
-    """Whether the rules of a table of iptables-legacy contain a text. The table `beside` must exist too."""
+    """Whether the rules of an iptables-legacy table contain `text`. False if `beside` names an unloaded table."""
     if {table, beside or table} <= _legacy_tables(version):
         with suppress(OSError):
             return _has_legacy_rules(version, _legacy_info(version, table), text)

@@ -89,7 +89,7 @@ def _call_library(script: str) -> int:
     library.nft_ctx_new.restype = ctypes.c_void_p
     context = ctypes.c_void_p(library.nft_ctx_new(0))
     library.nft_ctx_buffer_output(context)
-    # With a buffer instead of a file, an error would quote the script's first line, and not the refused one.
+    # Pass the script as a file. Given a string, libnftables quotes its first line in errors, not the faulty line.
     with memory_file("rules", script.encode()) as file:
         return int(library.nft_run_cmd_from_filename(context, b"/proc/self/fd/%d" % file.fileno()) != 0)
 
@@ -99,7 +99,8 @@ def write(
 ) -> None:
     """Apply changes of set elements in one transaction.
 
-    `timeouts` maps the names of single-element sets to seconds. Each such element is renewed for that long.
+    `timeouts` maps set names to seconds. Each of these sets is an on/off switch for rules, and gets its single element
+    renewed, so that it stays on for that long.
     """
     requests: list[Request] = []
     for change in changes:

@@ -38,6 +38,7 @@ def explain(output: str, version: int) -> str:
     modules = [module for pattern, module in _MODULES.items() if re.search(pattern, refused)]
     if modules and message.startswith(_NOT_FOUND):
         return missing(" or ".join(modules).format(version=version))
-    # Mask the node-specific urgent pointer value, so that the same error has the same text on every node.
+    # Some rules contain this node's number as a TCP urgent pointer value. Mask it, so that the same error has the same
+    # text on every node.
     refused = re.sub(r"(urgptr (?:set )?)0x\w+", r"\1TAG", refused)
     return f"{message}: `{refused[:_SHOWN]}`"

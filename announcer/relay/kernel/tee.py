@@ -72,8 +72,9 @@ class Tee:
             self._chains = set()
         text = _DUP_BY_MAP.sub(_by_verdict_map, text.replace(f"flush table {table}\n", flush))
         text = _COPY_BY_MAP.sub(rf"\1 vmap @tee_copy_{_COPIED}", text)
-        # Relay probes and their replies may go to nodes that have no TEE chain. A probe is already routed to its
-        # neighbour, so it is just accepted. A reply is copied to loopback and routed again.
+        # Replace `dup` for relay probes and their replies without a per-neighbour TEE chain, which might not exist. A
+        # probe is already routed to its neighbour, so it is just accepted. A reply is copied to loopback and routed
+        # again.
         text = text.replace(f"dup to ct original {ip} daddr", "accept")
         text = text.replace(
             f"dup to {ip} daddr", f"{ip} dscp set cs1 jump {_chain(_LOOPBACK[self._version])}"
@@ -84,7 +85,11 @@ class Tee:
     def applied(
         self, changes: Iterable[Change], gateways: Collection[bytes], *, whole: bool
     ) -> Iterator[Change | Request]:
-        """Yield one transaction: `changes`, their mirrors in the verdict maps, and the TEE chains of `gateways`."""
+        """Yield `changes`, together with the updates that TEE needs in the same transaction.
+
+        Each of `gateways` gets its TEE chains, and changes of gateway maps are repeated in the verdict maps that jump
+        to those chains. With `whole`, existing chains are rewritten too.
+        """
         version = self._version
         wanted = {_chain(each): _tee(each) + _DROP for each in (*gateways, _LOOPBACK[version])}
         wanted |= {_chain(each, _COPY_PREFIX): _tee(each) for each in gateways}
@@ -94,7 +99,8 @@ class Tee:
             yield nftables.chain_flush(version, chain)
             yield nftables.new_rule(version, chain, wanted[chain])
         if whole:
-            # The map `neighbours` is deleted when spreading ends, but its TEE mirrors remain, so flush them.
+            # Flush the copies of the map `neighbours` that are kept for TEE. They would otherwise keep stale elements,
+            # because only the original is deleted when no address is spread any more.
             yield from _beside(Change("neighbours", True, [], []))
         for change in changes:
             yield change
@@ -123,7 +129,8 @@ class Tee:
 def where_needed(kernel: Netfilter, version: int, *, keep_elements: bool) -> Tee | None:
     """Return a `Tee` adapter if the kernel lacks the nftables expression `dup`, else None.
 
-    With `keep_elements`, a table that already uses TEE keeps it. Raises OSError, also if the kernel supports neither.
+    `keep_elements` means that the existing table's content is preserved. If that table uses TEE, an adapter is
+    returned in any case. Raises OSError on failure, or if the kernel has neither `dup` nor TEE.
     """
     if not (keep_elements and nftables.has_set(kernel, version, _MARK)):
         if _is_known(kernel, version, nftables.expression(_DUP, b"")):

@@ -1,7 +1,7 @@
 """Sends keepalive probes to a dead node's clients, by the lists of announcer/relay/ruleset/clientrules.py.
 
-A client acknowledges the probe. Its ACK reaches the address's new owner, and gets a reset like any packet of an unknown
-connection. A connection that lives elsewhere takes no harm, so the lists need not be exact.
+A client acknowledges the probe. Its ACK reaches the address's new owner, and gets a reset like any packet of an
+unknown connection. Probing a connection that a live node still serves is harmless, so the lists need not be exact.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -18,9 +18,10 @@ from announcer.relay.ruleset.elements import Change
 
 ATTEMPTS: Final = 4
 WAIT_S: Final = 0.55
-"""The wait after each round of keepalive probes.
+"""The wait after sending a TCP keepalive probe to each of a dead node's clients, before the next attempt.
 
-Linux acknowledges only two such probes a second, and other nodes may end the dead node's grace period later.
+Linux acknowledges only two such probes a second. The wait also gives other nodes time to give up on the dead node:
+until they do, they drop the clients' ACKs instead of answering with a reset.
 """
 _A_STEP: Final = 200
 _A_TRANSACTION: Final = 1000
@@ -30,7 +31,8 @@ _KEY_BYTES: Final = {4: 20, 6: 44}
 class ClientProber:
     """Sends TCP keepalive probes to a dead node's recorded clients, so that their connections get reset.
 
-    Each client list has its own job, so a full one does not delay other namespaces.
+    Clients are recorded in separate nftables sets by namespace. Each set has its own job, so that a large set does not
+    delay the others.
     """
 
     def __init__(self, report: Callable[[ConnectionsReset], None], jobs: Jobs) -> None:
@@ -40,7 +42,10 @@ class ClientProber:
         """The latest command for each node number. Jobs end when their command has been replaced."""
 
     def obey(self, command: ProbeClients, lists: Mapping[int, Collection[int]]) -> None:
-        """Start or cancel the probing of a node's clients. `lists` has the numbers of the client lists, by IP version."""
+        """Start or cancel the probing of a dead node's clients.
+
+        `lists` has, by IP version, the numbers of the nftables sets in which clients are recorded.
+        """
         self._orders[command.node] = command
         if command.stop:
             return
@@ -57,9 +62,9 @@ class ClientProber:
                     return
 
     def _probe(self, command: ProbeClients, kernel: Netfilter, version: int, list_name: str) -> Job:
-        """Probe the dead node's clients in one client list ATTEMPTS times, then remove them from the list.
+        """Probe the dead node's clients in the nftables set `list_name` ATTEMPTS times, then remove them from it.
 
-        Each attempt reads the list again. That needs no memory, and finds entries that an earlier read missed.
+        Each attempt reads the set again. That avoids keeping a copy, and finds entries that an earlier read missed.
         """
         prefix, count = clientrules.key_prefix(command.node), 0
 
@@ -92,9 +97,10 @@ class ClientProber:
 
 
 def _delete_stale_entries(versions: Collection[int]) -> Job:
-    """Between rounds of keepalive probes, delete the stale conntrack entries that the clients' ACKs have hit.
+    """Delete the stale conntrack entries that keep probed clients from being reset, between probe attempts.
 
-    An ACK gets no reset while it matches an old entry with the same ports. The first ACKs reveal those entries.
+    A client's ACK to a keepalive probe gets no reset while it matches an old entry with the same ports. The nftables
+    rules record such entries when the first ACKs arrive.
     """
     for _ in range(ATTEMPTS - 2):
         yield from conntrack.delete_closed(versions)

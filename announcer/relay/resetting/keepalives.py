@@ -1,4 +1,4 @@
-"""Sends the probes of announcer/relay/ruleset/resetrules.py by a raw socket."""
+"""Sends the TCP probes whose ACKs announcer/relay/ruleset/resetrules.py answers with a reset. Uses a raw socket."""
 
 import _socket as socket
 from collections.abc import Iterable
@@ -14,10 +14,10 @@ _SEND_BUFFER: Final = 2**24
 
 
 def send(version: int, ends: Iterable[tuple[bytes, bytes] | None], attempt: int) -> Job:
-    """Send one round of untracked keepalive probes to each client, from its server's address. Never raises.
+    """Send each client a TCP keepalive probe from its server's address, bypassing conntrack. Never raises.
 
     `ends` has (client, server) pairs as `resetrules.probes` takes them. For each None, the job lets others run.
-    Without NET_RAW, nothing is sent.
+    `attempt` counts from 0, and retries add a SYN-ACK. Without NET_RAW, nothing is sent.
     """
     return send_packets(
         version, (pair and (pair[0][:-4], resetrules.probes(*pair, attempt)) for pair in ends)
@@ -27,10 +27,10 @@ def send(version: int, ends: Iterable[tuple[bytes, bytes] | None], attempt: int)
 def send_tracked(
     version: int, connections: Iterable[tuple[bytes, bytes, resetrules.Ends] | None], attempt: int
 ) -> Job:
-    """Send one round of probes to clients in this node's conntrack table, given as (client, server, reply tuple).
+    """Send a TCP keepalive probe for each of these conntrack entries, given as (client, server, reply tuple).
 
-    The SYN-ACK probes match the conntrack entry. So they pass a firewall on this node that admits only tracked
-    packets, as kube-router's does for a NetworkPolicy.
+    Retries (`attempt` above 0) add a SYN-ACK that matches the conntrack entry. So it passes a firewall on this node
+    that admits only tracked packets, as kube-router's does for a NetworkPolicy.
     """
     return send_packets(
         version,

@@ -29,11 +29,14 @@ from announcer.relay.ruleset import resetrules
 from announcer.relay.ruleset.elements import Change
 
 WAITS_S: Final = (0.1, 0.5, 0.6, 0.6)
-"""The wait after each round of keepalive probes. Linux acknowledges only two such probes a second."""
+"""The wait for clients' ACKs after each successive TCP keepalive probe. Linux acknowledges only two a second."""
 BATCH: Final = 1000
 """The most connections in one nftables transaction. A higher value delays the first reset of a batch."""
 MAX_UNDER_WAY: Final = 30_000
-"""How many connections may be in the course of being reset before others wait. The nftables set holds 65,535."""
+"""The number of resets in progress at which further connections must wait.
+
+Each reset takes an element in an nftables set that has room for 65,535.
+"""
 MAX_LISTINGS: Final = 4
 """The most snapshots of the conntrack table that are kept at once.
 
@@ -157,7 +160,8 @@ class Resetter:
         for connection in stopped:
             del self._under_way[connection]
         for version in {connection.version for connection in stopped}:
-            # Deleting an element that a packet has removed would fail the transaction, so each is added first.
+            # Add each set element before deleting it. The rules may have removed it already, and deleting a missing
+            # element would fail the transaction.
             added = _addition(connection for connection in stopped if connection.version == version)
             deleted = Change(resetrules.SET, False, [key for key, _ in added.add], [])
             with suppress(OSError), closing(Netfilter()) as kernel:
@@ -187,7 +191,8 @@ class Resetter:
                     continue
                 for port in (0, connection.endpoint_port):
                     origin = _Origin(death, connection.endpoint[:-4], port)
-                    # Look up `_orders` again, because a StopResets may have arrived while this job had yielded.
+                    # Check that the reset command is still pending (in `self._orders`), because a StopResets may have
+                    # cancelled it while this job was paused.
                     if origin in orders and connection.client_port not in self._orders.get(
                         origin, _ALL_PORTS
                     ):
@@ -248,8 +253,8 @@ class Resetter:
                 if connection is None:
                     yield None
                 elif not nftables.has_element(kernel, version, resetrules.SET, connection.key):
-                    # The rules delete a connection's set element when they reset it. So count it as reset, unless the
-                    # element may have expired by now.
+                    # The rules delete a connection's set element when they reset the connection. So a missing element
+                    # proves a reset, unless the element's timeout has passed.
                     answered += [connection] if monotonic() < expires else []
             yield from self._finish(kernel, answered, were_reset=True)
 

@@ -1,8 +1,11 @@
 """The nftables chains that look up the neighbour node for a packet's hash bucket.
 
-Each bucket has three hops (`HOPS`). `buckets.py` stores each hop as a short code, packed into 32-bit words. `meta
-priority` holds each intermediate result: the bucket, the word, the code, and finally the neighbour's number. From its
-lowest bits up, a lookup key has the bucket or the code, the BucketMap's number, and which hop is wanted.
+Each bucket names three neighbours, called hops: "target" gets new connections, and "first" and "next" are searched for
+existing ones. `buckets.py` stores each hop as a short code, packed into 32-bit words.
+
+The packet's `meta priority` serves as a variable, which holds in turn the bucket, the word, the code, and the
+neighbour's number. From its lowest bits up, a lookup key has the bucket or the code, the BucketMap's number, and which
+hop is wanted.
 """
 
 from typing import Final
@@ -12,12 +15,12 @@ from announcer.relay.messages import BUCKETS, HOP_BITS, MAX_MAPS
 HOPS: Final = {
     name: (1 << HOP_BITS) - 1 << HOP_BITS * place for place, name in enumerate(("target", "first", "next"))
 }
-"""The bit masks of a bucket's three neighbour numbers, in `BucketMap.hops` and in `meta priority`."""
+"""The bit masks of the three neighbour numbers in a hash bucket's 32-bit value (see `BucketMap.hops`)."""
 WORD_BITS: Final = 32
 WIDTHS: Final = (2, 4, 8, 16)
 """The possible widths in bits of the codes that stand for neighbours in a packed BucketMap.
 
-Each of a map's three hops uses the smallest width that distinguishes its neighbours.
+A map has three columns of neighbours (`HOPS`). Each uses the smallest width that distinguishes its neighbours.
 """
 CODES: Final = "bucket_codes"
 UNPACKED: Final = "buckets"
@@ -39,12 +42,12 @@ def map_chain(number: int) -> str:
 
 
 def hop_flag(hop: str) -> int:
-    """The bits of a lookup key that select `hop`, which is "target", "first" or "next"."""
+    """The bits of an nftables lookup key that select which of a hash bucket's three neighbours (`HOPS`) is wanted."""
     return list(HOPS).index(hop) + 1 << 24
 
 
 def width_set(width: int) -> str:
-    """The name of the nftables set of the (BucketMap, hop) pairs that are packed with `width` bits a bucket."""
+    """The name of the nftables set that lists which columns of the BucketMaps use `width` bits for each bucket."""
     return f"bucket_width_{width}"
 
 

@@ -1,7 +1,8 @@
 """Packs the speaker's BucketMaps into few elements, which the chains of announcer/relay/ruleset/bucketrules.py read.
 
-Some releases of kube-proxy fetch every element of every table at each sync. So each of a bucket's three hops is stored
-as a code of a few bits, and one element holds the codes of up to 16 buckets.
+Some releases of kube-proxy fetch every element of every nftables table at each sync, so many elements slow them down.
+Each of a hash bucket's three neighbour nodes is therefore stored as a code of a few bits, and one element holds the
+codes of up to 16 buckets.
 """
 
 import sys
@@ -26,7 +27,7 @@ _Elements = dict[tuple[str, int], int | None]
 
 
 class _Column(NamedTuple):
-    """The packed form of one hop (target, first or next) of all buckets of a BucketMap.
+    """One packed column of a BucketMap, which is a table with three neighbour nodes for each hash bucket.
 
     `codes` gives each neighbour a code of `width` bits, and `words` holds the code of every bucket.
     """
@@ -79,7 +80,10 @@ class BucketMaps:
                 yield from _difference(_elements(number, before), _elements(number, after))
 
     def unpacked(self) -> tuple[list[int], Change]:
-        """The numbers of the first ROLLBACK_MAPS written maps, and their elements as releases up to 0.3.0 read them."""
+        """Convert up to ROLLBACK_MAPS maps to one element a bucket, which releases up to 0.3.0 need after a rollback.
+
+        Return the numbers of those maps, and the change that writes their elements.
+        """
         numbers = sorted(self._written)[:ROLLBACK_MAPS]
         elements = [
             (_bytes(key), _bytes(hops))

@@ -16,20 +16,29 @@ from announcer.relay.ruleset.words import FROM_SEGMENT, Words
 
 MAP: Final = "client_lists"
 ENTRY_CHAIN: Final = "before_conntrack"
-"""The base chain that receives other nodes' connection reports. It exists only while there is a client list."""
+"""The base chain that receives other nodes' reports of their TCP connections. It exists only while recording is on."""
 REFRESH_S: Final = 600
 """The interval at which a node reports its open connections to its neighbours again, which scans conntrack."""
 TIMEOUT_S: Final = 1500
-"""How long a client list keeps a connection after its last report. Derived: must outlast one lost refresh."""
+"""How long another node's connection stays recorded after that node last reported it.
+
+Derived: must exceed twice REFRESH_S, so that one lost report does no harm.
+"""
 PREFIX: Final = "clients_"
 _REPEATED: Final = "repeated_notes"
 _FEW_REPEATED: Final = 256
-"""The capacity of the set of retransmitted SYN-ACKs while client lists are smaller than FULL_LIST_SIZE."""
-_UNNUMBERED: Final = f"{TAGS.start:#x}"
-"""The TCP urgent pointer value that marks a packet while it is copied, to report its connection to a neighbour.
+"""The reduced capacity of the nftables set that detects abandoned handshakes by their retransmitted SYN-ACKs.
 
-It encodes node number 0, which no node has. Release 0.6.0 sends its copies with this value, addressed like the
-client's packets, and with the node's `key_prefix` as the acknowledgement number.
+It applies while the sets of recorded connections are smaller than FULL_LIST_SIZE.
+"""
+_UNNUMBERED: Final = f"{TAGS.start:#x}"
+"""The temporary TCP urgent pointer of a packet that is being copied to a neighbour, to report its connection.
+
+The output hook recognises the copy by this value, and writes this node's number in its place. The value itself encodes
+node number 0, which no node has.
+
+Copies from release 0.6.0 still have this value on arrival. They go from client to server, and carry the sender's
+`key_prefix` as the acknowledgement number.
 """
 
 
@@ -63,18 +72,20 @@ def sizes(lists: Collection[int], size: int) -> dict[str, int]:
 
 
 def key_prefix(node: int) -> bytes:
-    """The key prefix of a node's connections in a client list. Client and server follow, each with a padded port.
+    """Encode a node's number as the first four bytes of the nftables set keys that record its connections.
 
-    The prefix is the same in either byte order, so it does not matter whether libnftables converts it.
+    Client and server follow in the key, each with a padded port. The prefix is the same in either byte order, so it
+    does not matter whether libnftables converts it.
     """
     return node.to_bytes(2, "big") + node.to_bytes(2, "little")
 
 
 def entries(words: Words, tag: int) -> Entries:
-    """Build the rules that copy a connection's SYN-ACK, FIN or reset to a neighbour, which records its clients.
+    """Build the rules that copy a connection's SYN-ACK, FIN or reset to the neighbour that records it.
 
-    The server's packets are used because they show that a Pod has accepted or ended the connection. `tag` identifies
-    this node. The copy is modified in the output hook, which the original does not pass.
+    These packets show that a connection was accepted or has ended. `words` has the nft keywords of the IP version, and
+    `tag` encodes this node's number. The number is written into the copy in the output hook, which the original packet
+    does not pass.
     """
     ip = words.ip
     return Entries(

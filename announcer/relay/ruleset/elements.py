@@ -55,7 +55,7 @@ JUMPS: Final = "map_of"
 CHAIN_MAPS: Final = (JUMPS, clientrules.MAP)
 """The maps whose values are the names of chains."""
 PACKET_HOST: Final = b"\0"
-"""The packet type `host`, which is the only element of the nftables sets that serve as on/off switches."""
+"""The packet type `host`, used as the single element of nftables sets that switch rules on while it is present."""
 _SEGMENTS: Final = "segments"
 AWAITING: Final = "awaiting_map"
 BY_INTERFACE: Final = (_SEGMENTS, "next_hops", "large_groups", "spread", *FLAGS, JUMPS)
@@ -103,12 +103,12 @@ class Entries:
 
     @property
     def avoids_endpoints(self) -> bool:
-        """Whether new flows to any endpoint are relayed or dropped."""
+        """Whether there is an endpoint whose new flows are relayed to another node or dropped."""
         return any(self._committed[name] for name in ("avoided_pairs", "avoided", "dropped"))
 
     @property
     def rejects(self) -> bool:
-        """Whether unknown connections to any endpoint are reset."""
+        """Whether there is an endpoint for which TCP packets of connections unknown to conntrack get a reset."""
         return any(self._committed[name] for name in ("rejected_pairs", "rejected_endpoints"))
 
     @property
@@ -124,7 +124,7 @@ class Entries:
         return {int.from_bytes(key[:4], sys.byteorder) for key in self._committed[_SEGMENTS]}
 
     def next_hops(self) -> dict[bytes, bytes]:
-        """One next hop for each address that has any."""
+        """Map each relayed Service address to a neighbour that gets its packets. If interfaces differ, one is picked."""
         return {key[4:]: via for key, via in sorted(self._committed["next_hops"].items())}
 
     @property
@@ -198,8 +198,9 @@ class Entries:
         staged[JUMPS][key] = map_chain(entry.number).encode() if entry.present and entry.number else None
         for flag in FLAGS:
             staged[flag][key] = value if getattr(entry, flag) else None
-        # An earlier release's rules cannot read a packed BucketMap. So flag every address with a map as awaiting it:
-        # after a rollback, those rules then drop packets of unknown connections instead of resetting them.
+        # Also set the flag "map not ready" (AWAITING) for each address that has a BucketMap, in case of a rollback. An
+        # earlier release's rules cannot read the packed map. The flag makes them drop packets of unknown connections
+        # instead of resetting them.
         staged[AWAITING][key] = value if entry.awaiting_map or entry.number else None
 
     def commit(self, *, replace: bool = False) -> list[Change]:
@@ -231,7 +232,10 @@ class Entries:
         return changes
 
     def stop_awaiting(self, numbers: Collection[int]) -> Change:
-        """Clear `awaiting_map` for the addresses of these BucketMaps, so that they work after a rollback."""
+        """Clear the flag "map not ready" for the addresses that use the BucketMaps with these `numbers`.
+
+        Call it when writing those maps in an earlier release's format, so that its rules use them after a rollback.
+        """
         chains = {map_chain(number).encode() for number in numbers}
         for key, chain in self._committed[JUMPS].items():
             if chain in chains:
@@ -259,7 +263,7 @@ class Entries:
 
 
 def version_of_entry(entry: Entry) -> int | None:
-    """The IP version of an entry, or None if its addresses differ in it."""
+    """The IP version of an entry, or None if it mixes IPv4 and IPv6 addresses."""
     if isinstance(entry, (Avoided, Dropped, Rejected)):
         first, second = entry.address or entry.endpoint, entry.endpoint
     elif isinstance(entry, (NeighbourNumber, Origin)):

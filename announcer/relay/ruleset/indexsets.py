@@ -1,6 +1,7 @@
-"""The sets of releases before 0.3.0, whose keys begin with an interface's index. No rule of today uses them.
+"""The nftables sets of releases before 0.3.0, whose keys begin with an interface's index.
 
-A table that such a release wrote keeps them, so that a rollback finds its elements: see docs/decisions/057-portable-rules.md.
+The current rules do not use them. They are kept after an upgrade, so that the old release finds its elements after a
+rollback (docs/decisions/057-portable-rules.md).
 """
 
 from typing import Final
@@ -11,7 +12,7 @@ from announcer.relay.ruleset.words import Words
 MARK: Final = "next_hops"
 """The name of a map whose presence shows that a release before 0.3.0 created the table."""
 ENTRY_CHAIN: Final = "before_dnat"
-"""A base chain of releases before 0.3.0. If it has rules, the current release has not yet replaced them."""
+"""A base chain of releases before 0.3.0. Rules in it show that the table has not been upgraded yet."""
 _CHAINS: Final = (ENTRY_CHAIN, "before_firewall", "sent", "tag")
 """The chains of releases before 0.3.0 that now have other names.
 
