@@ -35,15 +35,17 @@ class Meta:
     software: str
     version: str
     draining: bool = False
-    """The member is about to leave, and may own no addresses.
-    Speakers respect this but never set it, because leaving the ring has the same effect at once
-    (docs/decisions/011-what-meta-says.md)."""
+    """The member is about to leave, and must not own addresses.
+
+    Speakers respect this flag but never set it, because leaving the ring has the same effect at once
+    (docs/decisions/011-what-meta-says.md).
+    """
     eligible: bool = True
-    """The member may own addresses, except those in `lost`."""
+    """Whether the member can be elected to own addresses. Those within the prefixes in `lost` are excluded anyway."""
     segments: tuple[bytes, ...] = field(default=())
     """4-byte hashes of the pools that the member has no usable interface for (speaker/ring/yielding.py)."""
     instance: bytes = b""
-    """A random value for each start of the process. A dead member that returns with the same one never stopped."""
+    """A random ID of the member's process. If a member returns with the same ID, it was declared dead while running."""
     order: str = ""
     """The election algorithm that the member uses (speaker/ring/compatibility.py). Empty if it advertises none."""
     order_given: bool = False
@@ -51,15 +53,20 @@ class Meta:
     ignores_label: bool = False
     """The member is configured to ignore the label that excludes a node from load balancers."""
     always_ignores_label: bool = False
-    """The member ignores the node exclude label even if the MetalLB that it replaced honoured it."""
+    """The member ignores the label that excludes a node from load balancers, even if MetalLB honoured it in this cluster."""
     label_inherited: bool = False
-    """The node exclude label applies despite `ignores_label`, because the replaced MetalLB honoured it."""
+    """The member honours the label that excludes a node from load balancers, because MetalLB does or did so in this
+    cluster. This overrides the setting in `ignores_label`.
+    """
     heeds_cordon: bool = False
     """The member is configured to treat a cordon as maintenance."""
     lost: tuple[Network, ...] | None = None
     """The prefixes whose addresses the member cannot announce, because its links to their segments are down.
-    None if its release lacks this field. Such a release knows only IPv4 and reads only `eligible`. So
-    `eligible` is False if an IPv4 prefix is lost (docs/decisions/027-lost-segments.md)."""
+
+    None if the member runs an older vipring release without this field. Those releases support only IPv4 and read only
+    `eligible`, so a member that lists an IPv4 prefix here also sets `eligible` to False
+    (docs/decisions/027-lost-segments.md).
+    """
     relays: tuple[int, ...] | None = None
     """The IP versions for which the member relays connections on the networks of its BGP next hops. None if not
     advertised.
@@ -67,12 +74,17 @@ class Meta:
     unproven: tuple[int, ...] = ()
     """The name hashes of the members to which this member cannot relay connections (speaker/decide/relayreports.py)."""
     kube_proxy: tuple[int, ...] = ()
-    """The IP versions in which the member's relay has found kube-proxy (speaker/relay/proxywait.py)."""
+    """The IP versions for which the member has found kube-proxy's rules on its node. Starting speakers conclude from it
+    that they should wait for those rules too (speaker/relay/proxywait.py).
+    """
     waiting: bool = False
-    """The member has just booted, and its service proxy or other nodes' Pods have not answered yet (speaker/boot/wait.py).
-    Or it has lost its service proxy (speaker/boot/proxyloss.py)."""
+    """The member's node may be unable to forward Service traffic.
+
+    Either it has just booted, and its service proxy or other nodes' Pods have not answered yet (speaker/boot/wait.py),
+    or it has lost its service proxy since (speaker/boot/proxyloss.py).
+    """
     gave_up: bool = False
-    """The member's wait after booting timed out without an answer from other nodes' Pods."""
+    """After booting, the member waited for Pods on other nodes to answer its probes, and that wait timed out."""
 
     def encode(self) -> bytes:
         """Return the metadata in its wire format.
@@ -175,7 +187,7 @@ def _numbers(value: object) -> tuple[int, ...] | None:
 
 
 def _prefixes(value: object) -> tuple[Network, ...] | None:
-    """The prefixes in a list. Other entries are skipped, because a later release may add new kinds."""
+    """Decode a list of IP prefixes from metadata. Other entries are skipped, because a later release may add new kinds."""
     if not isinstance(value, list):
         return None
     return tuple(prefix for one in value if isinstance(one, bytes) for prefix in _prefix(one))

@@ -239,10 +239,11 @@ class SwimNode:
         return sequence
 
     def _joined(self, now: float) -> None:
-        """Schedule another state exchange after a join, and notify all members directly after the first one.
+        """Schedule another state exchange after a join. After the first join, also announce this node to members
+        directly.
 
-        During a key rotation, the direct message shows them which key this node has. It is not repeated for later
-        joins, because that would flood the ring when all members start together.
+        During a key rotation, that announcement shows them which encryption key this node has. It is not repeated for
+        later joins, because that would flood the ring when all members start together.
         """
         if not self._introduced:
             self._introduced, self._sent_incarnation = True, 0
@@ -366,7 +367,8 @@ class SwimNode:
     def receive_echo(self, host: str, nonce: bytes | None) -> None:
         """Handle an ICMP echo reply from `host`, or its "port unreachable" for a ring datagram if `nonce` is None.
 
-        A reply need not wake the process, unless the setting `quick` is on. But pass it in before `handle_timer`.
+        The caller may leave replies in the socket until just before it calls `handle_timer`. With the setting `quick`,
+        which retries echoes within milliseconds, it must pass them in as they arrive.
         """
         if self._lane is not None:
             self._lane.monitor.echoed(host, nonce)
@@ -410,10 +412,11 @@ class SwimNode:
         return self._context.timers.next()
 
     def tick_near(self, at: float, within_s: float) -> float:
-        """Return the heartbeat time nearest to `at`, so that periodic work can share its wake-up.
+        """Return the heartbeat time nearest to `at`, so that periodic work can run when the process is awake anyway.
 
-        The result is `at` itself if no heartbeat is within `within_s`. If an idle member may skip that heartbeat, the
-        result is the preceding one that it sends, up to two intervals earlier. Times are monotonic seconds.
+        The result is `at` itself if no heartbeat is within `within_s`. If this node might skip the nearest heartbeat
+        to save CPU time, the result is the last unskipped one, up to two intervals earlier. Times are monotonic
+        seconds.
         """
         return self._lane.monitor.schedule.tick_near(at, within_s) if self._lane is not None else at
 
@@ -454,7 +457,8 @@ class SwimNode:
         elif isinstance(message, Dead | Suspect):
             if self._lane is not None:
                 self._lane.refute_again(message, source)
-            # An untrusted Dead message counts only as a suspicion, as in a state exchange, so the member can refute it.
+            # A Dead message gets here if its accuser may have been isolated itself. Treat it as a mere suspicion, so
+            # that the accused member has time to refute it.
             self._membership.suspect(Suspect(message.incarnation, message.node, message.accuser), now)
             if self._lane is not None and isinstance(message, Suspect) and message.fast:
                 self._lane.accused(message, source, now)
@@ -547,7 +551,7 @@ class SwimNode:
                 self._lane.fire(kind, at, now)
 
     def _settle(self, now: float) -> None:
-        """Finish an input: notify all members if this node's incarnation has changed, and schedule gossip."""
+        """After handling a packet, timer or call, announce any new incarnation of this node, and schedule gossip."""
         incarnation = self._membership.me.incarnation
         if self._lane is not None and incarnation != self._sent_incarnation and self._lane.renewed(now):
             self._sent_incarnation = incarnation

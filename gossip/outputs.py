@@ -151,7 +151,10 @@ class MemberUpdated:
 
 @dataclass(frozen=True, slots=True)
 class SendEcho:
-    """Send an ICMP echo with this payload, and pass its reply to `SwimNode.receive_echo`. Only for a node with `echoes`."""
+    """Send an ICMP echo with this payload, and pass its reply to `SwimNode.receive_echo`.
+
+    A `SwimNode` requests this only if it was created with `echoes=True`.
+    """
 
     host: str
     nonce: bytes
@@ -169,8 +172,11 @@ class MemberDoubtful:
     heard_at: float | None = field(default=None, compare=False)
     """When the member last answered or pinged this node, in monotonic seconds. None unless it was monitored then."""
     delays: tuple[str, ...] = field(default=(), compare=False)
-    """Why the member is not yet accused after the usual number of missed heartbeats: kernelAnswers, recentSilence,
-    lateWatcher, noWire or watcherCutOff.
+    """The reasons why the member is not yet accused, although it has missed the configured number of heartbeats.
+
+    kernelAnswers: it still answers ICMP. recentSilence: a recent gap in its answers has extended its timeout.
+    noWire: it cannot be probed by ARP or NDP. lateWatcher: this node's timers are late.
+    watcherCutOff: this node's own link may be down.
     """
 
 
@@ -187,7 +193,10 @@ class Refuted:
 
 @dataclass(frozen=True, slots=True)
 class PeerRejected:
-    """Data from a peer was rejected. It is reported at most once a second per source and reason, but always counted."""
+    """Data from a peer was rejected.
+
+    This event is emitted at most once a second per source and reason. The node's counters include every rejection.
+    """
 
     source: Endpoint
     reason: RejectReason
@@ -198,7 +207,7 @@ class PeerRejected:
 
 @dataclass(frozen=True, slots=True)
 class UserMessage:
-    """A message of another application: sent to us, or gossiped (then it may come several times)."""
+    """A message from another member's application, sent directly or by gossip. Gossip may deliver it several times."""
 
     source: Endpoint
     payload: bytes

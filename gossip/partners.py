@@ -1,6 +1,6 @@
-"""The few members to which a member of a large ring sends its gossip and most of its probes (decision 102).
+"""Chooses the few fixed peers to which a member of a large ring sends its gossip and most of its probes.
 
-A packet to a random member of a large ring needs an ARP broadcast, and leaves a neighbour entry in both kernels.
+A packet to a random member would need an ARP broadcast, and leave a neighbour entry in both kernels (decision 102).
 """
 
 import bisect
@@ -19,10 +19,10 @@ member. With more, an idle member probes each less than once a minute, so the ke
 
 
 class Partners:
-    """Ranks the live members by a hash of their name and this member's.
+    """Chooses this node's fixed gossip and probe targets ("partners"), by ranking live members on a hash of both names.
 
-    Both members of a pair compute the same hash, so most partnerships are mutual. Together they form a random graph.
-    A join or a death replaces at most one partner.
+    Both members of a pair compute the same hash, so most partnerships are mutual. Together they form a random graph. A
+    join or a death replaces at most one partner.
     """
 
     def __init__(self, name: str) -> None:
@@ -32,7 +32,7 @@ class Partners:
         """The live members that do not run vipring."""
 
     def changed(self, member: Member) -> None:
-        """Another member has joined, died, left or changed its metadata."""
+        """Update the ranking of gossip targets after another member has joined, died, left or changed its metadata."""
         pair = "\0".join(sorted((self._name, member.name)))
         entry = hashlib.sha256(pair.encode()).digest()[:8], member.name
         at, present = bisect.bisect_left(self._ranked, entry), member.state.present
@@ -53,16 +53,16 @@ class Partners:
 
     @property
     def in_use(self) -> bool:
-        """Whether the ring is large, and all members run vipring. Otherwise memberlist's random choices apply."""
+        """Whether gossip and probes go to fixed peers instead of random ones: in a large ring where all run vipring."""
         return self.ring_size > SMALL_RING and not self._plain
 
     def names(self, count: int = PARTNERS) -> list[str]:
-        """Return the names of the best-ranked members. By default, those receive this node's gossip."""
+        """Return the first `count` live members in this node's hash ranking. By default, these are its gossip targets."""
         return [name for _, name in self._ranked[:count]]
 
 
 class PartnerRounds:
-    """Visits each partner once in a round, and shuffles the order for every round."""
+    """Cycles through this node's fixed gossip and probe targets, in a new random order on each pass."""
 
     def __init__(self, partners: Partners, rng: random.Random) -> None:
         self._partners = partners
@@ -70,7 +70,7 @@ class PartnerRounds:
         self._visited: set[str] = set()
 
     def take(self) -> str:
-        """The next partner's name. The partners must be `in_use`."""
+        """Return the name of the next fixed peer to contact. Call it only while `Partners.in_use` is true."""
         names = self._partners.names()
         if self._visited.issuperset(names):
             self._visited.clear()

@@ -24,13 +24,13 @@ _MOVED: Final = 0.1
 """The share of the interval by which a probe may be delayed, to run when the process is awake anyway."""
 
 _IDLE_TICKS: Final = 3
-"""While all heartbeats are answered, only one in this many ticks sends a SWIM probe. That still measures round-trip
-times.
+"""While all heartbeats are answered, a SWIM probe is sent only once in this many probe intervals. The remaining probes
+keep the round-trip times up to date.
 """
 
 _ANY_MEMBER_EVERY: Final = 100
-"""In a large ring, one in this many probes goes to a random member instead of a fixed partner. A lower value causes more
-ARP broadcasts. Without such probes, most pairs of members would never test their path.
+"""In a large ring, one in this many probes goes to a random member instead of one of this node's few fixed targets. A
+lower value causes more ARP broadcasts. Without random probes, most pairs of members would never test their path.
 """
 
 
@@ -88,8 +88,8 @@ class Prober:
         self._current: _Probe | None = None
         self._index = 0
         self._moved_s = 0.0
-        """How far the next tick was shifted to meet a heartbeat. It is subtracted again, so that shifts do not
-        accumulate.
+        """How far the probe timer was shifted to coincide with a heartbeat. The shift is subtracted when the following
+        deadline is computed, so that shifts do not accumulate.
         """
         self._missed_tick = False
 
@@ -99,9 +99,10 @@ class Prober:
         self._context.timers.set((TimerKind.PROBE_TICK, 0), now + stagger)
 
     def tick(self, due: float, now: float) -> None:
-        """Schedule the next tick and start a probe, in an idle ring only every _IDLE_TICKS ticks.
+        """Handle the probe timer, whose deadline was `due`: set it again, and start a SWIM probe.
 
-        If a probe is still running, the next starts when it ends.
+        While all heartbeats are answered, only one call in _IDLE_TICKS starts a probe. If a probe is still running,
+        the next starts when it ends.
         """
         interval = self._context.config.probe_interval_s
         due -= self._moved_s
@@ -201,7 +202,11 @@ class Prober:
                 return
 
     def _or_partner(self, member: Member) -> Member:
-        """Return the probe target: `member`, or in a large ring usually a fixed partner, unless `member` is suspected."""
+        """Return the member to probe in place of `member`, or `member` itself.
+
+        In a large ring, most probes are redirected to a few fixed peers, to save ARP broadcasts. A probe of a
+        suspected or dead member is not redirected.
+        """
         membership = self._membership
         replaceable = membership.partners.in_use and member.state is MemberState.ALIVE
         if replaceable and (self._index - 1) % _ANY_MEMBER_EVERY:

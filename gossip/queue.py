@@ -19,7 +19,7 @@ _Rank: TypeAlias = tuple[int, int, int]
 
 
 def retransmit_limit(multiplier: int, members: int) -> int:
-    """How often each message is sent in a table of `members` names (memberlist util.go)."""
+    """Return how many times a gossip message is sent in a ring of `members` known members (memberlist util.go)."""
     return multiplier * math.ceil(math.log10(members + 1))
 
 
@@ -61,7 +61,7 @@ class BroadcastQueue:
         Args:
             key: the message's subject, usually a member's name.
             data: the message with its type byte.
-            on_done: called when it was sent often enough, or displaced.
+            on_done: called after the message's last transmission, or when a newer one with its key replaces it.
         """
         displaced = self._by_key.pop(key, None)
         if displaced is not None:
@@ -78,7 +78,7 @@ class BroadcastQueue:
 
         Args:
             free: bytes of the datagram that are left, 2 needed for each message on top of its own.
-            members: size of the table, which sets how often a message is sent.
+            members: the number of known members, which sets how often a message is sent.
         """
         taken: list[_Entry] = []
         place = 0
@@ -88,7 +88,8 @@ class BroadcastQueue:
                 break
             rank, entry = self._order[place]
             if len(entry.data) > longest:
-                # Skip to the first message with the same transmission count that fits, or else to the next count.
+                # This message is too long for the space left. The queue is sorted by transmission count and then
+                # longest first, so bisect to the next message that may fit.
                 place = bisect.bisect_left(
                     self._order, (rank[0], -longest, -self._number), lo=place, key=_rank_of
                 )

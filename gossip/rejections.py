@@ -15,14 +15,14 @@ _MAX_SOURCES: Final = 256
 """The maximum number of tracked sources. It is bounded because UDP source addresses can be spoofed."""
 
 _MAX_BURST: Final = 32
-"""The maximum number of rejections reported in one period, over all sources."""
+"""The maximum number of `PeerRejected` events within _PERIOD_S, over all sources."""
 
 _DETAIL_MAX: Final = 200
 """The maximum length of a rejection's detail text, which may quote the peer's data."""
 
 
 class Rejections:
-    """Turns refusals into counters and a bounded number of `PeerRejected` outputs."""
+    """Counts the packets and streams that this node rejects, and emits rate-limited `PeerRejected` events for them."""
 
     def __init__(self, counters: Counters, outputs: list[Output]) -> None:
         self._counters = counters

@@ -43,7 +43,7 @@ class Relay:
         self._asked[sequence] = _Asked(reply_to, request.seq, request.nack)
         self._context.timers.set((TimerKind.RELAY, sequence), now + self._context.config.probe_timeout_s)
         ping = Ping(sequence, request.node, me.addr, me.port, me.name)
-        # Piggyback no gossip: the target is probably dead, so it would waste the limited retransmissions.
+        # Piggyback no gossip. Each gossip message is sent a limited number of times, and the target is probably dead.
         self._transmitter.send_alone(endpoint(request.target, request.port or me.port), encode(ping))
 
     def acked(self, sequence: int) -> bool:

@@ -14,7 +14,9 @@ from gossip.wire.address import Endpoint
 from gossip.wire.messages import Alive, Ping, encode
 
 _PINGS: Final = 3
-"""How often a returning member is pinged. Gossip about it soon stops, so one lost packet must not decide."""
+"""How many pings are tried to verify that a dead member has returned. Gossip about the return soon stops, so with a
+single ping, one lost packet could leave the member marked dead.
+"""
 
 
 class _Report(NamedTuple):
@@ -57,12 +59,12 @@ class Returning:
         gone = self._membership.gone(name, report.message.incarnation)
         self._membership.alive(report.message, report.source, now, proven=True)
         if gone is not None:
-            # Others may still gossip the member's death at this incarnation. Inform it, so that it refutes with a
-            # higher one.
+            # Others may still gossip the member's death at this incarnation. Send the member that Dead message, so that
+            # it refutes it with a higher incarnation.
             self._transmitter.send_alone(report.at, encode(gone))
 
     def expired(self, name: str, now: float) -> None:
-        """Repeat an unanswered ping. After the last attempt, forget it, so that another Alive message can start over."""
+        """Ping a returning member again after a timeout, or give up until another Alive message reports its return."""
         report = self._reports[name]
         if report.asked < _PINGS:
             self._ping(name, report, now)

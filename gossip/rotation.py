@@ -24,12 +24,12 @@ class _Held:
 class Rotation:
     """Decides which keys a member accepts and sends with while the secret changes.
 
-    A new key decrypts at once. It encrypts for peers that have used it, and after half of `overlap_s` for all. So
-    members may read the new secret up to that long apart. The previous key is accepted for `overlap_s` after it
-    was replaced.
+    A new key is accepted at once, but at first it is used for sending only to peers that have sent with it. After half
+    of `overlap_s` it is used for all peers, so all must have read the new secret by then. The previous key is accepted
+    for `overlap_s` after it was replaced.
 
-    A secret may yield several keys, one for each derivation rule. They are added and dropped together. The first
-    one encrypts, unless a peer has used another.
+    A secret may yield several keys, because MetalLB's releases derive the key differently. These keys are added and
+    dropped together. The first of them is used for sending, except to a peer that has sent with another.
 
     Args:
         key: the first key, or all keys of the first secret.
@@ -41,7 +41,7 @@ class Rotation:
         if overlap_s <= 0:
             raise ConfigError(f"overlap_s: is {overlap_s}; more than 0 is allowed")
         self._overlap_s = overlap_s
-        # Backdate the initial key, which is used for sending at once.
+        # Backdate the initial key: unlike later keys, it is used for sending without a waiting period.
         self._held = [_Held(_all(key), now - overlap_s)]
         self._first = self._held[0]
 
@@ -70,7 +70,7 @@ class Rotation:
         keys, latest = _all(key), self._held[-1]
         if keys == latest.keys:
             return False
-        # If the secret is reverted to the one that still encrypts, keep using it without a delay.
+        # If the secret is reverted to the value that this node still sends with, skip the waiting period for new keys.
         held = self._first if keys == self._first.keys else _Held(keys, now)
         held.followed = None
         self._held = [other for other in self._held if other.keys != keys] + [held]

@@ -197,8 +197,8 @@ class Ring:
             waking = []
             if self._echoes is not None:
                 self._waiting.register(self._echoes, select.POLLIN)
-                # Unless `quick` detection is on, an ICMP echo reply can wait for the next heartbeat. That saves a
-                # wake-up.
+                # Wake up for ICMP echo replies only with the setting `quick`, which retries echoes within milliseconds.
+                # Otherwise they can be read at the next heartbeat, which saves a wake-up.
                 if self._config.fast_lane is not None and self._config.fast_lane.quick:
                     waking.append(self._echoes.fileno())
             self._tasks = await stack.enter_async_context(anyio.create_task_group())
@@ -496,9 +496,9 @@ class Ring:
         return node.next_deadline()
 
     def _receive(self, node: SwimNode) -> bool:
-        """Take a batch of datagrams; True if the socket is empty."""
+        """Pass up to _BATCH received datagrams to the node. Return True if the socket was found empty."""
         for _ in range(_BATCH):
-            # Poll before reading, because that costs half as much as a read that fails with EAGAIN.
+            # Call poll() first: on an empty socket, it costs half as much as a read that fails with EAGAIN.
             if not (ready := self._waiting.poll(0)):
                 return True
             if self._echoes is not None and (len(ready) > 1 or ready[0][0] != self._udp.fileno()):

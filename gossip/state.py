@@ -69,16 +69,20 @@ class Membership:
         self._forgotten: OrderedDict[str, int] = OrderedDict()
         """Last incarnation of members that died or left and were forgotten."""
         self.on_return: Callable[[Alive, Endpoint, Endpoint, float], None] | None = None
-        """Called for a possibly replayed Alive message: one with an old incarnation, about a member that has expired, or
-        that died or left at another address. The arguments are the message, the member's new endpoint, the sender and
-        the time.
+        """Called for an Alive message with an old incarnation, which may be a replay, so that a ping can verify it.
+
+        This happens if the member has expired from the table. It also happens if the member died or left, and the
+        message gives it a new address. The arguments are the message, the member's new endpoint, the sender and the
+        time.
         """
         self.on_change: Callable[[Member, float], None] | None = None
         """Called with the member and the time when another member dies or leaves, and for every accepted Alive message
         about it.
         """
         self.on_met: Callable[[Member], None] | None = None
-        """Called when a member joins, returns, or changes its metadata or address, since it may run another program now."""
+        """Called when a member joins, returns, or changes its metadata or address. It may have switched between MetalLB
+        and vipring, which affects the encryption key to use for it.
+        """
         self.on_refuted: Callable[[float], None] | None = None
         """Called with the time of each refutation by this node."""
         self._meta_since = now - context.config.meta_min_interval_s
@@ -177,11 +181,12 @@ class Membership:
         self._context.timers.set((TimerKind.SUSPICION, member.name), member.suspicion.deadline)
 
     def dead(self, message: Dead, now: float) -> None:
-        """Apply a Dead message. One whose accuser is the member itself is a graceful leave.
+        """Apply a Dead message. If its accuser is the member itself, it means a graceful leave.
 
-        A declaration by the heartbeat failure detector is not gossiped, because a plain memberlist member, perhaps a
-        still unknown one, would take over addresses without probing them. An ordinary suspicion runs in parallel, and
-        its outcome is gossiped, so that plain members need not detect the death themselves.
+        A declaration by the heartbeat failure detector is not gossiped. It could reach a MetalLB speaker, even one
+        still unknown here, which would take over addresses without checking that they are free. Instead, an ordinary
+        SWIM suspicion runs in parallel. Its outcome is gossiped, so that such speakers need not detect the death
+        themselves.
         """
         member = self.members.get(message.node)
         if member is None or message.incarnation < member.incarnation:
@@ -329,7 +334,7 @@ class Membership:
         self._announce_self(me.name)
 
     def forget_dead(self, now: float) -> None:
-        """Drop members that were dead or left for long enough."""
+        """Remove the members that died or left more than `gossip_to_the_dead_time_s` ago from the member table."""
         horizon = now - self._context.config.gossip_to_the_dead_time_s
         stale = [member for member in self.order if not member.state.present and member.since < horizon]
         for member in stale:
@@ -347,7 +352,11 @@ class Membership:
                     self.former.popitem(last=False)
 
     def pick(self, count: int, wanted: Callable[[Member], bool]) -> list[Member]:
-        """Return up to `count` distinct random members that satisfy `wanted`. In a large ring it may miss some."""
+        """Return up to `count` distinct random members that satisfy `wanted`.
+
+        The number of random draws is limited, so the result can be shorter than `count` although enough members
+        qualify.
+        """
         order, rng = self.order, self._context.rng
         total = len(order)
         if total < 3 * count:
@@ -362,7 +371,7 @@ class Membership:
         return picked
 
     def states(self) -> list[NodeState]:
-        """The whole table for a push/pull."""
+        """Return the whole member table in the form that is sent in a state exchange (memberlist's push/pull)."""
         return [
             NodeState(
                 member.name,
@@ -377,7 +386,7 @@ class Membership:
         ]
 
     def views(self) -> Mapping[str, MemberView]:
-        """A frozen copy of the table."""
+        """Return an immutable snapshot of each known member, by name."""
         return {name: member.view() for name, member in self.members.items()}
 
     def _alive_about_me(self, message: Alive, source: Endpoint, now: float) -> None:
@@ -411,7 +420,7 @@ class Membership:
         return member
 
     def _insert(self, member: Member) -> None:
-        """Put a member at a random place, so that newcomers are not probed by everyone in the same order."""
+        """Add a member at a random position in the probe order, so that nodes do not all probe newcomers in step."""
         self.members[member.name] = member
         self.order.append(member)
         place = self._context.rng.randrange(len(self.order))
@@ -474,8 +483,8 @@ class Membership:
         me.incarnation = min(max(me.incarnation, incarnation) + 1, UINT32_MAX)
         self._awareness.apply(1)
         self._context.counters.refutations += 1
-        # Queue the refutation with this node's address as its key. Under the node's name, it would displace another
-        # queued message about this node (memberlist state.go).
+        # The gossip queue keeps one message per key. Use this node's address as the key instead of its name, so that
+        # the refutation does not replace another queued message about this node (memberlist state.go).
         self._announce_self(me.endpoint.host)
         self._context.emit(Refuted(me.incarnation, accuser, earlier_life))
         if self.on_refuted is not None:

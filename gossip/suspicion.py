@@ -6,15 +6,18 @@ from gossip.config import SwimConfig
 
 
 def minimum_timeout(config: SwimConfig, members: int) -> float:
-    """Seconds until a suspicion that was fully confirmed ends in death, in a table of `members` names."""
+    """Return the seconds that a suspect has to refute once enough peers confirm the suspicion. `members`: the ring's
+    size.
+    """
     scale = max(1.0, math.log10(max(1.0, members)))
     return config.suspicion_mult * math.floor(scale * 1000) / 1000 * config.probe_interval_s
 
 
 def confirmed_timeout(confirmations: int, needed: int, minimum_s: float, maximum_s: float) -> float:
-    """Return the seconds from the start of a suspicion until death, given the confirmations by other members.
+    """Return the seconds from the start of a suspicion until the suspect is declared dead.
 
-    It falls from `maximum_s` with none to `minimum_s` with `needed`, by the logarithm, in whole milliseconds.
+    The result falls logarithmically from `maximum_s` to `minimum_s`, as the confirmations by other members rise from 0
+    to `needed`. It is a whole number of milliseconds.
     """
     if needed < 1:
         return minimum_s
@@ -41,7 +44,10 @@ class Suspicion:
         """Monotonic seconds at which the member is declared dead."""
 
     def confirm(self, accuser: str) -> bool:
-        """Count an accuser. Return True if it is a new and needed confirmation, which should be gossiped."""
+        """Record that `accuser` suspects the member too, which shortens the timeout. Return whether to gossip that.
+
+        Return False, and change nothing, for a repeated accuser or if there are enough confirmations already.
+        """
         if self._confirmations >= self._needed or accuser in self._accusers:
             return False
         self._accusers.add(accuser)

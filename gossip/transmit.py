@@ -37,8 +37,8 @@ class Transmitter:
     def send_alone(self, to: Endpoint, message: bytes) -> None:
         """Send a message without piggybacked gossip.
 
-        Frequent packets to the same few members would use up all retransmissions, so the others would never get the
-        gossip.
+        Each gossip message is sent a limited number of times. Frequent packets to the same few members, such as
+        heartbeats, would use up that limit before the other members got the message.
         """
         self._emit(to, [message], self._namesake(to))
 
@@ -63,8 +63,8 @@ class Transmitter:
     def _namesake(self, to: Endpoint) -> Member | None:
         """Return the member whose name equals the destination's IP address, or None.
 
-        Pings and acks carry a CRC only for such a member, because memberlist looks up the receiver that way (net.go,
-        rawSendMsgPacket).
+        This copies a quirk of memberlist (net.go, rawSendMsgPacket). To decide whether a ping or an ack gets a CRC, it
+        looks up the receiver's IP address in its table of member names.
         """
         return self._membership.members.get(to.host)
 

@@ -15,11 +15,11 @@ class Versions(NamedTuple):
     delegate: int
 
     def encode(self) -> bytes:
-        """The six bytes as they travel in the field Vsn."""
+        """Encode the versions as the six bytes of memberlist's message field `Vsn`."""
         return bytes(self)
 
     @staticmethod
     @lru_cache(maxsize=256)
     def decode(data: bytes) -> "Versions":
-        """Read a Vsn field; anything but six bytes counts as six zeros, as upstream stores it."""
+        """Decode memberlist's version field `Vsn`. Any length but six bytes gives all zeros, as in memberlist."""
         return Versions(*data) if len(data) == 6 else Versions(0, 0, 0, 0, 0, 0)

@@ -1,4 +1,4 @@
-"""Sends the detector's signed pings: directly, through other members, or over TCP."""
+"""Sends the heartbeat failure detector's signed pings: directly, through other members, or over TCP."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -32,7 +32,8 @@ class Pinger:
         ping = self._ping(member, Way.DIRECT, now)
         watch.loss.sent(ping.seq, now)
         if watch.accused or member.state is MemberState.SUSPECT:
-            # Attach the accusation, so that the member can refute it at once. A partition may have dropped its gossip.
+            # Attach a Suspect message, so that the member can refute it at once. The gossiped copies may have been lost
+            # in a partition.
             accusation = Suspect(member.incarnation, member.name, self._me.name)
             self._transmitter.send_together(member, [encode(ping), encode(accusation)])
         else:
@@ -57,8 +58,8 @@ class Pinger:
         for relay in relays:
             self.through(relay, member, now)
             if relay.name not in watches:
-                # Ping the intermediary too. If all monitored members are silent, only its ack can verify this node's
-                # link in time.
+                # Ping the intermediary too, because its ack shows that this node's own link works. This node needs that
+                # evidence before it accuses anyone, and all members that it monitors may be silent.
                 self._transmitter.send_alone(relay.endpoint, encode(self._ping(relay, Way.DIRECT, now)))
 
     def through(self, relay: Member, member: Member, now: float) -> None:

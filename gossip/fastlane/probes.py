@@ -1,4 +1,4 @@
-"""Pending probes. Only a reply to one of them proves that a member is alive, since anything else can be replayed."""
+"""Tracks unanswered pings. An ack that matches one proves that a member is alive, while other packets may be replays."""
 
 from enum import Enum, auto
 from typing import Final
@@ -8,7 +8,9 @@ import msgspec
 from gossip.context import Context
 
 LIFETIME_S: Final = 3.0
-"""How long the ack to a ping is accepted. It has a margin over the longest tolerated silence of 2 s."""
+"""How long the ack to a ping is accepted. It exceeds the 2 s for which a stalled member may be silent without being
+declared dead.
+"""
 
 
 class Way(Enum):

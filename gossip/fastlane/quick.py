@@ -3,13 +3,13 @@
 from typing import Final
 
 _MOST: Final = 10
-"""The maximum number of quick retries in one silence. Regular heartbeats continue afterwards. If it were below the
-setting `misses`, the retries could never lead to an accusation.
+"""The maximum number of 20 ms retries of an ICMP echo while a member stays silent. Regular heartbeats continue
+afterwards. Keep it at or above the setting `misses`, the number of failed retries needed to accuse the member.
 """
 
 
 class QuickRetries:
-    """Counts the 20 ms retries of an unanswered ICMP echo to one member, during one silence."""
+    """Counts the 20 ms retries of an unanswered ICMP echo, from the time that one member stops answering."""
 
     __slots__ = ("_sent", "misses", "with_link")
 
@@ -27,11 +27,15 @@ class QuickRetries:
 
     @property
     def exhausted(self) -> bool:
-        """Whether the limit of retries for this silence is reached."""
+        """Whether all allowed retries have been sent since the member stopped answering."""
         return self._sent >= _MOST
 
     def sent(self, *, punctual: bool, proven: bool) -> None:
-        """Count a retry. A late one counts no miss, because this process stalled and may have delayed the echo."""
+        """Record that an unanswered ICMP echo was sent again.
+
+        `punctual`: the retry's timer fired on time. Otherwise `misses` does not grow, because a stall of this process
+        may have delayed the echo. `proven`: this node's own link is known to work.
+        """
         self._sent += 1
         self.misses += punctual
         self.with_link = self.with_link + 1 if proven else 0

@@ -22,20 +22,24 @@ from gossip.wire.messages import Dead, Suspect, encode
 _FRESH_INTERVALS: Final = 3
 """For how many heartbeat intervals a packet from another host counts as recent contact.
 
-Recent contact lets a member vote on failures, and a recent reply shows that this node's link works. With more, a node
-whose link has just failed may accuse others. With fewer, one lost packet removes a voter.
+This node asks members with recent contact to confirm failures, and takes a recent reply as evidence that its own link
+works. With a higher value, a node whose link has just failed may accuse others. With a lower value, one lost packet
+leaves a member out of the quorum.
 """
 
 _ACCUSATION_INTERVALS: Final = 5
-"""Another monitor's accusation stays valid for this many heartbeat intervals. It is repeated in each interval. With
-fewer, lost packets delay the quorum. With more, an outdated accusation can complete it.
+"""For how many heartbeat intervals another monitor's accusation counts towards the quorum that declares a member dead.
+
+Monitors repeat their accusations in each interval. With a lower value, lost packets delay the declaration. With a
+higher value, an outdated accusation can cause it.
 """
 
 
 class Quorum:
-    """Applies the accusation rule, collects other monitors' accusations, and declares members dead.
+    """Accuses silent members of having failed, and declares one dead when enough of its monitors agree.
 
-    `Monitor` records contacts with other hosts in `heard` and `link`. Times are monotonic seconds.
+    The class `Monitor` keeps two attributes up to date: `heard`, the latest contact with each member, and `link`, the
+    replies which show that this node's own link works. Times are monotonic seconds.
     """
 
     def __init__(
@@ -66,7 +70,10 @@ class Quorum:
         self._healing = healing
 
     def judge(self, watch: Watch, now: float, *, by_retries: bool = False) -> None:
-        """Accuse a silent member if `accusation.decide` says so, and declare it dead once a quorum agrees."""
+        """Accuse a silent member if `accusation.decide` says so, and declare it dead once a quorum agrees.
+
+        `by_retries`: decide by the unanswered 20 ms retries of an ICMP echo, instead of by missed heartbeats.
+        """
         decision = decide(self._evidence(watch, now), self._config, by_retries=by_retries)
         if decision is Decision.ACCUSE:
             self._accuse(watch, now)
@@ -74,7 +81,7 @@ class Quorum:
             self._context.counters.vetoes += watch.hold_back()
 
     def delays(self, watch: Watch, now: float) -> tuple[str, ...]:
-        """Return the reasons why a member is not accused, although it has missed the usual number of heartbeats."""
+        """Return the reasons why a member is not accused, although it has missed the configured number of heartbeats."""
         if watch.misses < self._config.misses or watch.accused:
             return ()
         return delay_reasons(self._evidence(watch, now), self._config, held_back=watch.held_back)
@@ -102,7 +109,8 @@ class Quorum:
     def agreed(self, watch: Watch, accuser: str, now: float) -> None:
         """Record another monitor's accusation, and declare the member dead if that completes the quorum."""
         watch.accused_by(accuser, now)
-        # Check this node's link again, as it may have failed since its own accusation. If so, the next tick retries.
+        # Check this node's own link again, since it may have failed after this node accused the member. If the check
+        # fails, the next heartbeat repeats it.
         if watch.accused and self.link_proven(watch, now):
             self._conclude(watch, self._voters(watch.name, now), now)
         elif watch.unseen_misses:
@@ -132,7 +140,10 @@ class Quorum:
         )
 
     def proven_since(self, watch: Watch, since: float) -> bool:
-        """Whether any host except the monitored member has answered at or after `since`. True if none exists."""
+        """Whether a third host has answered at or after `since`, which shows that this node's own link worked.
+
+        Also True if this node knows no host to check its link with, apart from the monitored member.
+        """
         alone = not self.link.has_wire and not self._has_third(watch.name)
         return alone or self.link.latest(but=watch.name) >= since
 
@@ -147,7 +158,10 @@ class Quorum:
         )
 
     def _voters(self, name: str, now: float) -> list[Member]:
-        """Return up to three members to confirm the failure of `name`: the next in hash order with recent contact."""
+        """Return up to three members that this node asks to confirm the failure of `name`.
+
+        Of those that recently answered or pinged this node, they are the next after `name` when sorted by name hash.
+        """
         fresh = takewhile(lambda other: self.is_fresh(other, now), reversed(self.heard))
         voters = in_order_after(name, set(fresh) - {name, self._me.name})[:WATCHERS]
         return [self._membership.members[other] for other in voters]
@@ -163,8 +177,8 @@ class Quorum:
         member = self._membership.members[watch.name]
         self._context.counters.verdicts += 1
         declaration = Dead(member.incarnation, member.name, self._me.name, fast=True)
-        # The dead member is notified too, so that it can refute a false positive. Its monitors decide at the same
-        # moment, so each starts at a different offset in the list of recipients.
+        # Notify the member that is declared dead too, so that it can refute a false positive. Its monitors all send
+        # their declarations at once. Each starts at a different offset in the list, to reach all recipients sooner.
         recipients = self.others()
         watchers = self._circle.watchers(watch.name)
         if self._me.name in watchers:

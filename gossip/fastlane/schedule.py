@@ -1,4 +1,4 @@
-"""Sets the timers for a member's heartbeat ticks, and skips ticks while the ring is idle."""
+"""Sets a member's heartbeat timers, and skips some heartbeats to save CPU time while all are answered."""
 
 from typing import Final
 
@@ -21,40 +21,48 @@ class Schedule:
         self._timers = context.timers
 
     def start(self, now: float) -> None:
-        """Schedule the first tick, unless one is scheduled already."""
+        """Start the heartbeat timer, unless it is running already."""
         if _TICK not in self._timers:
             self._timers.set(_TICK, self.rhythm.begin(now))
 
     def begin_tick(self, now: float, *, monitors: int) -> bool:
-        """Record a tick, and return whether it carries the signed ping. `monitors`: their number for each member."""
+        """Record that the heartbeat timer has fired. Return whether a signed ping is due in addition to the ICMP echoes.
+
+        `monitors`: how many peers monitor each member.
+        """
         self._timers.cancel(_MISSED_SLOT)
         return self.slots.tick(now, self.rhythm.skipped, monitors=monitors)
 
     def end_tick(self, now: float) -> None:
-        """Schedule the next tick."""
+        """Set the timer for the next heartbeat."""
         self._timers.set(_TICK, self.rhythm.ticked(now))
 
     def postpone(self, until: float, now: float) -> bool:
-        """Delay the tick that is due. Return False, and change nothing, if the delay is negligible or too long."""
+        """Delay the due heartbeat to `until`. Return False, and change nothing, if the delay is negligible or too long."""
         if postponed := self.rhythm.postpone(until, now):
             self._timers.set(_TICK, until)
         return postponed
 
     def skip_spare_ticks(self) -> None:
-        """Skip the ticks that other monitors cover, but wake up if the nearest monitor's ping is overdue."""
+        """Skip this node's heartbeats in the intervals in which other monitors send theirs.
+
+        A second timer resumes them early if the expected ping from the next member in name hash order does not arrive.
+        """
         self._timers.set(_TICK, self.rhythm.rest(self.slots.spare_ticks))
         if (missed_at := self.slots.missed_at()) is not None:
             self._timers.set(_MISSED_SLOT, missed_at)
 
     def wake(self, now: float) -> None:
-        """Stop skipping ticks."""
+        """Resume sending a heartbeat in every interval."""
         if self.rhythm.skipped and _TICK in self._timers:
             self._timers.set(_TICK, self.rhythm.wake(now))
 
     def pinged(self, now: float, *, nearest: bool, follow: bool) -> float | None:
-        """Record a ping from one of this node's monitors. Return the next tick's deadline if that tick may run now.
+        """Record a ping from a peer that monitors this node.
 
-        `nearest`: the sender is the nearest monitor. `follow`: this node aligns its ticks with the sender's.
+        Return the next heartbeat's deadline if it is close enough to send that heartbeat now, else None.
+        `nearest`: the sender directly follows this node when the members are sorted by name hash.
+        `follow`: this node aligns its heartbeat timer with the sender's.
         """
         if nearest:
             self.slots.pinged(now, follow=follow)

@@ -1,4 +1,4 @@
-"""The inputs of the adaptive timeout: each member's earlier silences, and this node's own scheduling delay."""
+"""Tracks what extends a member's failure timeout: its earlier gaps in answering, and this node's scheduling delay."""
 
 from collections import deque
 from typing import Final
@@ -6,33 +6,42 @@ from typing import Final
 from gossip.fastconfig import FastLaneConfig
 
 _MEMORY_S: Final = 600.0
-"""How long a silence from which a member recovered is remembered.
-With a lower value, a member that stalls rarely is declared dead each time. With a higher one, its real death is
-found late for longer."""
+"""For how long a member's failure timeout stays extended after it has stopped answering and recovered.
+
+With a lower value, a member with infrequent stalls is declared dead at each stall. With a higher value, detection of a
+real failure stays slow for longer.
+"""
 
 _LONGEST: Final = 10
-"""The cap on a remembered silence, in heartbeat intervals. Derived: it is half of MISSES_MAX."""
+"""The cap on the recorded length of a member's gap in answering, in heartbeat intervals. Derived: it is half of
+MISSES_MAX, because the failure timeout grows to twice the longest recent gap.
+"""
 
 _EARLY: Final = 0.1
-"""The tolerance when a silence is rounded down to whole heartbeat intervals, because a tick may fire early."""
+"""The fraction of a heartbeat interval that is added to a duration before it is rounded down to whole intervals. It
+compensates for a heartbeat timer that fires slightly early.
+"""
 
 _MEMBERS_MAX: Final = 256
-"""Once this many members have a history of silences, the expired histories are dropped."""
+"""Once gaps in answering heartbeats are recorded for this many members, those without a recent gap are dropped."""
 
 _SCORE_MAX: Final = 3
 _PUNCTUAL_TICKS: Final = 10
-"""This many punctual heartbeat ticks lower the lateness score by one. With fewer, an overloaded node accuses others too
-soon. With more, one late tick slows its failure detection for longer.
+"""After this many punctual heartbeats, a node lowers by one the timeout multiplier that its late timers have raised.
+
+With a lower value, an overloaded node accuses others too soon. With a higher value, one late timer slows its failure
+detection for longer.
 """
 
 
 class Silences:
-    """The silences from which one member recovered. Loss bursts and stalls recur, and must not look like a death."""
+    """One member's recent gaps in answering heartbeats. They extend its timeout, because loss bursts and stalls recur."""
 
     __slots__ = ("_ended",)
 
     def __init__(self) -> None:
-        # A sliding-window maximum of (end time, length). A silence is dropped once a later one is at least as long.
+        # The (end time, length) of each gap in the member's answers. Only the longest recent gap matters, so an entry
+        # is dropped once a later one is at least as long.
         self._ended: deque[tuple[float, int]] = deque()
 
     def ended(self, intervals: int, now: float) -> None:
@@ -54,7 +63,10 @@ class Silences:
 
 
 class Lateness:
-    """How late this node's ticks are. A node that is late itself must not accuse others (Lifeguard's local health)."""
+    """Tracks how late this node's heartbeat timer fires, so that an overloaded node is slower to accuse others.
+
+    This corresponds to local health in Lifeguard, the extension of SWIM.
+    """
 
     __slots__ = ("_limit_s", "_punctual", "_score")
 
@@ -64,9 +76,9 @@ class Lateness:
         self._punctual = 0
 
     def tick(self, lag_s: float, skipped: int = 0) -> bool:
-        """Record a tick's delay. Return True if the tick is too late to count missed heartbeats.
+        """Record that the heartbeat timer fired `lag_s` late. Return True if that is too late to blame peers for silence.
 
-        The `skipped` ticks before it are assumed to have had the same delay.
+        The `skipped` heartbeats that this node left out just before are assumed to have had the same delay.
         """
         if lag_s >= self._limit_s:
             self._score = min(_SCORE_MAX, self._score + 1 + skipped)
@@ -80,7 +92,7 @@ class Lateness:
 
     @property
     def factor(self) -> int:
-        """The multiplier for the missed heartbeats that an accusation needs: 1 while ticks are punctual, up to 4."""
+        """The multiplier for the missed heartbeats needed to accuse a member: 1, or up to 4 if this node's timers lag."""
         return 1 + self._score
 
 
@@ -91,13 +103,13 @@ class Timeouts:
         self.lateness: Final = Lateness(config.pace_s)
         self._config = config
         self._silences: dict[str, tuple[Silences, Silences]] = {}
-        """For each member, the recent silences of its whole machine, and the stalls in which its kernel still answered."""
+        """Two histories for each member: when its whole machine stopped answering, and when only its process did."""
 
     def __len__(self) -> int:
         return len(self._silences)
 
     def recovered(self, name: str, seconds: float, now: float, *, stalled: bool) -> None:
-        """A member's silence has ended. `stalled`: its kernel answered meanwhile."""
+        """Record that a member answers again after `seconds` of silence. `stalled`: its kernel still answered ICMP."""
         self._of(name, now)[stalled].ended(max(1, int(seconds / self._config.pace_s + _EARLY)), now)
 
     def refuted(self, name: str, now: float) -> None:

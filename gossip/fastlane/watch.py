@@ -1,4 +1,4 @@
-"""A monitor's state for one monitored member: its latest heartbeat, and its current silence."""
+"""This node's state for one member that it monitors: the latest heartbeat sent, and the heartbeats missed."""
 
 from enum import StrEnum
 from typing import Final
@@ -56,11 +56,14 @@ class Watch:
         self.echoes.count(now, signed_answered=not (self._echo_only or self.unanswered))
 
     def skipped(self, heartbeats: int) -> None:
-        """Record how many heartbeats this node has skipped while the ring was idle."""
+        """Record how many heartbeats this node has skipped to save CPU time, while other monitors sent theirs."""
         self._skipped = heartbeats
 
     def missed_elsewhere(self, at: float) -> None:
-        """Record when another monitor's heartbeat went unanswered. If the silence lasts, it is measured from `at`."""
+        """Record that the member missed another monitor's heartbeat at `at`.
+
+        If it then misses this node's heartbeat too, the length of its silence is measured from `at`.
+        """
         if self._missed_elsewhere_at is None:
             self._missed_elsewhere_at = at
 
@@ -72,7 +75,7 @@ class Watch:
         return silence
 
     def echoed(self, nonce: bytes) -> None:
-        """Record an ICMP echo reply. It does not end a silence, because it comes from the kernel and is unsigned."""
+        """Record an ICMP echo reply. It does not reset `silent`, because it comes from the kernel and is unsigned."""
         if self.echoes.receive(nonce):
             self._clear_skipped()
             self._quick.reached()
@@ -81,7 +84,7 @@ class Watch:
                 self._heard_at = self._sent_at
 
     def refused(self) -> None:
-        """The member's kernel has sent "port unreachable". That counts only while a heartbeat has no answer."""
+        """Record an ICMP "port unreachable" from the member. It is ignored if the latest heartbeat was answered."""
         self._port_closed |= self.unanswered
 
     def begin_silence(self, now: float) -> bool:
@@ -94,8 +97,9 @@ class Watch:
     def missed(self, now: float, *, proven: bool, skipped: bool = False) -> None:
         """Count a missed heartbeat.
 
-        `proven`: another host answered meanwhile, so this node's link works. `skipped`: another monitor sent the
-        heartbeat while this node skipped its own. That does not use up the extra time for a stalled process.
+        `proven`: another host answered meanwhile, so this node's link works.
+        `skipped`: the heartbeat was another monitor's, sent while this node skipped its own. It is left out of
+        `silent_intervals`, so that it does not shorten the time in which a stalled member can recover.
         """
         self.begin_silence(now)
         self._stalled = self.echoes.answered
@@ -104,7 +108,10 @@ class Watch:
         self._misses_with_link += proven or self._misses == 1
 
     def retried(self, *, punctual: bool, proven: bool) -> None:
-        """Record a quick retry, which includes a signed ping. `proven`: this node's link is known to work."""
+        """Record that an unanswered ICMP echo was sent again, together with a signed ping.
+
+        `punctual`: the retry's timer fired on time. `proven`: this node's own link is known to work.
+        """
         self._echo_only = False
         self._quick.sent(punctual=punctual, proven=proven)
 
@@ -125,7 +132,10 @@ class Watch:
         return first
 
     def hold_back(self) -> bool:
-        """Record that an accusation waits because this node's link may be down. True the first time in a silence."""
+        """Record that this node delays accusing the member, because its own link may be down.
+
+        Return True if this is the first such delay since the member stopped answering.
+        """
         first, self._held_back = not self._held_back, True
         return first
 
@@ -160,7 +170,7 @@ class Watch:
 
     @property
     def is_worth_a_retry(self) -> bool:
-        """Whether the latest echo has no answer yet, although echoes work, and a quick retry is left."""
+        """Whether to resend the latest ICMP echo: it is unanswered, the member normally answers, and retries remain."""
         awaited = bool(self.echoes.pending) and self.echoes.works and self.unanswered
         return awaited and not self._quick.exhausted
 
@@ -180,9 +190,10 @@ class Watch:
         return self._misses
 
     def next_miss_at(self, interval_s: float) -> float:
-        """Return when the next missed heartbeat should count, so that each gets a full interval even after a late tick.
+        """Return when the pending heartbeat should count as missed, allowing a full interval for each missed heartbeat.
 
-        It is infinite for a silent member whose count was reset, so that it does not speed up another member's count.
+        The caller postpones its heartbeat timer to the earliest result among the members. The result is infinite for a
+        silent member that another kind of probe has just reached, so that it does not shorten the wait for the others.
         """
         if self._first_miss_at is None:
             return self._sent_at + interval_s
@@ -198,12 +209,14 @@ class Watch:
 
     @property
     def silent_intervals(self) -> int:
-        """The missed heartbeats in the current silence. Unlike `misses`, only a direct ack resets it."""
+        """The heartbeats missed since the member's last direct ack. Unlike `misses`, other probes' replies do not reset
+        it.
+        """
         return self._silent_intervals
 
     @property
     def quick(self) -> QuickRetries:
-        """The state of the quick retries during the member's current silence."""
+        """The counts of the 20 ms retries of an ICMP echo since the member stopped answering."""
         return self._quick
 
     @property
@@ -228,12 +241,15 @@ class Watch:
 
     @property
     def held_back(self) -> bool:
-        """Whether an accusation was delayed in this silence because this node's own link might be down."""
+        """Whether this node has delayed accusing the currently silent member, because its own link might be down."""
         return self._held_back
 
     @property
     def misses_with_link(self) -> int:
-        """The first missed heartbeat, plus each later one during which another host answered this node."""
+        """How many heartbeats the member missed while replies from other hosts showed that this node's link worked.
+
+        The first missed heartbeat is included even without such a reply.
+        """
         return self._misses_with_link
 
     def accusers_since(self, since: float) -> int:

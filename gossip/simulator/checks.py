@@ -19,7 +19,7 @@ from gossip.simulator.sizes import allowed
 from gossip.suspicion import minimum_timeout
 
 _CRC_SIZE: Final = 5
-"""Bytes that a CRC adds to a datagram of the greatest size."""
+"""The size of the CRC header in bytes, by which a datagram may exceed `udp_buffer_size`."""
 
 _SAMPLE_S: Final = 10.0
 """The simulated time between two leak checks of the nodes' collections."""
@@ -36,8 +36,8 @@ class Bounds:
     """Upper bounds for a ring's recovery times in seconds, excluding delays from packet loss and stalls."""
 
     refutation_s: float
-    """The time to revoke a false death: the declaration spreads, the victim receives it or pings a member that has, and
-    the refutation spreads.
+    """The time until a member that was wrongly declared dead is considered alive again. It covers gossiping the
+    declaration, the member learning of it, and gossiping the member's refutation.
     """
     forgetting_s: float
     """The time until a dead member expires, so that its name may return at another address."""
@@ -46,8 +46,8 @@ class Bounds:
     convergence_s: float
     """The time from the last fault until all members have a correct member list.
 
-    It covers the wait until a member is probed (in all but one of 100,000 cases), an unconfirmed suspicion, its
-    refutation, and a late rejoin or a regular state exchange.
+    It adds up the wait until a failed member is probed (enough in all but one of 100,000 cases), the longest suspicion
+    timeout, the time to refute a false death, and the wait for a rejoin or a periodic state exchange.
     """
 
     @classmethod
@@ -65,7 +65,8 @@ class Bounds:
         spread = config.gossip_interval_s * (retransmit_limit(config.retransmit_mult, members) + 2)
         suspicion = config.suspicion_max_timeout_mult * minimum_timeout(config, members) + 2 * interval
         refutation = 2 * spread + 2 * interval
-        # Add two probe rounds, because dead members are removed only at a round's end (memberlist's resetNodes).
+        # Add the time to probe all members twice, because dead members are removed only after a full pass through the
+        # member list (memberlist's resetNodes).
         forgetting = config.gossip_to_the_dead_time_s + 2 * members * interval
         rejoin = 3 * rejoin_s + config.tcp_timeout_s if rejoin_s else config.push_pull_interval_s
         convergence = 12 * interval + suspicion + refutation + rejoin + (forgetting if moves else 0.0)
@@ -102,7 +103,7 @@ class Checks:
         simulation.schedule(simulation.now + _SAMPLE_S, self._sample)
 
     def finish(self, *, settled: bool) -> None:
-        """Check what can only be checked at the end; `settled` tells whether all views became right in time."""
+        """Check the invariants that apply at the end of a run. `settled`: all member lists converged in time."""
         simulation = self._simulation
         if not settled:
             self._violate("convergence", self._disagreement())
@@ -197,7 +198,8 @@ class Checks:
             return
         self._declarations.add(declaration)
         changed_at = max(host.changed_at, simulation.host(observer).changed_at)
-        # Count no false positive soon after either member started or reconnected: the suspicion may predate that.
+        # Leave the death out of `false_deaths` if the observer or the subject has just started or reconnected. The
+        # suspicion may have begun while the subject really was unreachable.
         if changed_at <= self._began_at or simulation.now - changed_at > self._bounds.suspicion_s:
             self.false_deaths += 1
 

@@ -31,15 +31,19 @@ class Environment(Protocol):
         """The host with this address."""
 
     def arrive(self, host: Host, job: Callable[[], None]) -> None:
-        """Queue an input for a host's process."""
+        """Run `job`, such as handling a packet, as soon as the host's simulated process is not busy."""
 
     def charge(self, host: Host) -> None:
-        """Keep a host's process busy for one packet."""
+        """Keep a host's simulated process busy for the CPU time that one packet costs."""
 
     def settle(self, host: Host) -> None:
-        """Perform a member's outputs after an input."""
+        """Carry out the sends and events that a host's node has produced, and schedule its next timer."""
 
     def deliver_probe_result(
         self, host: Host, life: int, name: str, answer: WireAnswer, proven: bool
     ) -> None:
-        """Pass the result of an ARP or NDP probe to a host's node."""
+        """Pass the result of an ARP or NDP probe of the member `name` to a host's node.
+
+        `life`: the host's count of process starts when the probe began. `proven`: a neighbour or the gateway answered,
+        so the host's own link works.
+        """

@@ -9,7 +9,7 @@ from gossip.simulator.network import Link
 from gossip.wire.address import Endpoint
 
 SOCKET_QUEUE: Final = 4096
-"""Datagrams that wait in the socket of a busy process; further ones are lost."""
+"""The maximum number of datagrams queued in the socket of a busy process. Further ones are dropped."""
 
 NEVER: Final = float("inf")
 

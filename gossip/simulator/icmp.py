@@ -1,4 +1,4 @@
-"""The hosts' kernels, which answer echoes and refuse datagrams to a closed port. A stalled process does not delay them."""
+"""Simulates the kernels' ICMP echo replies and "port unreachable" errors, which a stalled process does not delay."""
 
 import random
 from functools import partial

@@ -71,7 +71,7 @@ class Link:
         self.side = 0
         """The number of the network partition that this link belongs to."""
         self.loss_in = 0.0
-        """Share of the arriving datagrams that vanish; at 1 no stream works either."""
+        """The fraction of incoming datagrams that this link drops. At 1, TCP streams fail too."""
         self.loss_out = 0.0
         self._bad = False
         self._switches_at = 0.0
@@ -87,6 +87,6 @@ class Link:
         return self._bad and rng.random() < bursts.loss
 
     def carries_streams_to(self, other: "Link") -> bool:
-        """Whether a stream between the two can make progress."""
+        """Whether TCP data can flow between this link and `other`."""
         deaf = max(self.loss_in, self.loss_out, other.loss_in, other.loss_out) >= 1.0
         return self.side == other.side and not deaf

@@ -260,7 +260,7 @@ class Simulation:
         self.settle(host)
 
     def reach(self, name: str, other: str) -> bool:
-        """Whether both run and packets can go both ways between them."""
+        """Whether the members `name` and `other` are both running, and can exchange packets in both directions."""
         one, two = self._hosts[name], self._hosts[other]
         return one.node is not None and two.node is not None and one.link.carries_streams_to(two.link)
 
@@ -289,7 +289,11 @@ class Simulation:
     def deliver_probe_result(
         self, host: Host, life: int, name: str, answer: WireAnswer, proven: bool
     ) -> None:
-        """Pass the result of an ARP or NDP probe to a host's node, unless it has stopped or restarted since."""
+        """Pass the result of an ARP or NDP probe of the member `name` to a host's node, unless that has stopped since.
+
+        `life`: the host's count of process starts when the probe began, which reveals a restart. `proven`: a neighbour
+        or the gateway answered, so the host's own link works.
+        """
 
         def tell() -> None:
             if host.node is not None and host.life == life:
@@ -324,7 +328,10 @@ class Simulation:
         return all(view == wanted for view in self.views().values())
 
     def converged(self) -> bool:
-        """Whether every running member considers exactly the running members alive. It uses their events, which is cheap."""
+        """Whether every running member considers exactly the running members alive.
+
+        For speed, it compares sets that the members' events keep up to date, instead of reading their member tables.
+        """
         gone = {name for name, host in self._hosts.items() if host.node is None}
         return all(host.absent == gone for host in self._hosts.values() if host.node is not None)
 
@@ -404,7 +411,7 @@ class Simulation:
         )
 
     def settle(self, host: Host) -> None:
-        """Perform a node's outputs after an input, and schedule its next deadline."""
+        """Carry out the sends and events that a host's node has produced, and schedule its next timer."""
         node = host.node
         if node is None:
             return
@@ -425,8 +432,8 @@ class Simulation:
         if deadline is None:
             host.wake_at = NEVER
         elif deadline != host.wake_at:
-            # Reschedule even if the deadline moved later, as after every answered probe. The earlier alarm is then
-            # ignored.
+            # Schedule a new wake-up even if the deadline moved later, as after every answered probe. The old wake-up is
+            # ignored, because it no longer matches `wake_at`.
             host.wake_at = deadline
             self.schedule(
                 max(host.moment(deadline), self.now), partial(self._alarm, host, host.life, deadline)

@@ -6,16 +6,18 @@ from gossip.config import SwimConfig
 from gossip.fastconfig import FastLaneConfig
 
 _TIMED = ("suspicions", "streams in", "streams out", "relayed pings", "claims")
-"""The collections in which every entry has one timer."""
+"""The keys of `SwimNode.sizes` for the collections in which every entry has its own timer."""
 
 _TICKS = 6
 """A node's fixed timers: probe interval, gossip, state exchange, decompression, metadata, and the running probe."""
 
 _LANE_TICKS = 5
-"""The failure detector's timers: heartbeats, quick retries, direct messages, flooding, and pings to dead members."""
+"""The number of the heartbeat failure detector's timers. They send heartbeats, ICMP retries, messages to single members,
+forwarded failure declarations, and pings to dead members.
+"""
 
 _WATCHES_MAX = 35
-"""The maximum number of monitored members: three, plus 32 when many fall silent."""
+"""The maximum number of members that one node monitors: normally three, plus up to 32 whose own monitors may have died."""
 
 _HEALED_MAX = 256
 """The maximum number of dead members that a node keeps pinging."""
@@ -34,7 +36,7 @@ def allowed(config: SwimConfig, names: int, sizes: Mapping[str, int]) -> dict[st
     """
     others = max(1, names - 1)
     timed = {what: sizes[what] for what in _TIMED}
-    # An entry without a timer would never be removed, so there must be at least as many timers as entries.
+    # Each entry of the collections in `timed` needs a timer that removes it. So a negative `spare` reveals a leak.
     spare = sizes["deadlines"] - sum(timed.values())
     limits = {
         "suspicions": others,
@@ -64,8 +66,9 @@ def allowed(config: SwimConfig, names: int, sizes: Mapping[str, int]) -> dict[st
 
 def _of_lane(lane: FastLaneConfig, others: int) -> dict[str, int]:
     watches, healed = min(_WATCHES_MAX, others), min(_HEALED_MAX, others)
-    # A late node may tick twice per interval. Each tick sends up to five pings per member: one direct, two indirect,
-    # and one to each of the two intermediaries. Dead members are pinged four times a second.
+    # Bound the pending pings. A node that catches up after a delay may send heartbeats twice per interval. Each time,
+    # it sends up to five pings per monitored member: one direct, two indirect, and one to each of the two
+    # intermediaries. Dead members are pinged four times a second.
     rounds = 2 * round(_ANSWERS_TAKEN_S / lane.pace_s + 1)
     return {
         "watches": watches,

@@ -24,7 +24,7 @@ class Setting:
     members: int
     plan: Plan
     plain: int = 0
-    """How many of the last members behave like plain memberlist, without vipring's metadata and heartbeats."""
+    """How many members, from the end of `names`, emulate hashicorp/memberlist without vipring's metadata and heartbeats."""
     wire: bool = True
     """Whether a member that misses heartbeats can be probed by ARP or NDP."""
     config: SwimConfig = field(default_factory=SwimConfig.lan)
@@ -54,7 +54,7 @@ class Told:
     observer: str
     subject: str
     state: str
-    """The subject's new state: alive, suspect or dead."""
+    """The state that the observing member now assigns to the observed one: alive, suspect or dead."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -48,7 +48,7 @@ class Wire:
         )
 
     def _answered(self, host: Host, target: Host) -> float | None:
-        """Seconds until the first answer, None if none comes."""
+        """Return the seconds until `target` first answers the ARP or NDP requests of `host`, or None if it answers none."""
         simulation = self._simulation
         if target.node is None or target.link.side != host.link.side:
             return None

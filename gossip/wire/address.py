@@ -18,9 +18,10 @@ class Endpoint(NamedTuple):
 
 
 def display(addr: bytes) -> str:
-    """Text of 4 or 16 address bytes; IPv4-mapped addresses become IPv4, other lengths hexadecimal.
+    """Format 4 or 16 address bytes as text. IPv4-mapped addresses appear as IPv4, and other lengths as hexadecimal.
 
-    Peers compare address bytes, so the two forms of one IPv4 address are kept as they came and only shown alike.
+    The 4-byte and 16-byte forms of an IPv4 address give the same text. Messages must still keep the original form,
+    because peers compare the bytes.
     """
     if len(addr) == 4:
         return str(ipaddress.IPv4Address(addr))

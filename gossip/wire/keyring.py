@@ -26,7 +26,7 @@ def derive_key(secret: bytes, size: Literal[16, 32] = 32) -> bytes:
         size: 32 in MetalLB 0.14 to 0.16.1, and 16 before.
 
     Raises:
-        ConfigError: the secret is empty; MetalLB means no encryption by that, which is the caller's decision.
+        ConfigError: the secret is empty. MetalLB then disables encryption, but here the caller must decide that.
     """
     if not secret:
         raise ConfigError("secret: must not be empty")
@@ -76,20 +76,20 @@ class Keyring:
         self.incoming: Final = frozenset(incoming) - frozenset(keys)
         sizes = {len(key): key for key in (*reversed(incoming), keys[0])}
         self.sizes: Final = (keys[0], *(key for key in sizes.values() if key is not keys[0]))
-        """The keys to try for a peer whose key is unknown: the primary key, and one of each other length."""
+        """The keys to try for a peer whose key is unknown: the primary key, and one from `incoming` per other key length."""
         self.foreign: Final = tuple(key for key in incoming if isinstance(key, ForeignKey))
         self._ciphers: Final = {key: AESGCM(key) for key in (*keys, *incoming)}
         self.keys: Final = tuple(self._ciphers)
         """All keys, starting with the primary one, which encrypts by default."""
 
     def encrypt(self, plaintext: bytes, nonce: bytes, associated: bytes, key: bytes | None = None) -> bytes:
-        """Ciphertext and 16-byte tag; `nonce` must never repeat (12 bytes).
+        """Encrypt with AES-GCM, and return the ciphertext with its 16-byte tag. `nonce` must never repeat.
 
         Args:
             plaintext: what to encrypt.
             nonce: 12 bytes.
-            associated: authenticated with it, not sent.
-            key: the key to use, if it is one of ours; else the first.
+            associated: data that the tag authenticates, but that is not part of the result.
+            key: the key to use, if this keyring holds it. Otherwise the primary key is used.
         """
         cipher = self._ciphers.get(key or b"") or self._ciphers[self.keys[0]]
         return cipher.encrypt(nonce, plaintext, associated or None)
@@ -97,7 +97,8 @@ class Keyring:
     def answering(self, key: bytes) -> bytes:
         """Return the key for replies to a peer that used `key`.
 
-        A retired key is replaced by a current one of the same length, because the peer may support only that length.
+        A key in `incoming` is returned unchanged. Otherwise a current key of the same length is preferred to the
+        primary key, because the peer may support only that length.
         """
         if key in self.incoming:
             return key
@@ -106,7 +107,7 @@ class Keyring:
     def decrypt(
         self, ciphertext: bytes, nonce: bytes, associated: bytes, likely: bytes | None = None
     ) -> Opened | None:
-        """The plain text under the first key that authenticates, None if none does; `likely` is tried before the others."""
+        """Decrypt with the first key that authenticates the data, trying the key `likely` first. None if all keys fail."""
         cipher = self._ciphers.get(likely) if likely is not None else None
         if cipher is not None and likely is not None:
             with suppress(InvalidTag):

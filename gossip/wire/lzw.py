@@ -1,6 +1,6 @@
 """LZW as Go's compress/lzw writes it: least significant bit first, 8-bit literals, codes of at most 12 bits.
 
-That is GIF's variant, without the early change of TIFF; see Go compress/lzw reader.go and writer.go.
+That is GIF's variant, whereas TIFF's widens its codes one code earlier. See Go compress/lzw reader.go and writer.go.
 """
 
 from typing import Final

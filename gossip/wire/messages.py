@@ -95,8 +95,9 @@ class Suspect(Struct, frozen=True):
     node: str
     accuser: str
     fast: bool = False
-    """Set if the accuser's own heartbeats have failed, and it asks the receiving vipring member to confirm that. Gossip
-    and state exchanges omit the flag, because they are second-hand and may be stale. memberlist has no such field.
+    """Set if the suspect has missed the accuser's own heartbeats, and the receiving vipring member is asked to confirm
+    the failure. Gossip and state exchanges omit the flag, because they are second-hand and may be stale. memberlist
+    has no such field.
     """
 
 
@@ -453,7 +454,7 @@ _Name = Annotated[str, msgspec.Meta(max_length=NAME_MAX_SIZE // 4)]
 
 
 class _PingBody(Struct, frozen=True, forbid_unknown_fields=True, rename=_LAYOUTS[Ping].wire_of):
-    """The msgpack body of a ping in its common form, for the fast decoder."""
+    """The schema with which msgspec decodes typical pings, as a fast path before the general decoder."""
 
     seq: _Number
     node: _Name
@@ -463,7 +464,7 @@ class _PingBody(Struct, frozen=True, forbid_unknown_fields=True, rename=_LAYOUTS
 
 
 class _AckBody(Struct, frozen=True, forbid_unknown_fields=True, rename=_LAYOUTS[Ack].wire_of):
-    """The msgpack body of an ack without a payload, for the fast decoder."""
+    """The schema with which msgspec decodes acks without a payload, as a fast path before the general decoder."""
 
     seq: _Number
     payload: None
@@ -474,9 +475,10 @@ _read_ack: Final = msgspec.msgpack.Decoder(_AckBody).decode
 
 
 def _usual(kind: int, body: bytes) -> Ping | Ack | None:
-    """Decode a ping or an ack in its common form, four times as fast as the general decoder.
+    """Decode a ping or an ack with a fixed msgspec schema, four times as fast as the general decoder.
 
-    Return None for any other message, which may still be valid.
+    Return None for other message types, and for bodies that do not fit the schema, such as an ack with a payload.
+    Those may still be valid.
     """
     try:
         if kind == _ACK:
@@ -495,7 +497,7 @@ def decode_packet_message(data: bytes) -> PacketMessage:
     """Read one unwrapped message of a datagram.
 
     Raises:
-        DecodeError: MALFORMED, TRUNCATED (empty) or UNSUPPORTED (a type that has no place here).
+        DecodeError: MALFORMED, TRUNCATED (empty) or UNSUPPORTED (a type that is not valid in a datagram).
     """
     if not data:
         raise DecodeError(RejectReason.TRUNCATED, "empty message")

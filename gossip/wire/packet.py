@@ -45,7 +45,7 @@ _COMPRESS: Final = int(MessageType.COMPRESS)
 _COMPOUND: Final = int(MessageType.COMPOUND)
 
 _BARE: Final = frozenset((int(MessageType.PING), int(MessageType.ACK)))
-"""The message types of nearly all idle traffic. They need no unwrapping in a ring without label or keys."""
+"""The type bytes of pings and acks, which are nearly all of an idle ring's traffic. `unpack` has a fast path for them."""
 
 
 def compound(parts: Sequence[bytes]) -> bytes:
