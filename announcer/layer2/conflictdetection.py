@@ -29,7 +29,9 @@ IDENTIFY_S: Final = 1.0
 DEFEND_S: Final = 10.0
 """The minimum interval between announcements that defend an address (DEFEND_INTERVAL, RFC 5227 section 1.1)."""
 DEFENCES: Final = 6
-"""How often an address is defended by an announcement. A host that still uses it then will not give it up."""
+"""The most gratuitous announcements that defend an address in one conflict.
+A foreign host that still uses the address after so many is unlikely to give it up.
+"""
 OVER_S: Final = 30.0
 OVER_PROBES: Final = 3
 """A conflict has ended once the foreign host was not heard for OVER_S, and has not answered this many probes."""
@@ -75,8 +77,8 @@ class ConflictDetector:
         self._places = places
         self._entropy = entropy
         self._pending: OrderedDict[tuple[bytes, bytes], tuple[float, Alarm, bytes | None]] = OrderedDict()
-        """The alarms that await classification, by address and MAC.
-        Each has its deadline, and the non-vipring member that had the MAC when the alarm was raised.
+        """The suspected address conflicts whose other host is still being identified, by address and that host's MAC.
+        Each value holds when to report it, the alarm, and the non-vipring (MetalLB) member that had the MAC, if any.
         """
         self._limiter: RateLimiter[tuple[bytes, bytes, Contest]] = RateLimiter(
             again_s=ALARM_S, most=MAX_ALARMED
@@ -107,7 +109,10 @@ class ConflictDetector:
             self._test_for_proxy(alarm.address, now)
 
     def tested(self, frame: Said, now: float) -> bool:
-        """Return whether the frame replies for the unused test address. If so, record its sender as a proxy ARP host."""
+        """Return whether the frame answers this node's test for proxy ARP, which is a probe for an unused address.
+
+        If it does, the sender is recorded as a proxy ARP host.
+        """
         if frame.operation != REPLY or not self._test or frame.sender_ip != self._test:
             return False
         self._proxies[frame.sender_mac] = now
@@ -209,7 +214,8 @@ class ConflictDetector:
     ) -> None:
         who, member = self._who(alarm, now, plain)
         if member and who is Who.MEMBER and not self._neighbours.members.find_signing(member):
-            # No conflict: the reply came from a member whose signatures are stripped, before its MAC was known.
+            # This is no conflict. The reply came from a ring member, and looked foreign because the network strips that
+            # member's signatures and its MAC was not known yet.
             return
         contest = Contest.NONE
         if alarm.address in announced and who in _CONTESTS:
@@ -238,7 +244,10 @@ class ConflictDetector:
         return now - self._proxies.get(mac, float("-inf")) < PROXY_S
 
     def _contend(self, alarm: Alarm, who: Who, now: float) -> Contest:
-        """Record a conflict for an announced address, defend the address if that is due, and return the response."""
+        """Record a conflict for an announced address, and queue a gratuitous announcement in defence if one is due.
+
+        The result states whether this node defends the address, does not, or has given up.
+        """
         contest = self._contests.get(alarm.address)
         if contest is None:
             if len(self._contests) >= MAX_CONTESTS:

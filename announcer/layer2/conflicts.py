@@ -9,13 +9,17 @@ class Who(IntEnum):
     HOST = 0
     """A foreign host, which is not a member of the ring."""
     MEMBER = 1
-    """The reply has a member's MAC. It comes from a kernel with the address, a proxy, or a switch's ARP cache."""
+    """The conflicting reply has a ring member's MAC, but does not come from that member's responder.
+    The sender may be a kernel that has the address, an ARP proxy, or a switch's ARP cache.
+    """
     OTHER_RING = 2
     """A vipring speaker with another ring secret."""
     EVERYTHING = 3
     """A host that answers even for unused addresses (proxy ARP)."""
     PLAIN = 4
-    """A member that does not sign its frames (MetalLB), or an unknown host while such a member's MAC is unknown."""
+    """A ring member that does not sign its frames, such as a MetalLB speaker.
+    While the MAC of such a member is unknown, an unidentified host is assumed to be that member.
+    """
 
 
 class Contest(IntEnum):

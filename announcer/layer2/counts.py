@@ -16,7 +16,7 @@ Most segments cause drops every second, so a lower value wakes an idle speaker.
 """
 MAX_REPORTED: Final = 100
 """The most addresses in one Counters event.
-It bounds how long requests wait, and the peak memory, which the process never returns to the system.
+Building a larger event would delay ARP or NDP replies, and take memory that the process never returns to the system.
 """
 PART_S: Final = 0.1
 """The interval between Counters events while more addresses have changed than one event holds."""
@@ -48,7 +48,10 @@ class Counts:
         """The addresses whose counters have changed, in the order in which they will be reported."""
 
     def tally(self, address: bytes, announced: Mapping[bytes, Tally]) -> Tally:
-        """Return the address's counters, creating them if needed. At MAX_COUNTED, only those in `announced` are kept."""
+        """Return the address's counters, creating them if needed.
+
+        When the table is full (MAX_COUNTED), the counters of addresses that are not in `announced` are deleted.
+        """
         if address not in self._tallies and len(self._tallies) >= MAX_COUNTED:
             self._tallies = dict(announced)
         return self._tallies.setdefault(address, Tally())

@@ -1,8 +1,8 @@
 """Schedules the bursts of gratuitous announcements, under one rate limit for all addresses. Sans-IO.
 
-After a takeover, only MEMBERS_AT_ONCE addresses at a time are re-announced to the members every 0.3 s. A second
-owner of another address is noticed at the next gratuitous frame, up to 1.1 s later. After the last frame, at
-4.4 s, it is noticed at the next request.
+The announcements also let two nodes notice that both answer for an address. After a takeover, up to MEMBERS_AT_ONCE
+addresses are announced every 0.3 s for that purpose. For further addresses, a duplicate owner is noticed at the next
+regular frame, up to 1.1 s later. Once the burst has ended, after 4.4 s, it is noticed at the next ARP or NDP request.
 """
 
 import heapq
@@ -17,31 +17,35 @@ FRAMES_PER_S: Final = 10_000
 """The default limit of gratuitous frames per second. It takes about 5 Mbit/s, and half of one core."""
 FRAMES_PER_S_ALLOWED: Final = 1, 50_000
 _AT_ONCE_S: Final = 0.01
-"""The frames that the rate limit allows within this time may be sent back to back."""
+"""The depth of the rate limit's token bucket: this many seconds' worth of frames may be sent back to back."""
 FRAMES_S: Final[tuple[float, ...]] = (0.0, 0.1, 0.3, 1.1, 2.2, 3.3, 4.4)
 """When the frames of a burst are sent, in seconds after its start.
 MetalLB sends every 1.1 s for 5 s. The two early repeats replace frames that are lost while a switch still learns.
 """
 MEMBERS_S: Final[tuple[float, ...]] = (0.0, 0.1, 0.3, 0.6, 0.9, 1.2, 1.5, 1.8, 2.1, 2.4, 3.3, 4.4)
 """A denser schedule than FRAMES_S, to reach a previous owner or a successor whose link was briefly down.
-Announcements are used instead of probes, which a switch with ARP suppression would answer from its cache. A node
-detects a dead link within 2.8 s (announcer/layer2/segment/linkcheck.py), and no takeover happens in the first half
-second. If the node cannot detect it, announcer/layer2/claims/healprobes.py notices when the link is back.
+Announcements are used instead of probes, which a switch with ARP suppression would answer from its cache.
+
+The dense part covers the time in which that node may be unaware of its outage. A takeover comes at least 0.5 s after a
+link fails, and the node detects the failure within 2.8 s (announcer/layer2/segment/linkcheck.py). Where it cannot,
+announcer/layer2/claims/healprobes.py notices when the link is back.
 """
 MEMBERS_FOR_S: Final = 2.4
 MEMBERS_AT_ONCE: Final = 16
 """The most addresses that may start the denser announcement schedule MEMBERS_S within MEMBERS_FOR_S seconds."""
 DIRECTED_S: Final = (0.0, 1.0)
-"""When unicast updates are sent, in seconds after a burst's start. Only hosts that did not reply get the second."""
+"""When single hosts get a unicast frame that updates their ARP or NDP cache, in seconds after a burst's start.
+A host that replies to the first frame does not get the second.
+"""
 _DIRECTED_STEP: Final = 1
 """The sort key of unicast ARP or NDP updates in the send queue. They rank with a burst's second broadcast."""
 
 
 class Due(NamedTuple):
-    """A gratuitous frame to send now: a burst's broadcast number `step`, or a unicast update for the host `to`.
+    """A gratuitous ARP or NDP frame to send now: a broadcast, or a unicast if `to` names a host.
 
-    `for_members`: every member must be able to verify the frame. `periodic`: it belongs to no burst
-    (announcer/layer2/periodic.py).
+    `step` numbers the broadcasts of a burst. `for_members`: every member must be able to verify the frame's signature.
+    `periodic`: the frame is a repeat at a fixed interval (announcer/layer2/periodic.py), and not part of a burst.
     """
 
     address: bytes
@@ -56,8 +60,9 @@ class Due(NamedTuple):
 class _Burst:
     """The series of gratuitous frames for one address on one interface.
 
-    `waits`: the first frame is still queued. `answered`: the hosts that replied to their unicast update. Heap entries
-    of a replaced burst are recognised by object identity.
+    `waits` is true while the first frame is still queued. `answered` lists the hosts that replied to a unicast frame
+    of the burst. Each queued frame refers to its `_Burst` object, and is discarded if a newer burst has replaced that
+    object.
     """
 
     __slots__ = ("answered", "priority", "started", "times", "waits")
@@ -75,10 +80,10 @@ class _Burst:
 
 
 class _Entry(NamedTuple):
-    """A queued frame of a burst. The order of the fields is the sort order of the queue.
+    """A queued gratuitous frame. The order of the fields is the sort order of the queue.
 
-    `step` counts the burst's earlier broadcasts. A `placeholder` sends nothing, and only keeps the burst alive until
-    its first unicast updates are sent.
+    `step` counts the earlier broadcasts of the frame's burst. An entry with `placeholder` sends nothing. It delays the
+    burst's deletion, which would otherwise cancel the burst's first unicast frames while they are still queued.
     """
 
     step: int
@@ -159,8 +164,8 @@ class GratuitousSchedule:
         if before is not None and before.waits:
             return
         priority = before.priority if before is not None else LAST_TURN
-        # Restart the whole burst only if the running one has frames scheduled after `now`. If a frame that just waits
-        # for the rate limit counted, two quick repeats would start a whole burst.
+        # Restart the full series of frames only if the running burst's schedule extends beyond `now`. Testing for a
+        # queued frame instead would turn two quick one-off repeats into a full series.
         begins_again = before is not None and before.next_at(now) is not None
         burst = _Burst(now if begins_again else now - FRAMES_S[-1], priority)
         self._begin(address, interface, burst, now, directed)
@@ -207,7 +212,7 @@ class GratuitousSchedule:
         self._for_members.clear()
 
     def skip_overdue(self, now: float) -> None:
-        """Skip every frame that was due before `now`. After a stall, its address may have another owner."""
+        """Skip the frames that were due before `now`. While this process stalled, another node may have taken over."""
         entries = [*self._ready, *(entry for _, entry in self._waiting)]
         self._ready.clear()
         self._waiting.clear()

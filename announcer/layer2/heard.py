@@ -1,7 +1,7 @@
-"""Reports a sample of the members that each interface hears. Sans-IO.
+"""Reports, for each interface, a few IP addresses of the ring members whose frames arrive there. Sans-IO.
 
-All nodes on a segment pick the same few addresses. So `vipring status` can tell which interfaces share a segment, even if
-one of them has no address.
+All nodes on a segment pick the lowest addresses, so their samples overlap. From that, `vipring status` can tell which
+interfaces share a segment, even if an interface has no IP address.
 """
 
 from itertools import groupby, islice
@@ -18,7 +18,7 @@ SAMPLE: Final = 3
 With several, two nodes' samples overlap even if one node has missed a member.
 """
 EVERY_S: Final = 1.0
-"""The minimum interval between two computations of the samples.
+"""The minimum interval between updates of the report on which members' frames arrive on each interface.
 A lower value costs CPU time. A higher one leaves /status outdated for longer.
 """
 
@@ -34,7 +34,7 @@ class HeardMembers:
         self._due = float("-inf")
 
     def news(self, now: float) -> list[MembersHeard]:
-        """Return an event if the samples have changed. They are compared at most once in EVERY_S."""
+        """Return an event if an interface's sample of member addresses has changed. Checks at most once in EVERY_S."""
         if now < self._due:
             return []
         self._due = now + EVERY_S

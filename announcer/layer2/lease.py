@@ -4,7 +4,10 @@ from math import inf
 
 
 class Lease:
-    """The watchdog timer of the address table. Times are monotonic seconds."""
+    """A watchdog timer: the responder withdraws all addresses unless the speaker keeps renewing it.
+
+    Times are monotonic seconds.
+    """
 
     def __init__(self, duration_s: float) -> None:
         self.epoch = 0
@@ -38,10 +41,10 @@ class Lease:
         return None if self.ends == inf else self.ends
 
     def stop(self) -> None:
-        """Stop the timer, but keep the epoch."""
+        """Stop the watchdog timer without counting an expiry, so that the speaker's pending commands stay valid."""
         self.ends = inf
 
     def expire(self) -> None:
-        """Stop the timer, and begin a new epoch."""
+        """Stop the watchdog timer and increment `epoch`, which invalidates the speaker's pending address changes."""
         self.stop()
         self.epoch += 1

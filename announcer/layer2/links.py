@@ -106,7 +106,8 @@ class Links:
     def forget_deleted(self, names: Iterable[str], now: float) -> bool:
         """Forget the interfaces that are not among the kernel's `names`. Return True if claims may have changed.
 
-        An interface on which members were heard is kept, because those members can announce its addresses.
+        A deleted interface that led to other ring members is still remembered, so that this node leaves the addresses
+        of that segment to them.
         """
         kept = {*names, *self._neighbours.members.left_behind(living=False)}
         self._outputs += self._lost.forget(but=kept)
@@ -120,16 +121,21 @@ class Links:
         self._outputs += self._lost.report_ports(self._link_check.is_lost)
 
     def members_joined(self) -> None:
-        """Report the links' states again after members have joined the ring.
+        """Report the links' states to the speaker again after members have joined the ring.
 
-        A vanished interface counts as a lost link once a member that was heard on it is alive.
+        A join can change a state: a vanished interface is reported as lost once a member on its segment is alive, and
+        so could take over its addresses.
         """
         self._lost.refresh()
         self._report_vanished_links()
         self._outputs += self._lost.report_ports(self._link_check.is_lost)
 
     def apply_check_results(self, now: float) -> None:
-        """Withdraw the addresses behind each link that failed its check, and send a hello on each that recovered."""
+        """Apply the results of the link checks, and report them to the speaker.
+
+        The addresses on a failed link are withdrawn. On a recovered link, the members are asked to announce their
+        MACs.
+        """
         for index, proven in self._link_check.take_changes():
             if proven:
                 self._neighbours.hellos.request_greetings(index, now)
@@ -139,5 +145,5 @@ class Links:
             self._outputs += self._lost.report_ports(self._link_check.is_lost)
 
     def _report_vanished_links(self) -> None:
-        """Report a vanished interface as lost if members were heard on it, so that they take over its addresses."""
+        """Report each vanished interface that led to other members as lost, so that they take over its addresses."""
         self._outputs += self._lost.report(*sorted(self._lost.left), proven=False)

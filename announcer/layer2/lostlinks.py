@@ -1,6 +1,7 @@
 """Reports lost links to the speaker: those that fail their link check, and those that have vanished. Sans-IO.
 
-`LinkProven` covers the addresses in a link's prefixes. For all others, the speaker decides by `PortsChanged`.
+The event `LinkProven` tells the speaker which subnets this node cannot serve. For an address outside the interfaces'
+subnets, the speaker derives that from the interface states in the event `PortsChanged`.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -22,9 +23,9 @@ class LostLinks:
         self._reported: dict[str, tuple[Network, ...]] = {}
         """The names of the links that were reported as lost, each with the prefixes that this node cannot serve."""
         self.left: frozenset[str] = frozenset()
-        """The names of the vanished interfaces that count as lost links, because they led to a live member.
+        """The names of the vanished interfaces that are reported as lost, so that members on their segments take over.
 
-        An interface stays in the set if that member dies later.
+        An interface is added if a live member is known on its segment, and stays if that member dies later.
         """
         self.unusable: Mapping[str, PortState] = {}
         """The kernel's links that cannot be used."""

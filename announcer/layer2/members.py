@@ -57,10 +57,11 @@ class MemberFrames:
         *,
         speaker_alive: bool,
     ) -> bytes | DropReason:
-        """The signed reply to a member's probe, or the reason to drop the probe.
+        """Return the signed reply to another member's ARP or NDP probe, or the reason to drop the probe.
 
-        For an address that this node announces, `reply` is the ordinary reply. A probe for one of the node's
-        own addresses tests whether the member is alive, so it is answered only if `speaker_alive` is true.
+        `reply` is the unsigned reply if this node announces the probed address, and otherwise a drop reason. A probe
+        for an interface's own IP address tests whether this node's speaker runs, so it is answered only if
+        `speaker_alive`.
         """
         target = self._neighbours.sender.wire.target_ip(frame)
         # Test `_claims` first, because `is_home` is slow for unclaimed addresses, which most probes are for.
@@ -103,27 +104,28 @@ class MemberFrames:
                 self._neighbours.repeated.remember(interface, trailer.name, frame)
             return busy
         else:
-            # Drop the member's cached hello, so that its next one is verified in full. That restores the signing key
-            # recorded for the member, which verifying this frame may have changed.
+            # Verifying this frame may have changed the record of which signing key the member uses. Drop the cached
+            # copy of the member's hello (its periodic broadcast), so that the next hello is verified and restores that
+            # record.
             self._neighbours.repeated.forget(trailer.name)
             self._receive_news(interface, heard, trailer, now)
         return True
 
     def _receive_hello(self, interface: int, heard: Said, trailer: Trailer, now: float) -> bool:
-        """Handle a verified hello, and return whether timers or frames may be due.
+        """Handle a member's verified announcement of its own MAC. Return whether the caller must run the timers now.
 
-        The result is False only for a routine hello on a large segment, where dozens arrive each second.
+        The result is False only for a routine announcement on a large segment, where dozens arrive each second.
         """
         hellos, name = self._neighbours.hellos, trailer.name
-        # FLAG_STARTING suppresses the re-announcement that follows a partition. Ignore it while this speaker is
-        # starting too, or neither of the two would re-announce.
+        # FLAG_STARTING means that the sender has just started, and is not returning from a partition, so this node need
+        # not announce its addresses again. Ignore the flag if this speaker is starting too, or neither would do so.
         starting = trailer.flags & FLAG_STARTING and not hellos.is_starting(now)
         if starting:
             self._heal_probes.started(name, now)
         silent = self._heal_probes.greeted(name, now)
         missed = hellos.receive(interface, name, heard, welcome=bool(trailer.flags & FLAG_GO), now=now)
-        # In a large ring, do not take a starting member's late first hello for a healed partition. The gossip about its
-        # join may simply have arrived sooner.
+        # If a member was alive in the ring before its first frame arrived, a partition has usually healed. Make an
+        # exception for a starting member in a large ring, where the gossip about its join may simply be faster.
         new = starting and self._neighbours.ring.living > MANY
         if silent or (missed and not new):
             self._claims.partition_healed(now)
@@ -131,7 +133,10 @@ class MemberFrames:
         return hellos.greetings_wait or self._neighbours.members.members_on(interface) < MANY
 
     def _receive_answer(self, interface: int, heard: Said, trailer: Trailer, now: float) -> None:
-        """Handle a reply with a signature trailer. It counts only if it signs the nonce of an outstanding probe."""
+        """Handle a signed ARP or NDP reply: pass it to the part whose outstanding probe it answers.
+
+        The reply matches a probe if its signature covers that probe's nonce.
+        """
         signer = self._neighbours.sender.signer
         assert signer is not None
         address, name = heard.sender_ip, trailer.name
@@ -165,7 +170,7 @@ class MemberFrames:
             self._claims.found(address, trailer, now)
 
     def _receive_news(self, interface: int, heard: Said, trailer: Trailer, now: float) -> None:
-        """Handle a verified announcement or offer."""
+        """Handle a verified frame in which a member announces an address, or asks this node to take the address over."""
         address, name = heard.sender_ip, trailer.name
         at_home = self._neighbours.selection.is_home(interface, address)
         self._neighbours.hellos.meet([name], now)

@@ -35,10 +35,10 @@ class Renew(NamedTuple):
 
 
 class Add(NamedTuple):
-    """Claim and announce these addresses too, and start or renew the lease.
+    """Claim and announce these addresses too, and start or renew the responder's watchdog timer.
 
-    `known`: a member announced them before. `turn` is their priority in rate-limited queues, lowest first. A new
-    priority for an announced address causes no new announcement.
+    `known` means that a member announced them before, so replies from other hosts are not taken for a conflict. `turn`
+    is their priority in rate-limited queues, lowest first. Changing only the priority causes no new announcement.
     """
 
     epoch: int
@@ -64,7 +64,7 @@ class HandOver(NamedTuple):
     to: NameHash
     addresses: tuple[Packed, ...]
     waited_s: float = 0.0
-    """How long ago the handover began, if an expired lease has interrupted it."""
+    """The seconds already spent on this handover, if it is resumed after the responder's watchdog timer expired."""
 
 
 class Introduce(NamedTuple):
@@ -87,7 +87,7 @@ class Members(NamedTuple):
 
 
 class Able(NamedTuple):
-    """Mark these members (hashed names) as eligible to own addresses, or as ineligible.
+    """Mark these members (hashed names) as eligible to own addresses if `able` is true, or else as ineligible.
 
     Ineligibility applies to the addresses in `prefixes`, or to all if that is empty.
     """
@@ -100,7 +100,11 @@ class Able(NamedTuple):
 
 
 class Locate(NamedTuple):
-    """Set the members' packed ring addresses, by name. `plain`: they are not vipring speakers, and sign nothing."""
+    """Give the responder the members' node addresses, by which it identifies the senders of unsigned frames.
+
+    `places` holds pairs of name and packed address. `plain` is true if these members run other software, such as
+    MetalLB.
+    """
 
     epoch: int
     at: float
@@ -270,10 +274,11 @@ class Counters(NamedTuple):
 
 
 class ClaimChanged(NamedTuple):
-    """The claim for an address has changed its state.
+    """This node's claim for an address has changed its state.
 
-    `holder` is the hashed name of the current owner, or empty. With the reason TOLD_TO it is the previous owner, and
-    in state HANDING_OVER the successor. In state CONFLICTED, `mac` is that of the foreign host.
+    `holder` is a hashed member name, or empty. Normally it names the current owner. With the reason TOLD_TO it names
+    the previous owner, which released the address to this node. In state HANDING_OVER it names the next owner. In
+    state CONFLICTED, `mac` belongs to the foreign host that uses the address.
     """
 
     address: Address
@@ -286,8 +291,8 @@ class ClaimChanged(NamedTuple):
 class ForeignAnswer(NamedTuple):
     """An address conflict: a host other than this ring's responders answers for a claimed address, or announces it.
 
-    `who` is the probable kind of host. `member` (hashed name) is set if the MAC is or was a member's. `contest` is
-    this node's response, if it announces the address.
+    `who` is the probable kind of host. `member` (hashed name) is set if the MAC is or was a member's. `contest` states
+    whether this node defends the address by gratuitous announcements, or whether the conflict is over.
     """
 
     address: Address
@@ -309,7 +314,11 @@ class LinkProven(NamedTuple):
 
 
 class MemberEvidence(NamedTuple):
-    """The result of probing a member (hashed name) by ARP or NDP. `proven`: a neighbour was heard, so the link works."""
+    """The result of probing a member (hashed name) for liveness by ARP or NDP.
+
+    `proven` is true if a frame from a member or the gateway arrived meanwhile, which shows that this node's link
+    works.
+    """
 
     name: NameHash
     answer: Answer
@@ -325,7 +334,10 @@ class Sighted(NamedTuple):
 
 
 class MembersHeard(NamedTuple):
-    """For each interface that hears live members, the lowest few addresses from which they send there."""
+    """For each interface, the lowest few source addresses of the live members whose frames arrive there.
+
+    Comparing these samples between nodes shows which interfaces share a segment.
+    """
 
     senders: Mapping[InterfaceName, tuple[Address, ...]]
 

@@ -12,9 +12,9 @@ INTERVAL_S_ALLOWED: Final = 0, 2**31 - 1
 class PeriodicAnnouncements:
     """Periodically announces each address on each interface, once in each of the `forms` (request, reply).
 
-    The frames use only the rate that the bursts of `schedule` leave over. `addresses` is a live view of the
-    responder's table. `may_send(address, interface)` is called just before each frame, so a handover also affects a
-    round that has already begun. Times are monotonic seconds.
+    The frames share the rate limit of `schedule`, whose own frames go first. `addresses` is a live view of the
+    announced addresses. `may_send(address, interface)` is called just before each frame, so that an address is skipped
+    even if its handover began during the current pass. Times are monotonic seconds.
     """
 
     def __init__(
@@ -37,7 +37,7 @@ class PeriodicAnnouncements:
         self._round: Iterator[Due] | None = None
 
     def set_interval(self, interval_s: int, now: float) -> None:
-        """Begin a round every `interval_s` from now on, or never for 0."""
+        """Announce all addresses again every `interval_s` seconds from now on. 0 turns that off."""
         self._interval_s, self._next_at = interval_s, now + interval_s
 
     def next_deadline(self) -> float | None:
@@ -47,7 +47,11 @@ class PeriodicAnnouncements:
         return self._next_at if self._interval_s and self._addresses else None
 
     def take(self, now: float) -> list[Due]:
-        """The frames to send now. Call it after the schedule's `take`. A round that is too slow delays the next one."""
+        """Return the periodic announcements to send now.
+
+        Call it after `GratuitousSchedule.take`, whose frames go first under the shared rate limit. A pass through all
+        addresses that takes longer than the interval delays the next pass.
+        """
         if self._round is None and self._interval_s and now >= self._next_at:
             self._next_at = now + self._interval_s
             self._rounds += 1
@@ -62,7 +66,8 @@ class PeriodicAnnouncements:
         return frames
 
     def _frames(self, addresses: tuple[bytes, ...], interfaces: tuple[int, ...]) -> Iterator[Due]:
-        # Start `step` at the round's number. It selects the signing key, so the rounds rotate through the keys.
+        # A frame's `step` selects its signing key. Offset it by the number of passes through the addresses so far, so
+        # that successive passes rotate through the keys.
         return (
             Due(address, interface, form, step, periodic=True)
             for address in addresses

@@ -87,9 +87,9 @@ FRAMES_AT_ONCE = 64
 With a higher value, requests wait longer during a takeover.
 """
 QUIET_S = 1.1
-"""For this long after `handle_timer`, a lease renewal alone does not make the loop call `handle_timer` again.
-The value is just over the interval of an owner's timers. A lower one costs CPU time when idle. A higher one makes the
-counters of dropped frames lag.
+"""For this long after `handle_timer`, a watchdog renewal from the speaker does not trigger another `handle_timer`.
+The value is just over 1 s, because a node that owns addresses runs its timers every second anyway. A lower value costs
+CPU time when idle. A higher one makes the counters of dropped frames lag.
 """
 _SENDER_IP = 28
 """The offset of the sender's address in an ARP request."""
@@ -117,7 +117,7 @@ class ResponderCore:
         """Received frames are dropped until `resume`, because they queued up while this process did not run."""
         self.busy = False
         """Whether the caller must run `handle_timer` and collect frames and events now, before the next deadline.
-        It is set when a frame needed more than a reply, or when many requests wait to be counted.
+        It is set when a received frame may have changed state, or when many sent replies are not yet in the metrics.
         """
         self._wire = wire
         self._entropy = entropy
@@ -126,7 +126,9 @@ class ResponderCore:
         self.pings = Pings(now=now)
         """Decides which ICMP echo requests are answered."""
         self._link_probe = b""
-        """The latest probe that a member sent for this node's own address. The reply to it is not counted."""
+        """The latest probe from a member for an address that has no counters, such as this node's own IP address.
+        `reply_sent` leaves a successful reply to this frame out of the metrics, which are about announced addresses.
+        """
         self._quiet_until = -inf
         self._lease = Lease(lease_s)
         self._gap_s = gap_s
@@ -235,10 +237,10 @@ class ResponderCore:
         return True
 
     def resume(self, now: float) -> None:
-        """End a stall, once all input that queued up has been passed in. A further stall keeps it in effect.
+        """Resume answering after a process stall. Call it once all input that queued up has been passed in.
 
-        Other nodes may have taken over meanwhile, so every address is probed for before it is answered for
-        again.
+        Answering stays suspended if the process has just stalled again. Other nodes may have taken over meanwhile, so
+        the responder probes for each address before it answers for it again.
         """
         if not self.observe(now) and self.stalled:
             self.stalled = False
@@ -246,8 +248,8 @@ class ResponderCore:
             self._member_probes.restart(now)
             self._claims.fence(now)
             self._drain_outputs(now)
-            # Restart the announcements that the stall has discarded. A speaker outside a ring has no claims that would
-            # do so.
+            # Restart the gratuitous announcements that were discarded because of the stall. In a ring, probing for each
+            # address again leads to new announcements, but a standalone speaker does not probe.
             self._announcements.resume(now)
 
     def receive_command(self, command: Command, *, now: float) -> None:
@@ -280,10 +282,10 @@ class ResponderCore:
         self._drain_outputs(now)
 
     def renew_quietly(self, command: Command, now: float) -> bool:
-        """Handle a command that only renews the lease, as a fast path (decision 095).
+        """Try a fast path for a command that only renews the watchdog timer, to save idle CPU time (decision 095).
 
-        Return True if nothing is left to do, and the last deadline still holds. Otherwise pass the command to
-        `receive_command`: applying a renewal twice does no harm.
+        True means that the command is fully handled, and the caller need not run or reschedule the timers. After
+        False, pass the command to `receive_command`: applying a renewal twice does no harm.
         """
         if type(command) is not Renew or command.epoch != self._lease.epoch or now >= self._quiet_until:
             return False
@@ -338,7 +340,7 @@ class ResponderCore:
             self._drain_outputs(now)
 
     def set_down(self, interfaces: Iterable[InterfaceView], *, now: float) -> None:
-        """Set the interfaces without a carrier. No address of their subnets is claimed on another segment."""
+        """Record the subnets of interfaces that are down, so that their addresses are not claimed on another segment."""
         if self._neighbours.selection.learn(interfaces):
             self._claims.interfaces_changed(now)
             self._drain_outputs(now)
@@ -422,16 +424,16 @@ class ResponderCore:
 
     @property
     def waits(self) -> bool:
-        """Whether input since the last `handle_timer` has made its deadline outdated.
+        """Whether input has left work for `handle_timer`, so that the last result of `next_deadline` is outdated.
 
-        Dropped frames do not count, because they are reported soon enough with other events.
+        A dropped frame alone does not make this true, because its counter can wait for a later `handle_timer`.
         """
         return self.busy or self.stalled or bool(self._answered.uncounted)
 
     def reply_sent(self, interface: int, request: bytes, *, success: bool) -> None:
-        """Record whether a reply was sent.
+        """Record whether the reply to an ARP or NDP request was sent.
 
-        Counting is deferred to `handle_timer`, so that the next request does not wait.
+        The metrics are updated later, in `handle_timer`, so that the next request does not wait.
         """
         if request is self._link_probe and success:
             return
@@ -450,9 +452,9 @@ class ResponderCore:
         return self._announcements.take(now) + self._announcements.encode(self._periodic.take(now))
 
     def take_control_frames(self) -> list[Outgoing]:
-        """Return the frames to send now for claims, hellos and member probes.
+        """Return the frames to send now for coordination between members, such as probes and MAC discovery.
 
-        The caller does not report their results.
+        Unlike those of `take_frames`, they are not reported to `frame_sent`.
         """
         frames, self._neighbours.sender.frames = self._neighbours.sender.frames, []
         return frames
@@ -462,7 +464,7 @@ class ResponderCore:
         return self._schedule.next_deadline() is not None
 
     def frame_sent(self, due: Due, *, success: bool, now: float) -> None:
-        """Record whether a gratuitous frame was sent. The address counts as announced with the first one that was."""
+        """Record whether a gratuitous frame was sent. An address counts as announced once a broadcast was sent."""
         tally = self._table.get(due.address)
         if tally is None or due.interface not in self._interfaces:
             return
@@ -518,7 +520,7 @@ class ResponderCore:
         self._drain_outputs(now)
         self.busy = False
         self._quiet_until = now + QUIET_S
-        # A report waits until the outputs before it were taken, so reports that nobody reads cannot pile up.
+        # Queue a report of the counters only if all earlier events were fetched, so that unread reports cannot pile up.
         report_at = self._counts.report_at
         if report_at is not None and now >= report_at and not self._outputs:
             self._outputs.append(self._counts.take_report(now))
@@ -575,7 +577,8 @@ class ResponderCore:
             if self.busy and isinstance(reply, DropReason):
                 self._drain_outputs(now)
             return reply
-        # An unsigned frame may move a deadline or queue a hello, so the next renewal must not take the fast path.
+        # Handling an unsigned frame may move a deadline or queue a frame to send. So make the speaker's next watchdog
+        # renewal run the timers, which `renew_quietly` would skip.
         self._quiet_until = -inf
         if isinstance(reply, bytes):
             return self._unsigned.answer(interface, heard, reply, now)

@@ -8,10 +8,11 @@ from announcer.layer2.claims.claim import Claim
 from announcer.layer2.priority import LAST_TURN, Priorities
 
 STEPS_PER_S: Final = 10_000.0
-"""The rate limit for timer steps of all claims. A claim takes three steps until it announces.
-A lower value slows the takeover of many addresses. A higher one sends denser bursts of broadcasts."""
+"""The most timer events per second that all address claims may process. A claim needs three before it announces.
+A lower value slows the takeover of many addresses. A higher one sends denser bursts of broadcasts.
+"""
 STEPS_AT_ONCE: Final = 64
-"""The burst size of the rate limit STEPS_PER_S. With a higher value, requests wait longer behind a burst."""
+"""The burst size of the rate limit STEPS_PER_S. With a higher value, incoming ARP or NDP requests wait longer."""
 
 
 class StepQueue:
@@ -25,9 +26,9 @@ class StepQueue:
         self._priorities = priorities
         self._timers: list[tuple[float, bytes]] = []
         self._ready: list[tuple[int, float, bytes]] = []
-        """A heap of the steps that are due and wait for the rate limit.
-        Priority applies only in a claim's first probe window, and other steps are ordered by time. Otherwise a
-        high-priority claim that keeps probing would starve the others.
+        """A heap of (priority, due time, address) for the timers that have expired and wait for the rate limit.
+        An address's priority applies only to its claim's first series of probes. Later timers are ordered by time, or
+        a high-priority claim that keeps probing would starve the others.
         """
         self._allowed_at = now
 
@@ -73,7 +74,7 @@ class StepQueue:
         return None
 
     def _priority(self, address: bytes) -> int:
-        """The priority of the claim's next step: the address's own in the first probe window, and then the lowest."""
+        """The priority of the claim's timer: the address's during its first series of probes, later the lowest."""
         return self._priorities.of(address) if self._claims[address].fresh else LAST_TURN
 
     def _is_current(self, due: float, address: bytes) -> bool:

@@ -3,8 +3,8 @@
 `ClaimMachine.set_state` is the only method that changes a state, and it asserts that the change is listed here.
 announcer/layer2/claims/states.py explains each state and reason.
 
-A claim keeps its successor while it probes again during a handover, for example after a stall. So ASKING and HELD
-also have the transitions that resume or end a handover.
+A claim may have to probe again during a handover, for example after a process stall. It still remembers which member
+is to take over. So ASKING (probing) and HELD (standby) also have the transitions that resume or end a handover.
 """
 
 from collections.abc import Mapping

@@ -3,9 +3,9 @@
 from typing import Final
 
 RETRY_S: Final = 0.2
-"""The minimum interval between two probe windows for one address, on a link where no neighbour replies."""
+"""The minimum pause before the ARP or NDP probes for an address are retried, on a link where no neighbour replies."""
 AT_ONCE: Final = 16
-"""The most addresses that are probed for within RETRY_S on the same interfaces. With more, each waits longer.
+"""The most addresses whose probes are retried per RETRY_S on the same interfaces. If more wait, the back-off grows.
 Without this limit, a node that receives nothing would flood the segment with probes.
 """
 
@@ -21,14 +21,17 @@ class Unanswered:
         self._waiting: dict[tuple[int, ...], dict[bytes, None]] = {}
 
     def add(self, address: bytes, home: tuple[int, ...]) -> float:
-        """Record an unanswered window on these interfaces. Return the seconds until the next window."""
+        """Put the address into back-off, and return the seconds to wait before probing for it again.
+
+        `home` holds the indexes of the address's interfaces, on which no neighbour has replied.
+        """
         self._homes[address] = home
         waiting = self._waiting.setdefault(home, {})
         waiting[address] = None
         return RETRY_S * max(1.0, len(waiting) / AT_ONCE)
 
     def discard(self, address: bytes) -> None:
-        """Forget the address: its claim has stopped probing, or has opened another window."""
+        """Remove the address from those that wait to retry their probes. Does nothing if it is not waiting."""
         home = self._homes.pop(address, None)
         if home is not None:
             waiting = self._waiting[home]
@@ -37,11 +40,11 @@ class Unanswered:
                 del self._waiting[home]
 
     def homes(self) -> list[tuple[int, ...]]:
-        """The groups of interfaces that have waiting addresses."""
+        """The tuples of interface indexes on which some address waits to retry its probes."""
         return list(self._waiting)
 
     def take(self, home: tuple[int, ...]) -> list[bytes]:
-        """A neighbour was heard on these interfaces. Remove and return the addresses to probe for at once."""
+        """End the back-off on the interfaces `home`, whose link works again. Return the addresses to probe for now."""
         addresses = list(self._waiting.pop(home, ()))
         for address in addresses:
             del self._homes[address]

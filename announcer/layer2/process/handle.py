@@ -111,10 +111,11 @@ class Responder:
         self._push()
 
     def own(self, addresses: Collection[Address], *, known: bool = False, turn: int = LAST_TURN) -> None:
-        """Claim these addresses too, and send a gratuitous burst for each one that is won.
+        """Claim these addresses too. The responder announces each one once its probes allow this node to own it.
 
-        `known`: a member announced them before, so replies from other hosts are no conflict. `turn` (32 bits, signed)
-        orders the bursts under the rate limit, lowest first. Has no effect while a LeaseExpired waits in `events`.
+        `known` means that a member announced them before, so replies from other hosts are not taken for a conflict.
+        `turn` (32 bits, signed) is their priority under the rate limit, lowest first. If the responder's watchdog
+        timer has expired, this call has no effect until `events` has returned the LeaseExpired.
         """
         self._intend(self._packed(addresses), _Intent(_Action.OWN, known=known, turn=turn))
         self._push()
@@ -122,7 +123,8 @@ class Responder:
     def hand_over(self, addresses: Collection[Address], to: str | None, *, waited_s: float = 0.0) -> None:
         """Keep answering for these addresses until the member `to` (None: any member) has taken over.
 
-        Before `introduce`, they are dropped at once. `waited_s` is the time already spent in an interrupted handover.
+        If `introduce` has not set this node's name and keys yet, the responder stops answering at once instead.
+        `waited_s` is the time already spent on this handover, if it was interrupted.
         """
         successor = name_hash(to) if to is not None else ANYONE
         self._intend(self._packed(addresses), _Intent(_Action.HAND_OVER, to=successor, waited_s=waited_s))
@@ -166,14 +168,18 @@ class Responder:
         self._send(Members(*self._stamp(), alive, tuple(hashes), left))
 
     def set_able(self, names: Collection[str], *, able: bool, lost: Collection[Network] = ()) -> None:
-        """Mark members as eligible to own addresses, or not. An ineligible member need not answer probes.
+        """Mark members as eligible to own addresses if `able` is true, or else as ineligible.
 
-        `lost` limits this to the segments of these prefixes.
+        The responder does not count on an ineligible member to answer its probes. If `lost` lists prefixes, the
+        members are ineligible only on the segments of those prefixes.
         """
         self._send(Able(*self._stamp(), able, tuple(map(name_hash, names)), tuple(lost)))
 
     def locate(self, places: Mapping[str, Address], *, plain: bool) -> None:
-        """Set the members' ring addresses, which identify their unsigned frames. `plain`: they do not run vipring."""
+        """Give the responder the members' node addresses by name, so that it can identify their unsigned frames.
+
+        `plain` is true if these members run other software than vipring, such as MetalLB.
+        """
         self._names.update((name_hash(name), name) for name in places)
         packed = tuple((name, address.packed) for name, address in places.items())
         self._send(Locate(*self._stamp(), plain, packed))
@@ -207,7 +213,7 @@ class Responder:
         return self._names.get(hashed, hashed.hex())
 
     def renew(self) -> None:
-        """Renew the lease of the address table. The decision loop calls this every 0.3 s."""
+        """Renew the watchdog timer without which the responder stops answering. The speaker calls this every 0.3 s."""
         self._push()
         # Drop the renewal if the socket is full. If it stays full, the responder's lease expires (LeaseExpired).
         self._child.try_send(Renew(*self._stamp()))
@@ -223,8 +229,8 @@ class Responder:
             events.append(Exited(f"the responder process {describe_exit(self._child.status)}"))
         for index, event in enumerate(events):
             if isinstance(event, LeaseExpired):
-                # Adopt the new epoch only when the caller learns of the expiry, so that the responder ignores the
-                # address changes that were requested before.
+                # The responder ignores address changes that carry an old epoch (its count of watchdog expiries). Switch
+                # only now, so that it ignores all that the caller requested while unaware of this expiry.
                 self._epoch = event.epoch
                 self._intents.clear()
                 self._dirty.clear()
@@ -247,7 +253,7 @@ class Responder:
         return {address.packed for address in addresses}
 
     def _stamp(self) -> tuple[int, float]:
-        """The epoch and the current time, which are the first two fields of every command."""
+        """The first two fields of every command: the epoch (the count of watchdog expiries) and the current time."""
         return self._epoch, time.monotonic()
 
     def _send(self, command: Command) -> None:
@@ -295,9 +301,9 @@ class Responder:
 
 
 class DeferredNdpResponder(Responder):
-    """An NDP responder that has no process until `start` (decision 095). Until then `pid` is 0, and commands wait.
+    """An NDP responder whose process is spawned only by `start`, to save memory until it is needed (decision 095).
 
-    `exclude` is as for `launch`.
+    Until then `pid` is 0, and commands are queued. `exclude` holds regular expressions for interfaces not to use.
     """
 
     def __init__(self, exclude: Sequence[str] | None = None) -> None:

@@ -29,10 +29,14 @@ from announcer.layer2.wire import arp
 from announcer.layer2.wire.frame import Wire
 
 _MAX_SLEEP_S = 0.11
-"""The longest poll timeout. It is well below the stall threshold, and over a third of the lease renewal interval."""
+"""The longest time that the event loop sleeps in `poll`.
+It is well below GAP_S, so that sleep is not mistaken for a process stall. It is over a third of the 0.3 s between the
+speaker's watchdog renewals, so that an idle loop times out only twice between them.
+"""
 _RETRY_S = 1.0
-"""The pause after a socket or the list of interfaces has failed. A higher value leaves an interface unused for
-longer."""
+"""The delay before a retry, after a socket has failed or the interfaces could not be listed.
+A higher value leaves an interface unused for longer.
+"""
 _ROUTES_S = 5.0
 """The interval between reads of the routing table, while routes affect an interface's usability or subnets.
 
@@ -99,10 +103,10 @@ class _Loop:
             pass
 
     def _answer(self) -> AbstractSet[int]:
-        """Answer requests as long as there is nothing else to do; returns the descriptors that are ready then.
+        """Answer ARP, NDP and ping requests until other work is due. Return the descriptors that are ready then.
 
-        This is the hot path. Each line adds to a reply's latency, because it has left the CPU's caches since the last
-        request. Commands and timers that are ready go before a request: they may withdraw its address.
+        This is the hot path. Its code drops out of the CPU caches between requests, so each line adds latency. Pending
+        commands and timers take precedence over a request, because they may withdraw the requested address.
         """
         poll, receivers, core, wake_at = self._poll.poll, self._receivers, self._core, self._wake_at
         now = wake_at if core.stalled else monotonic()
@@ -131,7 +135,8 @@ class _Loop:
         if idle and (not ready or (ready is self._only_commands and self._read_renewal(now))):
             self._wake_at = min(self._due_at, now + _MAX_SLEEP_S)
             return True
-        # Back pressure: while the speaker reads no events, its commands wait, and its lease expires.
+        # Back pressure: read no commands while the speaker is not reading this process's events. If that lasts, the
+        # unread renewals let the watchdog timer expire.
         listen = not self._channel.congested and (self._core.stalled or self._channel.fileno() in ready)
         if listen and not self._read_commands(now):
             return False
@@ -163,7 +168,10 @@ class _Loop:
         return True
 
     def _read_renewal(self, now: float) -> bool:
-        """Run the commands of one message from the speaker. Return True if it was only a renewal that needs no more work."""
+        """Read one message from the speaker, and run its commands.
+
+        Return True if it only renewed the watchdog timer, and the rest of the loop iteration can be skipped.
+        """
         try:
             commands = self._channel.read()
         except EOFError:
@@ -175,7 +183,7 @@ class _Loop:
         return False
 
     def _read_commands(self, now: float) -> bool:
-        """Run some commands, or all after a stall. False once the speaker has closed its end."""
+        """Run a batch of the speaker's commands, or all after a process stall. False if the speaker has disconnected."""
         remaining = math.inf if self._core.stalled else _COMMANDS_A_PASS
         while remaining > 0:
             try:
@@ -239,15 +247,15 @@ class _Loop:
         found = read_assessment(table, self._version, self._route_cache)
         if found.by_routes and self._retry_at is None:
             self._retry_at = now + _ROUTES_S
-        # If no interface is usable, fall back to those that rp_filter blocks. On an IPv6-only node it blocks IPv4 on
-        # all of them, and a node without any interface would be ineligible.
+        # If no interface is usable, fall back to those that rp_filter blocks. On an IPv6-only node, rp_filter blocks
+        # IPv4 on every interface, and a node left without interfaces could own no address.
         views = found.usable or [
             one for one in table.views() if found.unusable[one.name] is PortState.FILTERED
         ]
         wanted = {view.index: view for view in views if self._version == 4 or has_ipv6(view)}
         for index, opened in list(self._sockets.items()):
-            # Close unwanted sockets, and those whose interface was deleted (empty name). They stay unbound even if a
-            # new interface gets the same index.
+            # Close the socket if its interface is no longer wanted, or was deleted (`getsockname` gives no name). A
+            # deleted interface's socket stays unbound, even if a new interface gets the same index.
             if index not in wanted or not opened.getsockname()[0]:
                 self._close_socket(index)
         for index, view in wanted.items():

@@ -54,10 +54,10 @@ class PingSockets:
         self._followed: object = {}, ()
 
     def follow(self, interfaces: Mapping[int, socket.socket], now: float) -> None:
-        """Keep a ping socket open on each interface while any address answers pings, and end an expired pause.
+        """Keep a ping socket open on each interface while any announced address answers pings.
 
-        `interfaces` maps each index to its ARP or NDP socket. A new socket there shows that the interface was
-        replaced.
+        Also resume reading once the rate limit allows it. `interfaces` maps each index to its ARP or NDP socket. If
+        one of those sockets has changed, its interface may have been replaced, so the ping sockets are reopened.
         """
         if self.pause_ends is not None and now >= self.pause_ends:
             self.pause_ends = None

@@ -1,4 +1,4 @@
-"""The codecs of announcer/layer2/messages.py, and the limits that keep each message within one frame."""
+"""Encodes the messages between speaker and responder (announcer/layer2/messages.py), and limits their size."""
 
 from collections.abc import Iterable, Iterator
 from ipaddress import ip_interface, ip_network
@@ -39,7 +39,9 @@ _MAX_COMMAND_PREFIXES: Final = 255
 _MAX_INTERFACE_NAMES: Final = 255
 _MAX_DETAIL: Final = 200
 _TOO_LONG_A_NAME: Final = 16
-"""IFNAMSIZ: a name that is cut to this length still matches no interface."""
+"""The length to which overlong interface names in commands are truncated (IFNAMSIZ).
+Real names have at most 15 characters, so a truncated name cannot match an interface by accident.
+"""
 
 _ADAPTERS: Final[dict[object, Adapter]] = {
     Address: Adapter(bytes, attrgetter("packed"), unpacked),
@@ -86,9 +88,9 @@ def split(command: _Command) -> list[_Command]:
 
 
 def fit(events: Iterable[ResponderEvent]) -> Iterator[ResponderEvent]:
-    """The core's events as the speaker gets them: long ones are shortened or split to fit a frame.
+    """Yield the events, shortened or split where they exceed the size limit of a message to the speaker.
 
-    `InterfacesChanged` is sent whole. It holds about 1,000 interfaces (docs/internals/limits-rare.md).
+    `InterfacesChanged` is not split. About 1,000 interfaces fit into it (docs/internals/limits-rare.md).
     """
     for event in events:
         if type(event) is ClaimChanged and event.holder == ANYONE:

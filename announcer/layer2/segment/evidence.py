@@ -11,7 +11,7 @@ from announcer.layer2.wire.signed import NONCE_BYTES
 
 PROBES_PER_WINDOW: Final = 2
 APART_S: Final = 0.03
-"""The seconds between the probes of a probe window, and from the last probe to the window's end."""
+"""The seconds to wait for a member's reply after each liveness probe, before probing again or giving up."""
 MAX_OPEN: Final = 256
 """The most members that are probed at once. Further ones are not probed, which only delays declaring them dead."""
 
@@ -26,7 +26,11 @@ class Answer(IntEnum):
 
 
 class Evidence(NamedTuple):
-    """The result of probing one member. `proven`: some neighbour was heard meanwhile, so this node's link works."""
+    """The result of probing one member for liveness by ARP or NDP.
+
+    `proven` is true if a frame from a member or the gateway arrived meanwhile, which shows that this node's link
+    works.
+    """
 
     name: bytes
     answer: Answer
@@ -45,7 +49,7 @@ class _Window:
 
 
 class MemberProbes:
-    """Probes members on the interfaces where they were heard. A signed reply proves that their responder runs."""
+    """Probes members by ARP or NDP on the interfaces that lead to them. A signed reply proves its sender alive."""
 
     def __init__(
         self, members: MemberTable, sender: Sender, link_probes: LinkProbes, entropy: Callable[[int], bytes]
@@ -78,7 +82,7 @@ class MemberProbes:
             self._results.append(Evidence(name, Answer.ANSWERED, proven=True))
 
     def restart(self, now: float) -> None:
-        """Restart all open probe windows, because this process has stalled and may have missed replies."""
+        """Restart all unfinished liveness probes, because this process has stalled and may have missed replies."""
         for window in self._open.values():
             window.started = window.due = now
             window.asked = 0
@@ -88,7 +92,7 @@ class MemberProbes:
         return min((window.due for window in self._open.values()), default=None)
 
     def handle_timer(self, now: float) -> None:
-        """Send the next probes, and end the windows whose time is over."""
+        """Send the liveness probes that are due, and record a result for each member whose last probe has timed out."""
         for name, window in list(self._open.items()):
             if now < window.due:
                 continue

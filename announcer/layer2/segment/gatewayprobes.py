@@ -1,16 +1,18 @@
-"""The probe state of a default gateway: which MAC to probe next, and whether the gateway was silent. Sans-IO.
+"""The probe state of a default gateway: which MAC to probe next, and whether the gateway is reachable. Sans-IO.
 
 Limits:
 
-* The gateway's replies are unsigned, so a switch's ARP cache can impersonate it just after a broadcast request
-  from the kernel. The link then counts as working by mistake, for up to 2.8 s.
-* If a partition separated all nodes from the hosts, only the gateway's reply shows that it has healed. Hosts
-  then learn the owner within 1.5 s after an outage of up to a minute, and within 10 s after a longer one. After
-  GATEWAY_SOUGHT_S, they wait until the rotation reaches the gateway. The same applies if a node took over on
-  the hosts' side, and died before the previous owner noticed.
-* The gateway shows no healing if it does not answer ARP, another device answers for it, it is on the nodes'
-  side, or it returns later than the hosts. Addresses that are announced on several interfaces cause no periodic
-  probes at all.
+The gateway's replies are unsigned, so a switch's ARP cache can impersonate it just after a broadcast request from the
+kernel. The link then counts as working by mistake, for up to 2.8 s.
+
+If a partition separated all nodes from the clients, only the gateway's reply shows that it has healed, and that the
+addresses must be announced again. That takes up to 1.5 s after an outage of up to a minute, and up to 10 s after a
+longer one. After GATEWAY_SOUGHT_S, it takes until the link check, which probes one neighbour at a time, reaches the
+gateway. The same delays apply if a node took over on the clients' side, and died before the previous owner noticed.
+
+The probes miss the end of a partition if the gateway does not answer ARP, another device answers for it, it is on the
+nodes' side, or it returns later than the clients. Addresses that are announced on several interfaces cause no periodic
+probes at all.
 """
 
 from typing import Final
@@ -19,11 +21,11 @@ from announcer.layer2.segment.gateways import Gateway
 from announcer.layer2.wire.frame import BROADCAST
 
 GATEWAY_MISSES: Final = 4
-"""After this many unanswered probes, no reply is expected from the gateway until it replies again."""
+"""After this many unanswered probes in a row, the link check no longer relies on the gateway, until it replies."""
 GATEWAY_MOVED: Final = 2, 0.3
-"""After this many unanswered probes and seconds, the gateway may have another MAC.
-It is then probed by broadcast, at most once in that many seconds. The count alone is not enough, because several
-probes are sent before a busy router can reply.
+"""(probes, seconds) without a reply. Once both are reached, the gateway's MAC is assumed to have changed.
+The gateway is then probed by broadcast, at most once in that many seconds. The count alone is not enough, because
+several probes are sent before a busy router can reply.
 """
 GATEWAY_SILENT: Final = 2, 1.0
 """After more than this many unanswered probes, and this many seconds, the gateway counts as unreachable.
@@ -32,11 +34,11 @@ Several probes are sent within tens of milliseconds, so the count alone would mi
 GATEWAY_SOUGHT_S: Final = 600.0
 """For how long a gateway that has stopped replying gets an extra probe at every link check."""
 GATEWAY_SELDOM_S: Final = 60.0, 10.0
-"""Once the gateway was unreachable for the first duration, its extra probes are the second duration apart.
+"""(outage, interval) in seconds: after an outage this long, a gateway's extra probes slow down to this interval.
 Switches have forgotten the gateway's MAC by then, and flood the probes.
 """
 _GATEWAY_CANDIDATES: Final = 4
-"""The most MACs that get a unicast probe after they replied to one broadcast."""
+"""The most candidates for the gateway's MAC that are verified by unicast, of those that answer one broadcast probe."""
 
 
 class GatewayProbes:
@@ -112,7 +114,10 @@ class GatewayProbes:
         return self.unanswered > misses and now - self.silent >= seconds
 
     def answered(self, mac: bytes) -> bool:
-        """Handle a reply for the gateway's address. True if this MAC was probed by unicast."""
+        """Handle a reply for the gateway's IP address, and return whether `mac` is accepted as the gateway's.
+
+        It is accepted only if it was probed by unicast, because an ARP cache or a proxy may answer a broadcast.
+        """
         if mac not in self.probed:
             return False
         self.mac, self.unanswered = mac, 0

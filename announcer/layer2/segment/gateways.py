@@ -36,9 +36,8 @@ def parse_gateways(text: str) -> dict[str, bytes]:
             continue
         if int(fields[3], 16) & _RTF_UP_GATEWAY != _RTF_UP_GATEWAY:
             continue
-        # The kernel prints the four bytes as one number in host byte order.
-        # That is little-endian on all supported machines.
-        # With another order, the result is an address that never replies.
+        # The kernel prints the gateway's address as a hexadecimal number in host byte order, so reverse the bytes. All
+        # supported machines are little-endian. A big-endian one would probe a wrong address.
         metric, gateway = int(fields[6]), bytes.fromhex(fields[2])[::-1]
         if fields[0] not in best or metric < best[fields[0]][0]:
             best[fields[0]] = metric, gateway

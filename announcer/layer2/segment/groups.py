@@ -66,7 +66,10 @@ class Groups:
         self._new = list(self._wanted)
 
     def hear(self, interface: int, query: Query, chance: float, now: float) -> bool:
-        """Handle a query. `chance` is random, from 0 to 1. True if a reply is now due earlier than before."""
+        """Schedule the reply to an MLD query, and return whether that has made the interface's next report due earlier.
+
+        `chance` is a random number from 0 to 1, which selects the reply's delay.
+        """
         querier = self._queriers.setdefault(interface, Querier())
         before = querier.due_at
         querier.hear(query, chance, now)

@@ -1,7 +1,7 @@
-"""Decides when to send a hello, and whom to greet. Sans-IO.
+"""Schedules hellos: gratuitous ARP or NDP frames for a node's own address, which tell members its MAC. Sans-IO.
 
-Members send a hello when an interface comes up and every HELLO_S, so their MACs are known before they are
-needed. A *greeting* is a unicast hello in response to a hello.
+Members send a hello when an interface comes up and every HELLO_S, so their MACs are known before they are needed. A
+*greeting* is a unicast hello in response to a hello.
 """
 
 from collections.abc import Iterable
@@ -19,54 +19,62 @@ from announcer.layer2.wire.frame import Said
 from announcer.layer2.wire.signed import Signer
 
 MEET_S: Final = 0.5
-"""How long to wait for a live member's own hello before requesting one.
-The wait doubles after each request, because the member may be on another segment. With a lower value, a join
-causes needless hellos from all members. With a higher one, a lost hello delays handovers for longer."""
+"""How long to wait for a new member to announce its MAC, before this node prompts it with a broadcast.
+The wait doubles after each attempt, because the member may be on another segment. With a lower value, a join causes
+needless broadcasts from all members. With a higher one, a lost frame delays handovers for longer.
+"""
 ONE_HELLO_S: Final = 0.05
-"""A member's hellos within this time count as one, because it sends one copy for each key.
-With a lower value, each copy may get a greeting. With a higher one, a repeated request may get none."""
+"""A member's announcements of its MAC within this time are treated as copies: it sends one for each signing key.
+With a lower value, this node may reply to each copy. With a higher one, it may ignore a real retry.
+"""
 SEEK_S: Final = 0.3
-"""The interval between extra hello broadcasts while no frame of some live member has reached this node.
+"""The interval between extra broadcasts of this node's MAC, while a member is known from gossip but not on layer 2.
 
 The link to that member may be dead, so both nodes may announce the same address. With a higher value, both keep
-answering for longer after the link is back. These hellos request no reply from other members.
+answering for longer after the link is back. These broadcasts request no reply from other members.
 """
 SOUGHT_S: Final = 10.0
-"""For how long extra hellos are sent every SEEK_S, to find a live member that was never heard.
-A link that returns later is noticed only at a regular hello. A higher value costs broadcasts wherever members are on
-different segments.
+"""For how long this node broadcasts its MAC every SEEK_S, to find a live member whose ARP or NDP frames are missing.
+A link that returns later is noticed only at a regular, less frequent broadcast. A higher value costs broadcasts
+wherever members are on different segments.
 """
 YOUNG_S: Final = 60.0
-"""A speaker searches for unheard members only for this long after it became a member.
-Without this limit, each speaker that starts on another segment would make all speakers on this one search. With
-a lower value, a speaker whose link comes up late may not request the others' greetings."""
+"""For this long after it joins the ring, a speaker searches intensively for members whose MACs it does not know.
+It sends extra broadcasts, and requests replies. Without this limit, each speaker that starts on another segment would
+make all speakers on this segment search. With a lower value, a speaker whose link comes up late may miss its search.
+"""
 CALL_S: Final = 1.0
 """The minimum interval between the hello broadcasts that check whether an unknown host is a member.
 
 Every member answers each of them, so a lower value lets a conflicting host cause more traffic.
 """
 REUNITED_S: Final = 1.0
-"""The minimum interval between hellos for dead members that reply again.
-After a partition there may be many, so a lower value causes a burst of broadcasts."""
+"""The minimum interval between the broadcasts that this node sends when a member declared dead replies again.
+Many members may return at once after a partition, so a lower value causes a burst of broadcasts.
+"""
 STARTING_S: Final = 1.0
-"""For at most this long after its start, a speaker's hellos have FLAG_STARTING (decision 101).
-With a lower value, the responder may not know its interfaces in time. With a higher one, a short partition can be
-mistaken for a start.
+"""For at most this long after its start, a speaker sets FLAG_STARTING when it broadcasts its MAC.
+The flag keeps other members from mistaking the start for a healed partition (decision 101). With a lower value, the
+time may be over before the responder knows its interfaces. With a higher one, a short partition can be mistaken for a
+start.
 """
 GREETING_GAP_S: Final = 0.0004
-"""On a large segment, members stagger their replies to a hello, so that these arrive this far apart on average.
-A socket holds only a few hundred frames, and an overflow would also drop replies to the receiver's probes.
+"""The average gap between the members' replies to one node's discovery broadcast (hello), on a large segment.
+They are staggered because that node's socket holds only a few hundred frames. An overflow would also drop the replies
+to its probes.
 """
 GREETING_DELAY_S: Final = 0.4
-"""The longest delay of a greeting (a unicast reply to a hello).
-It must be below MEET_S, or the receiver repeats its request.
+"""The longest time by which this node delays its unicast reply to a member's discovery broadcast (hello).
+It must be below MEET_S, after which that member repeats the broadcast.
 """
 _GREETINGS_AT_ONCE: Final = 32
-"""The most delayed greetings (unicast replies to hellos) that are sent before pending requests are read again."""
+"""The most delayed replies to members' discovery broadcasts that are sent in one loop iteration.
+With a higher value, incoming ARP or NDP requests wait longer.
+"""
 MEETERS: Final = 8
-"""On a large segment, about this many nodes send an extra hello to discover a new member's MAC.
+"""On a large segment, about this many nodes send an extra broadcast to discover a new member's MAC.
 
-A few are enough: if the member is on this segment, its own hellos reach the other nodes.
+A few are enough: if the member is on this segment, its own broadcasts reach the other nodes.
 """
 
 
@@ -98,11 +106,11 @@ class Hellos:
         self._last_call = float("-inf")
         self._starting = True
         self._greetings: dict[tuple[int, bytes], bytes] = {}
-        """The MACs of the members whose hellos get a delayed reply at `_greet_at`, by interface and name."""
+        """The members whose discovery broadcasts get a delayed reply at `_greet_at`: (interface, name) -> MAC."""
         self._greet_at: float | None = None
 
     def introduce(self, signer: Signer, now: float) -> None:
-        """Set this node's identity and keys, and send a hello."""
+        """Set this node's identity and signing keys, and broadcast its MAC to the members on every interface."""
         if self._sender.signer is None:
             self._introduced = now
         self._sender.signer = signer
@@ -115,31 +123,34 @@ class Hellos:
         return self._starting and now - self._introduced < STARTING_S
 
     def answering(self) -> None:
-        """Record that this speaker answers for an address, so that its hellos no longer have FLAG_STARTING."""
+        """Record that this speaker answers for an address, so that it stops telling members that it has just started."""
         self._starting = False
 
     def start(self, now: float) -> None:
-        """An interface is in use. Begin the periodic hellos, unless they have begun."""
+        """Schedule the periodic broadcasts of this node's MAC to the members, unless they are already scheduled."""
         if self._hello_at is None:
             self._hello_at = now + HELLO_S
 
     def request_greetings(self, interface: int, now: float) -> None:
-        """Broadcast a hello that every member must reply to. Members may have joined while the link was down."""
+        """Broadcast this node's MAC on the interface, and ask every member to reply with its own.
+
+        This finds the members that joined while the link was down.
+        """
         self._sender.hello(interface, None, welcome=True, starting=self.is_starting(now))
 
     def reunited(self, interface: int, now: float) -> None:
-        """Broadcast a hello after a member declared dead has replied, so that others notice the healed partition too."""
+        """Broadcast this node's MAC after a member declared dead has replied, so that others notice the healed partition."""
         if now - self._last_heal_hello >= REUNITED_S:
             self._last_heal_hello = now
             self._send_hello(interface, welcome=False)
 
     def meet(self, names: Iterable[bytes], now: float) -> None:
-        """These members have joined or rejoined. Schedule an early hello if one of them was never heard.
+        """Bring this node's next discovery broadcast (hello) forward if the MAC of one of these members is unknown.
 
-        Its hello or this node's was then lost, perhaps in a partition.
+        Call it when members join or rejoin. An unknown MAC suggests that a broadcast was lost, perhaps in a partition.
 
-        Two members that have never heard each other cannot hand addresses over. If their link is down for
-        longer than SOUGHT_S, both may answer until the next hello, up to HELLO_S after it returns.
+        Two members cannot hand addresses over until they know each other's MACs. If their link is down for longer than
+        SOUGHT_S, both may answer for the same address until up to HELLO_S after the link returns.
         """
         if self._hello_at is not None and any(self._should_meet(name, now) for name in names):
             self._hello_at = min(self._hello_at, now + MEET_S)
@@ -160,10 +171,10 @@ class Hellos:
         return (int.from_bytes(own) ^ int.from_bytes(name)) / 2**32
 
     def call(self, interfaces: Iterable[int], now: float) -> None:
-        """Ask all members to reply with a hello, to find out whether an unknown host is one of them.
+        """Ask all members to announce their MACs, to find out whether an unknown host is one of them.
 
-        It may be a member whose link was dead when this speaker started. Does nothing once this speaker has been a
-        member for YOUNG_S.
+        The host may be a member whose link was dead when this speaker started. Does nothing once this speaker has been
+        a member for YOUNG_S.
         """
         if now - self._introduced < YOUNG_S and now - self._last_call >= CALL_S:
             self._last_call = now
@@ -172,22 +183,24 @@ class Hellos:
 
     @property
     def listeners(self) -> AbstractSet[bytes] | None:
-        """The members that must be able to verify a broadcast: the live ones.
+        """The members that must be able to verify this node's broadcasts, which decides the keys that sign them.
 
-        None means any member. That applies if the ring knows of none, and while a new member was not heard yet.
+        Normally these are the live members. None stands for any possible member. It is returned if no live member is
+        known, and while this node still searches for a new member's MAC.
         """
         return self._ring.alive if self._ring.alive and self._meet_s >= HELLO_S else None
 
     def receive(
         self, interface: int, name: bytes, frame: Said, *, welcome: bool, now: float, signs: bool = True
     ) -> bool:
-        """Record a member's MAC and address from a hello that the caller has verified, or found unsigned.
+        """Record a member's MAC and IP address from its hello (a gratuitous frame for its own address).
 
-        The member is greeted if it requests that. It is also greeted if it is new on the interface, was long
-        silent, or has rejoined the ring.
+        `signs` is true if the caller has verified the signature, and false if the frame had none. This node replies by
+        unicast if the member requests that (`welcome`). It also replies if the member is new on the interface, has
+        sent no hello for a long time, or has rejoined the ring.
 
-        True if the member was alive in the ring before it was heard. Each node has then missed the other's
-        announcements.
+        Return True if this is the member's first hello on the interface, although gossip already showed it as alive.
+        The two nodes may then have missed each other's announcements.
         """
         member = SegmentMember(frame.sender_mac, frame.sender_ip, now, signs)
         recorded = self._members.record(interface, name, member, welcome=welcome)
@@ -197,7 +210,8 @@ class Hellos:
             self._witnesses.heard_hello(interface, now)
         # Reply to a member that has rejoined or was long silent: it may have restarted, and lost this node's MAC.
         away = self._ring.take_rejoined(name) or recorded.silence_s > YOUNG_S
-        # A hello arrives once for each signing key, so copies within ONE_HELLO_S get no further reply.
+        # A member sends this frame once for each signing key. If it requests a reply (`welcome`), ignore the copies
+        # that follow within ONE_HELLO_S.
         if (welcome and recorded.silence_s > ONE_HELLO_S) or recorded.first or away:
             self._greet(interface, name, frame.sender_mac, now)
         return recorded.first and self._ring.is_alive(name)
@@ -213,17 +227,17 @@ class Hellos:
 
     @property
     def greetings_wait(self) -> bool:
-        """Whether a delayed reply to a member's hello is still unsent."""
+        """Whether a delayed reply to a member's discovery broadcast is still unsent."""
         return self._greet_at is not None
 
     def next_deadline(self) -> float | None:
-        """When the next hello is due (monotonic seconds)."""
+        """When this node must next send its MAC to the members (monotonic seconds), or None if nothing is scheduled."""
         if self._sender.signer is None or self._hello_at is None:
             return None
         return min(self._hello_at, self._seek_at or inf, self._greet_at or inf)
 
     def handle_timer(self, now: float) -> None:
-        """Send the hellos that are due."""
+        """Send the broadcasts and delayed unicast replies that are due, from which members learn this node's MAC."""
         if self._sender.signer is None:
             return
         if self._greet_at is not None and now >= self._greet_at:

@@ -31,7 +31,7 @@ With AGAIN_S that is 1 s of silence, a margin for a brief outage of a switch."""
 
 
 class LinkChanged(NamedTuple):
-    """The link of an interface (index) is lost, or a neighbour was heard on it again."""
+    """The link of an interface (index) has failed its check, or is considered working again (`proven` is true)."""
 
     interface: int
     proven: bool
@@ -40,7 +40,8 @@ class LinkChanged(NamedTuple):
 class _Check:
     """The state of one interface's link check.
 
-    `enough`: at the last probe, enough neighbours were known that a missing reply counts against this node's link.
+    `enough` is true if several neighbours were expected at the last probe. Only then is a missing reply blamed on this
+    node's link, because a single neighbour may have failed itself.
     """
 
     __slots__ = ("due", "enough", "lost", "misses", "probed_at")
@@ -78,7 +79,7 @@ class LinkCheck:
         self._changes: list[LinkChanged] = []
 
     def watch(self, interfaces: Iterable[int], now: float) -> None:
-        """Watch these interfaces. A lost one stays watched until it recovers or disappears."""
+        """Set the interfaces whose links are checked. A failed link is still checked until it recovers or disappears."""
         wanted = set(interfaces)
         for index, check in list(self._checks.items()):
             gone = index not in self._selection.interfaces
@@ -89,7 +90,7 @@ class LinkCheck:
         self._gateways &= self._selection.interfaces.keys()
 
     def is_lost(self, interface: int) -> bool:
-        """Whether no neighbour replies on the interface, although some must be there."""
+        """Whether the interface has failed its link check: neighbours are expected there, but none answers probes."""
         check = self._checks.get(interface)
         return check is not None and check.lost
 

@@ -18,8 +18,8 @@ from announcer.layer2.wire.frame import (
 )
 
 PROBED_MEMBERS: Final = 2
-"""How many members one round of link probes goes to, in addition to the gateway.
-If the gateway answered its last probe, it replaces one of these members.
+"""How many members are probed at a time, in addition to the gateway, to test whether a link works.
+One member fewer is probed if the gateway answered its last probe.
 """
 ROUTINE_TARGETS: Final = 4
 """On a large segment, routine link probes go to only this many members: the next ones in name hash order.
@@ -31,8 +31,8 @@ With a lower value, a takeover of many addresses sends more probes. With a highe
 their link works.
 """
 _RECENT_TARGETS: Final = 64
-"""A reply shows that the link works only if its sender got one of this many latest probes.
-That many probes take more than half a second.
+"""How many of an interface's latest probes to members are remembered, to match replies against them.
+Sending that many takes more than half a second, which leaves time for a reply.
 """
 
 
@@ -59,7 +59,7 @@ class LinkProbes:
     def set_gateways(self, gateways: Mapping[int, Gateway], now: float) -> None:
         """Set the default gateway of each interface that has one.
 
-        A new gateway is probed at once. The sooner its MAC is known, the fewer probes go to other hosts.
+        A new gateway is probed at once, because fewer members need to be probed once it is known to reply.
         """
         before, self._gateways = self._gateways, {}
         for index, gateway in gateways.items():
@@ -90,11 +90,11 @@ class LinkProbes:
             self._noticed[interface] = now
 
     def hear(self, interface: int, frame: Said, now: float) -> bool:
-        """Handle a reply. True if it comes from the gateway after a silence.
+        """Handle an ARP or NDP reply. Return True if it comes from a gateway that was unreachable until now.
 
-        A reply proves the link only if it comes from the gateway or a probed member, with the expected MAC and
-        address. A switch replies from its ARP cache even if everything behind it is unreachable. Any other
-        host's reply says nothing about the probed neighbours.
+        The link is recorded as working only if the sender's MAC and address are those of the gateway or of a probed
+        member. Other replies are no evidence: a switch may answer from its ARP cache even if all hosts behind it are
+        unreachable.
         """
         if frame.operation != REPLY or self._selection.is_mine(frame.sender_mac):
             return False
@@ -111,7 +111,10 @@ class LinkProbes:
         return False
 
     def prove(self, interface: int, frame: Said, now: float) -> None:
-        """Record that a member or the gateway was heard. A frame to this node's MAC proves both directions."""
+        """Record that a frame from a member or the gateway has arrived, so the interface can receive.
+
+        A frame that is addressed to this node's MAC is taken as proof that the interface can send too.
+        """
         view = self._selection.interfaces.get(interface)
         if view is not None:
             self._proved[interface] = now
@@ -119,22 +122,22 @@ class LinkProbes:
                 self._answered[interface] = now
 
     def heard_hello(self, interface: int, now: float) -> None:
-        """Record a signed hello. It proves only that the link receives."""
+        """Record that a member's signed announcement of its MAC arrived. That proves receiving, but not sending."""
         self._proved[interface] = now
 
     def heard_repeated_hello(self, interface: int, now: float) -> None:
-        """Record a signed hello that was recognised without parsing. It shows that the link receives."""
+        """Record that the interface can receive: a copy of a member's already verified periodic broadcast arrived."""
         self._noticed[interface] = self._proved[interface] = now
 
     # Queries about a link
 
     @property
     def proven(self) -> Container[int]:
-        """The interfaces on which a member or the gateway was heard since they came into use."""
+        """The interfaces that have received a frame from a member or the gateway since they came into use."""
         return self._proved
 
     def proved_since(self, interface: int, moment: float) -> bool:
-        """Whether a member or the gateway was heard on the interface since `moment`."""
+        """Whether a frame from a member or the gateway has shown since `moment` that the interface can receive."""
         return self._proved.get(interface, float("-inf")) >= moment
 
     def noticed_since(self, interface: int, moment: float) -> bool:
@@ -142,7 +145,7 @@ class LinkProbes:
         return self._noticed.get(interface, float("-inf")) >= moment
 
     def answered_since(self, interface: int, moment: float) -> bool:
-        """Whether a member or the gateway has replied to this node since `moment`, which proves both directions."""
+        """Whether a member or the gateway has replied since `moment`, which shows that the link sends and receives."""
         return self._answered.get(interface, float("-inf")) >= moment
 
     def expects_reply(self, interface: int) -> bool:
@@ -150,9 +153,9 @@ class LinkProbes:
         return self._expects_gateway(interface) or self._members.expects_members(interface)
 
     def never_received(self, interface: int) -> bool:
-        """Whether the interface has never received a frame, although several neighbours may be there.
+        """Whether the interface has never received a frame, which suggests that its link was dead from the start.
 
-        Its link may have been dead from the start.
+        False if the other live members and the gateway are fewer than SEVERAL, because silence then proves nothing.
         """
         return interface not in self._noticed and self._ring.living + (interface in self._gateways) >= SEVERAL
 
@@ -188,7 +191,8 @@ class LinkProbes:
     ) -> None:
         """Probe the gateway and some members other than `but`, to check that the link works.
 
-        Nothing is sent if a neighbour was heard after `since`, or if the previous round was within _ROUND_GAP_S.
+        Nothing is sent if a neighbour's frame has already shown that after the time `since`. Calls within _ROUND_GAP_S
+        of the last one that probed on this interface send nothing either.
         """
         if (
             self.proved_since(interface, since)
@@ -203,7 +207,8 @@ class LinkProbes:
         excluded = self._ring.ineligible_at(interface) | ({but} if but else set())
         eligible, others = self._members.index(interface).split(excluded)
         ineligible = [name for name in others if name != but]
-        # An ineligible member's link may be dead, so it is probed in addition to an eligible one, not instead.
+        # Alternate between members that are eligible to own addresses and those that are not, eligible ones first. An
+        # ineligible member's own link may be dead, so probing only those could make this link look dead.
         groups = [names for names in (eligible, ineligible) if names]
         self._rotation[interface] += 1
         first = self._rotation[interface]
@@ -233,7 +238,8 @@ class LinkProbes:
     def probe_gateway(self, interface: int, now: float) -> None:
         """Probe the gateway, by unicast if its MAC is known.
 
-        Every reply to a broadcast would enter this node's neighbour table, where the last one wins.
+        Broadcasts are avoided because a proxy may reply too, and overwrite the gateway's MAC in the kernel's neighbour
+        table.
         """
         gateway = self._gateways.get(interface)
         if gateway is None:

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 
 class Entry(NamedTuple):
-    """The indexed fields of a member. A periodic hello changes none of them."""
+    """The fields by which a member is indexed. Timestamps are left out, so routine frames need no reindexing."""
 
     mac: bytes
     address: bytes

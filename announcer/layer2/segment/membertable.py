@@ -14,10 +14,12 @@ from announcer.layer2.segment.memberindex import Entry, MemberIndex
 from announcer.layer2.segment.ringmembers import RingMembers
 
 HELLO_S: Final = 30.0
-"""The interval between periodic hellos. A lower value costs a broadcast from every member more often.
-With a higher one, UNHEARD_S and the claims' HANDOVER_S must grow too, or healthy members count as unreachable."""
+"""The interval between hellos: the broadcasts by which a node tells the other members its MAC.
+A lower value costs more broadcasts. With a higher one, the timeouts UNHEARD_S and HANDOVER_S must grow too, or healthy
+members count as unreachable.
+"""
 EXPECTED_S: Final = 60.0
-"""How long to wait, after an interface comes back up, for hellos from the members that were known on it.
+"""How long the members that were known on an interface have to announce their MACs again after it comes back up.
 
 Derived: twice the 30 s that a switch may need to forward again.
 """
@@ -25,20 +27,23 @@ SEVERAL: Final = 2
 """How many neighbours must be silent before this node blames its own link.
 Of two nodes, neither knows whose link failed."""
 UNHEARD_S: Final = 100.0
-"""A live member that was not heard for this long is behind a dead link.
-Derived: three missed hellos (HELLO_S), plus a margin of 10 s."""
+"""If a live member's periodic layer 2 broadcast is missing for this long, the link to it is assumed to be dead.
+Derived: three intervals of HELLO_S, plus a margin of 10 s.
+"""
 KEPT_S: Final = 86_400.0
 """How long a member's MAC is remembered, even after its death, to recognise replies from ARP caches.
 If a cache keeps its entry for longer, its reply looks like an address conflict."""
 MAX_NEIGHBOURS: Final = 4_096
 """The most members that are remembered on one interface.
-The hellos of further members are ignored, so it must exceed the nodes of one segment."""
+The MACs of further members are not learned, so the value must exceed the number of nodes on a segment.
+"""
 
 
 class SegmentMember(NamedTuple):
-    """A member as heard on one interface.
+    """A member's MAC and IP address on one interface, and when it last announced them (`heard`).
 
-    `signs` is False if its signatures do not arrive. The member is then recognised by its requests.
+    `signs` is False if the network strips the signatures from its frames. The member is then identified by the source
+    address of its ARP or NDP requests.
     """
 
     mac: bytes
@@ -48,21 +53,26 @@ class SegmentMember(NamedTuple):
 
 
 class Recorded(NamedTuple):
-    """The result of recording a hello. `first`: it is the member's first since the interface came into use."""
+    """The result of recording a member's announcement of its MAC.
+
+    `first` is true if it is that member's first announcement since the interface came into use.
+    """
 
     first: bool
     silence_s: float
-    """The time since the member's previous hello, or 0 without one."""
+    """The seconds since the member previously announced its MAC on this interface, or 0 if it never did."""
 
 
 class MemberTable:
-    """The members heard on each interface. Names are hashed (signed.name_hash)."""
+    """The ring members whose ARP or NDP frames arrive on each interface. Names are hashed (signed.name_hash)."""
 
     def __init__(self, ring: RingMembers) -> None:
         self._ring = ring
         self._heard: dict[int, dict[bytes, SegmentMember]] = {}
         self._second_ports: dict[int, dict[bytes, SegmentMember]] = {}
-        """For each member with two interfaces on a segment, the record of the one that did not send the latest hello."""
+        """The other MAC and address of each member that has two interfaces on one segment, by local interface and name.
+        `_heard` holds only the pair that the member announced last.
+        """
         self._unsigned: dict[tuple[int, bytes], bytes] = {}
         """The members whose signatures are or were stripped by the network, by interface and MAC."""
         self._heard_before: dict[str, dict[bytes, SegmentMember]] = {}
@@ -71,10 +81,12 @@ class MemberTable:
         """
         self._successors: Mapping[str, str] = {}
         self._expected: dict[int, tuple[float, set[bytes]]] = {}
-        """For each interface that came back up: a deadline, and its former members that have sent no hello since."""
+        """For each interface that came back up: a deadline, and the members known there before that have not reappeared.
+        `expire_expected` may forget those members after the deadline.
+        """
         self._indexes: dict[int, MemberIndex] = {}
         self._unheard = set(ring.alive)
-        """The live members that were heard on no interface in use."""
+        """The members that are alive according to gossip, but whose MACs are not known on any interface in use."""
         ring.on_change = self._reindex
 
     # Updates of the table
@@ -95,10 +107,10 @@ class MemberTable:
                 self._unheard.discard(name)
 
     def record(self, interface: int, name: bytes, member: SegmentMember, *, welcome: bool) -> Recorded | None:
-        """Store the sender of a hello. None if the hello is ignored, or the table is full.
+        """Store the MAC and address that a member has announced. None if the frame is ignored, or the table is full.
 
-        An unsigned hello is ignored if the member's signatures arrive. The exception is one that requests a
-        greeting (`welcome`), which only speakers do.
+        An unsigned frame is ignored if the member's signed ones arrived recently. It is accepted anyway if it requests
+        a reply (`welcome`), because that shows that a speaker sent it.
         """
         now = member.heard
         members = self._heard.setdefault(interface, {})
@@ -129,7 +141,7 @@ class MemberTable:
         return Recorded(first, 0.0 if known is None else now - known.heard)
 
     def refresh(self, interface: int, name: bytes, now: float) -> SegmentMember:
-        """Update the time of a known member's last hello, and return its new record."""
+        """Record that a known member has announced its unchanged MAC again at `now`, and return its new record."""
         members = self._heard[interface]
         mac, address, _, signs = members[name]
         members[name] = member = SegmentMember(mac, address, now, signs)
@@ -145,7 +157,7 @@ class MemberTable:
         self._second_ports.pop(index, None)
 
     def interface_used(self, index: int, interface_name: str, now: float) -> None:
-        """Restore the members known on an interface that comes back up. They have EXPECTED_S to send a hello."""
+        """Restore the members known on an interface that comes back up. They must confirm their MACs within EXPECTED_S."""
         if interface_name in self._heard_before:
             self._heard[index] = self._heard_before.pop(interface_name) | self._heard.get(index, {})
             self._expected[index] = now + EXPECTED_S, set(self._heard[index])
@@ -168,10 +180,10 @@ class MemberTable:
             del self._heard_before[oldest]
 
     def expire_expected(self, proven: Container[int], now: float) -> None:
-        """Forget the members that sent no hello within EXPECTED_S after their interface came back up.
+        """Forget the members that have not reappeared on an interface within EXPECTED_S after it came back up.
 
-        The interface may be on another segment now. They are kept if several are missing and the link is not known to
-        work (`proven`), because this node's own link is then probably dead.
+        The interface may be on another segment now. `proven` holds the interfaces whose links are known to work. On
+        any other, several missing members suggest that this node's own link is dead, so they are kept.
         """
         for index, (until, names) in list(self._expected.items()):
             if now >= until and (index in proven or len(names) < SEVERAL):
@@ -181,7 +193,7 @@ class MemberTable:
                 self._reindex(*names)
 
     def forget_members(self, names: AbstractSet[bytes]) -> None:
-        """These members are gone for good. Forget where they were heard, on the interfaces in use."""
+        """Delete the records of members that are gone for good, on the interfaces in use."""
         self._unsigned = {place: name for place, name in self._unsigned.items() if name not in names}
         for members in (*self._heard.values(), *self._second_ports.values()):
             for name in names:
@@ -191,13 +203,13 @@ class MemberTable:
     # Queries about one member
 
     def was_heard(self, name: bytes) -> bool:
-        """Whether a member was heard on an interface in use."""
+        """Whether the member's MAC has been learned from its frames on an interface in use."""
         return any(name in members for members in self._heard.values())
 
     def find(self, name: bytes, ring_address: bytes | None = None) -> list[tuple[int, SegmentMember]]:
-        """The interfaces on which a member was heard, each with its MAC and address.
+        """The local interfaces on which the member's frames have arrived, each with the member's MAC and address there.
 
-        If the member uses `ring_address` on an interface, only that interface is returned.
+        If the member sends from `ring_address` (its gossip address) on one of them, only that interface is returned.
         """
         places = [(index, members[name]) for index, members in self._heard.items() if name in members]
         ports = [
@@ -210,9 +222,9 @@ class MemberTable:
         return [port for port in ports if port[1].address == ring_address] or places
 
     def find_signing(self, name: bytes, ring_address: bytes | None = None) -> list[tuple[int, SegmentMember]]:
-        """Like `find`, but only where the member's signatures arrive.
+        """The interfaces on which the member's frames arrive with their signatures, each with the member's record.
 
-        There, its replies prove that its responder is alive.
+        On those, a reply proves that the member's responder is alive. `ring_address` narrows the result as in `find`.
         """
         return [place for place in self.find(name, ring_address) if place[1].signs]
 
@@ -230,7 +242,7 @@ class MemberTable:
         return None
 
     def unsigned_at(self, interface: int, mac: bytes) -> bytes | None:
-        """The member that has this MAC and whose signatures do not arrive."""
+        """The hashed name of the member with this MAC, if the network strips its frames' signatures. Otherwise None."""
         name = self._unsigned.get((interface, mac))
         known = self._heard.get(interface, {}).get(name) if name is not None else None
         return name if known is not None and known.mac == mac and not known.signs else None
@@ -238,7 +250,7 @@ class MemberTable:
     # Queries about the members of an interface
 
     def on(self, interface: int) -> Mapping[bytes, SegmentMember]:
-        """All members that were heard on the interface, alive or dead."""
+        """All members whose MACs were learned on the interface, alive or dead, by hashed name."""
         return self._heard.get(interface, {})
 
     def index(self, interface: int) -> MemberIndex:
@@ -252,7 +264,7 @@ class MemberTable:
         return (members[ordered[at][1]] for at in range(first, len(ordered)))
 
     def members_on(self, interface: int) -> int:
-        """How many live members were heard on the interface."""
+        """How many live members are known on the interface's segment."""
         return len(self.index(interface).alive)
 
     def _eligible_on(self, interface: int) -> Iterator[bytes]:
@@ -260,13 +272,13 @@ class MemberTable:
         return (name for name in self.index(interface).alive if name not in ineligible)
 
     def expects_members(self, interface: int) -> bool:
-        """Whether a live, eligible member was heard on the interface."""
+        """Whether a live member that is eligible to own addresses is known on the interface's segment."""
         return any(self._eligible_on(interface))
 
     def hears_members(self, interface: int, now: float) -> bool:
-        """Whether a live, eligible member sent a hello on the interface within UNHEARD_S.
+        """Whether a live member that may own addresses has announced its MAC on the interface within UNHEARD_S.
 
-        For EXPECTED_S after the interface came back, an older hello counts too.
+        For EXPECTED_S after the interface came back up, an older announcement is enough.
         """
         until, _ = self._expected.get(interface, (now, set()))
         members = self.on(interface)
@@ -279,9 +291,9 @@ class MemberTable:
         return self.index(interface).signing > 0
 
     def left_behind(self, *, living: bool) -> set[str]:
-        """The names of unused interfaces on which members were heard.
+        """The names of the interfaces that are no longer in use, and that led to other members.
 
-        With `living`, one of those members must be alive.
+        With `living`, an interface is included only if one of those members is alive.
         """
         return {
             name
@@ -290,5 +302,5 @@ class MemberTable:
         }
 
     def misses_members(self) -> bool:
-        """Whether a live member was never heard on any interface of this node."""
+        """Whether some member is alive according to gossip, but its MAC is not known on any interface in use."""
         return bool(self._unheard)

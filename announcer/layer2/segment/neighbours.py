@@ -18,8 +18,8 @@ from announcer.layer2.wire.frame import Wire
 class Neighbours:
     """Bundles the objects that track this node's interfaces, the members on them, and their links.
 
-    Each attribute depends only on earlier ones. A class that needs at most three should take those instead of the
-    bundle.
+    Each object depends only on those that `__init__` creates before it. A class that needs at most three of the
+    objects should take them as separate arguments, instead of this bundle.
     """
 
     def __init__(self, wire: Wire = arp) -> None:
@@ -32,7 +32,7 @@ class Neighbours:
         self.repeated: Final = RepeatedHellos(self.ring, self.members, self.link_probes)
 
     def set_interfaces(self, interfaces: Mapping[int, InterfaceView], now: float) -> None:
-        """Set the interfaces in use. Send a hello on each one that came up or changed."""
+        """Set the interfaces in use. Broadcast this node's MAC to the members on each one that came up or changed."""
         before = self.selection.interfaces
         self.selection.use(interfaces)
         self.ring.interfaces_changed()

@@ -1,6 +1,6 @@
-"""Identifies the member behind an unsigned frame by its address in the ring. Sans-IO.
+"""Identifies the member that sent an unsigned frame, by matching the source IP with its gossip address. Sans-IO.
 
-Only the senders of requests count, because a proxy ARP host replies for other addresses but never sends
+Only ARP or NDP requests are matched, because a proxy ARP host replies for other hosts' addresses but never sends
 requests from them. A *plain* member runs other software, such as MetalLB, and signs nothing.
 """
 
@@ -22,9 +22,10 @@ class Places:
         """The MAC of each non-vipring member, such as a MetalLB speaker, or empty if it is unknown."""
 
     def locate(self, places: Iterable[tuple[str, bytes]], *, plain: bool) -> None:
-        """Record the members' ring addresses. Zeros stand for an address that this responder's frames never show.
+        """Record the members' gossip addresses, from pairs of name and packed address.
 
-        `plain`: these members are not vipring speakers.
+        An all-zero address means that the member's real one has the other IP version, so its frames cannot be
+        identified. `plain` is true if these members run other software than vipring, such as MetalLB.
         """
         for name, address in places:
             member = name_hash(name)
@@ -77,9 +78,9 @@ class Places:
         return found
 
     def trailer(self, kind: Kind, member: bytes, address: bytes) -> Trailer | None:
-        """The trailer that a member would have sent, without the signature.
+        """Build a substitute for the signature trailer that the network has stripped from a member's frame.
 
-        None if the ring does not know the member.
+        It identifies the member, but has no signature. Return None if the member is unknown.
         """
         name = self._names.get(member)
         return Trailer(kind, 0, member, rank(name, address), b"") if name is not None else None
