@@ -19,9 +19,10 @@ _NO_PORTS: frozenset[Port] = frozenset()
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Terms:
-    """What decides whether a Service can share an address.
+    """The properties of a Service that decide whether it can share an address with another Service.
 
-    Services can share one if they have the same non-empty `sharing_key`, the same `backend_key`, and no port in common.
+    Both need the same non-empty `sharing_key` (from an annotation), the same `backend_key`, and no port in common.
+    `backend_key` is the Pod selector under externalTrafficPolicy Local, and empty otherwise.
     For a Service with very many ports, `ports` has only some of them, and the bitmap `port_bits` has all.
     """
 
@@ -45,7 +46,10 @@ class Terms:
 
     @property
     def keys(self) -> tuple[str, str]:
-        """The sharing key and the backend key, which must be equal for all Services on one address."""
+        """The two values that must be equal for all Services on one address.
+
+        They are the sharing annotation's value, and the Pod selector (empty unless externalTrafficPolicy is Local).
+        """
         return self.sharing_key, self.backend_key
 
 
@@ -119,7 +123,7 @@ class Pools:
         self.full: dict[int, set[str]] = {4: set(), 6: set()}
         """The names of the pools known to be exhausted, by IP version. A pool is removed when an address is freed."""
         self.refusals: dict[object, tuple[str, PendingCode]] = {}
-        """A cache of the error for each request that found no address, because computing it reads all pools."""
+        """Caches the error message and code of failed allocation requests, because building a message reads all pools."""
         self._homes = Lookup(
             (network, state) for state in self.states.values() for network in state.pool.networks
         )

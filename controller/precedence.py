@@ -110,8 +110,8 @@ class Rounds:
         requests = {key: each for key in queue if (each := self._request_of(key))}
         self._requests += _in_order(requests.values())
         self._others += (key for key in queue if key not in requests)
-        # Protect the requested addresses: a dual-stack Service that requests one address picks its second
-        # automatically.
+        # Make automatic allocation pick the requested addresses last. Otherwise a dual-stack Service that requests just
+        # one address could get, as its second, an address that a later Service requests.
         self._allocator.spare(address for each in self._requests for address in each.addresses)
 
     def _is_blocked(self, request: Request) -> bool:

@@ -1,4 +1,7 @@
-"""The older controller Pods that use no Lease, and must end first (docs/decisions/060-controller-updates.md). Pure."""
+"""Finds older controller Pods that run without leader election. Pure.
+
+A new controller waits until they end, or both would assign addresses (docs/decisions/060-controller-updates.md).
+"""
 
 from __future__ import annotations
 
@@ -41,9 +44,10 @@ class OwnedPod(Object, frozen=True):
 
 
 def predecessors(pods: Sequence[OwnedPod], name: str) -> list[str]:
-    """The Pods that may work without the Lease, among the other revisions of the Deployment that has the Pod `name`.
+    """Return the names of the controller Pods that might assign addresses without holding the leader's Lease.
 
-    A terminating Pod counts, because it keeps running on a node that is cut off.
+    `name` is this process's Pod. Only Pods of its Deployment's other ReplicaSets are considered. Terminating Pods are
+    included, because they keep running on a node that cannot reach the API server.
     """
     own = next((pod.replica_set for pod in pods if pod.metadata.name == name), "")
     return sorted(

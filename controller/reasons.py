@@ -17,7 +17,10 @@ _AUTO_ASSIGN: Final = {"configmap": "auto-assign", "resources": "autoAssign"}
 
 
 def listed(addresses: Sequence[object], source: Source) -> str:
-    """Addresses in MetalLB's format: a list in brackets. With a ConfigMap, as in v0.12, a single address has no brackets."""
+    """Format addresses for a message as MetalLB does: quoted, and in brackets.
+
+    If the configuration comes from a ConfigMap, a single address has no brackets, as in MetalLB v0.12.
+    """
     names = " ".join(f'"{address}"' for address in addresses)
     return f"[{names}]" if len(addresses) > 1 or source == "resources" else names
 
@@ -43,9 +46,10 @@ def not_shared(
 
 
 def _unshared(other: str, keys: tuple[str, str], theirs: tuple[str, str], annotation: str) -> str:
-    """Explain why two Services cannot share an address.
+    """Explain why a Service cannot share an address with the Service `other`.
 
-    The other Service's sharing key is never quoted, because it would let the reader join that address.
+    `keys` and `theirs` are each side's `Terms.keys`. The message omits the sharing key of `other`, because anyone who
+    knows that key could put their own Service on the address.
     """
     (key, backend), (their_key, their_backend) = keys, theirs
     if not key and not their_key:
@@ -140,7 +144,7 @@ def _used_up(versions: Sequence[int], asked: str | None, gone: Sequence[tuple[st
 
 
 def kept_for_others(pools: Sequence[str]) -> str:
-    """The end of a message, naming the pools that were skipped because they are reserved."""
+    """Return an error message's suffix that names the `pools` reserved for other Services; empty without pools."""
     return f"; serviceAllocation keeps {few(pools)} for other Services" if pools else ""
 
 

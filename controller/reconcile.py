@@ -193,7 +193,10 @@ class Reconciler:
         )
 
     def recall(self, addresses: Mapping[str, tuple[Address, ...]]) -> None:
-        """Restore, by uid, the addresses that another controller has overwritten. Call it before `set_synced`."""
+        """Record, by Service UID, the addresses that Services had before another controller overwrote their statuses.
+
+        Call it before `set_synced`, so that the Services keep these addresses.
+        """
         self._statuses.recalled = dict(addresses)
 
     def set_synced(self) -> list[LogFact]:
@@ -209,15 +212,16 @@ class Reconciler:
     def take_config(self, found: Config | Refusal) -> list[LogFact]:
         """Apply a newly read configuration, or record its refusal. Returns the lines to log.
 
-        A configuration that is refused for lacking an address in use is retried whenever an address is released.
+        If it is refused because its pools omit an address that a Service still has, it is tried again whenever an
+        address is released.
         """
         self.config_seen = True
         return self._take(found, post=True)
 
     def handle_timer(self, now: float) -> None:
-        """Queue the Services whose grace period has expired.
+        """Queue the Services whose grace period, the time for which they keep a deleted pool's address, has expired.
 
-        No period expires while the latest pools are refused, because those pools may contain the Service's address.
+        Expiry is suspended while the latest pool configuration is refused, because it might contain those addresses.
         """
         paused = self.refusal is not None and not self.refusal.bgp_only
         self._queue.update(dict.fromkeys(self.grace.due(now, paused=paused)))
@@ -269,7 +273,8 @@ class Reconciler:
             outcome = dataclasses.replace(outcome, events=outcome.events + warning)
         to_log, events = self._notices.news(service, outcome, stale_pools(self.refusal, self.config_name))
         if outcome.address is None:
-            # Forget the confirmed addresses, so that our own emptying of the status is not seen as a write conflict.
+            # The Service gets no address, so forget those last seen in its status. Otherwise, when we empty the status,
+            # it would look as if another controller had removed them.
             self._writes.stood.pop(key, None)
         step = Step(service, outcome, (), (), write=False)
         if ours:
@@ -279,10 +284,10 @@ class Reconciler:
         return Step(service, step.outcome, events + step.events, facts, step.write, step.others, step.undone)
 
     def _decide(self, service: Service, current: tuple[Address, ...]) -> Outcome:
-        """Decide a Service's addresses: keep them during a grace period, or else run the normal allocation.
+        """Decide a Service's addresses: keep the `current` ones during a grace period, or else allocate as usual.
 
-        Only an address from an IPAddressPool gets a grace period and is remembered when lost. Another load balancer's
-        does not.
+        A grace period delays the loss of an address that the pools no longer allow. The lost address is then recorded,
+        so that the Service can regain it. Both apply only to addresses that came from an IPAddressPool.
         """
         key = service.metadata.key
         held = self.allocator.source == "resources" and (
@@ -301,7 +306,10 @@ class Reconciler:
         return with_former(service, write, outcome, current if why else ())
 
     def _awaited(self, service: Service, former: tuple[Address, ...]) -> str:
-        """Return why a Service without an address should wait for the pool of its `former` ones to return, or empty."""
+        """Return why a Service without an address should not get a new one yet, or "" if it need not wait.
+
+        It waits if no pool contains its `former` addresses, and a recreated pool could give them back.
+        """
         if (
             not former
             or self.config is None
@@ -367,8 +375,8 @@ class Reconciler:
             self._queue[key] = None
             return []
         if stored is not None and not stored.metadata.has_annotations(annotations or {}):
-            # Queue the Service again, because the server dropped the annotations. A write that changed nothing else
-            # causes no watch event.
+            # The API server did not store the annotations that we wrote, so queue the Service again. The watch cannot
+            # be relied on for that: it sends no event if the write changed nothing.
             self._queue[key] = None
         write.written_for, write.stored, write.resend = service, stored, False
         write.sent = frozenset(write.outcome.addresses)
@@ -479,7 +487,8 @@ class Reconciler:
     def _note_uses(self, service: Service) -> None:
         """Register the pool addresses that a Service has in spec.externalIPs or from another load balancer.
 
-        Those that are also assigned to it are included, because it may lose the assignment.
+        An address is registered even if this controller has also assigned it to the Service, so that it is still known
+        to be in use if that assignment ends.
         """
         if self._use_reader is None:
             return

@@ -25,7 +25,7 @@ from controller.usage import FamilyUsage, PoolUsage
 BATCH_S: Final = 0.25
 """The interval at which changes are batched before the resources' statuses are updated."""
 COUNT_S: Final = 2.0
-"""The shortest interval at which the pools' usage is written. Each new status of a pool is sent to every speaker."""
+"""The minimum time between writes of the pools' usage, because each write sends every speaker a watch event."""
 _MOST: Final = 2**63 - 1
 
 

@@ -59,7 +59,10 @@ class Restores:
         return affected
 
     def _comes_first(self, service: Service, holder: Service, address: Address) -> bool:
-        """Whether `service`, with the address in its status, wins it from `holder`: it had it earlier, or is older."""
+        """Whether `service`, whose status shows `address`, should take it from `holder`, to which it is assigned.
+
+        The Service that had the address first wins. If that is unknown after an etcd restore, the older Service wins.
+        """
         if service.metadata.key not in self.listed:
             return address not in self._statuses.current(holder)
         if address not in status_addresses(holder):

@@ -84,8 +84,9 @@ def reassert(service: Service, current: Iterable[Address], allocator: Allocator)
 
 
 def settled(service: Service, current: tuple[Address, ...], allocator: Allocator) -> bool:
-    """Whether reconciling would neither remove an address from the Service nor try to assign one. Call `reassert` for it
-    first.
+    """Whether reconciling would neither remove an address from the Service nor try to assign one.
+
+    The Service's `current` addresses must already be registered with the allocator, by `reassert`.
     """
     if obstacle_of(service):
         return not current
@@ -193,9 +194,11 @@ def annotations_for(outcome: Outcome, allocator: Allocator) -> dict[str, str | N
 
 
 def with_reservation(service: Service, outcome: Outcome, *, contested: bool) -> Outcome:
-    """Add the annotation RESERVED if another controller overwrites the status, so that a new process finds the addresses.
+    """Return `outcome` with the value for the annotation RESERVED, a backup copy of the Service's addresses.
 
-    The annotation stays as long as the addresses do, because the other controller may write again at any time.
+    The annotation is added if `contested`, which means that another controller overwrites the status. After a restart,
+    this controller reads the addresses from it. It stays until the addresses change, because the other controller
+    might write again at any time.
     """
     present = service.metadata.annotations.get(RESERVED)
     if present is None and not contested:
@@ -205,9 +208,11 @@ def with_reservation(service: Service, outcome: Outcome, *, contested: bool) -> 
 
 
 def awaited_pool(service: Service, current: Sequence[Address], allocator: Allocator) -> str:
-    """Return the reason for a grace period: the Service would lose an address that a new pool could let it keep.
+    """Return why the pools no longer allow one of the Service's `current` addresses, or "" if they allow all.
 
-    The result is empty otherwise, and also if the Service requests another address or another existing pool.
+    A non-empty result justifies a grace period, in which the Service keeps the address in case a suitable pool
+    appears. So the result is also empty if the Service would give the address up anyway, for example because it
+    requests another address or another existing pool.
     """
     asked = first_annotation(service, POOL_ANNOTATIONS)[1] if allocator.source == "resources" else ""
     astray = {each: where for each in current if (where := _misplaced(service, each, asked, allocator))}
@@ -222,7 +227,10 @@ def awaited_pool(service: Service, current: Sequence[Address], allocator: Alloca
 
 
 def keep_requested(service: Service, allocator: Allocator) -> None:
-    """Set aside the addresses that a Service will need after its grace period, if it requests them or their pool."""
+    """Set aside the addresses that a Service requests, directly or by pool, so that no other Service takes them.
+
+    It is called while the Service still keeps its old addresses for a grace period.
+    """
     try:
         requested = requested_addresses(service)
     except AllocationError:
@@ -370,7 +378,8 @@ def _allocate(
     if needs_both(service) and len(versions_of(service)) < 2:
         raise AllocationError(_not_enough(service))
     requested = requested_addresses(service)
-    # Two former addresses may now be in different pools, so each is also tried alone.
+    # Try to give the Service its former addresses back: first together, then each alone, because they might now be in
+    # different pools.
     for wanted in dict.fromkeys((tuple(former), *zip(former))) if former else ():
         with contextlib.suppress(AllocationError):
             return _allocate_with(service, [*dict.fromkeys((*requested, *wanted))], terms, allocator)
@@ -403,9 +412,9 @@ def _allocate_with(
 def _complete(
     service: Service, terms: Terms, allocator: Allocator, former: Sequence[Address]
 ) -> Address | None:
-    """Give the service an address of the family that it lacks, from the pool of the other; None if it lacks none.
+    """Assign a dual-stack Service its missing second address, from the pool of its first, and return it.
 
-    Raises AllocationError if it cannot have one.
+    Returns None if no address is missing. Raises AllocationError if the second address cannot be assigned.
     """
     key = service.metadata.key
     held = allocator.addresses_of(key)

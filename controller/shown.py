@@ -26,9 +26,9 @@ class Statuses:
         self._lb_class = lb_class
 
     def current(self, service: Service) -> tuple[Address, ...]:
-        """A Service's addresses: those of a write that the watch has not shown yet, or else those in its status.
+        """A Service's addresses: those of a status write that the watch has not shown yet, or else those in its status.
 
-        If another controller has overwritten the status, they are the addresses that the Service holds.
+        If another controller has overwritten the status, return the addresses that this controller had assigned.
         """
         key = service.metadata.key
         write = self._writes.open.get(key)
@@ -55,7 +55,10 @@ class Statuses:
         self._allocator.show(key, addresses, terms_of(service))
 
     def _reserved(self, service: Service) -> tuple[Address, ...]:
-        """A Service's addresses before another controller overwrote its status. Earlier releases stored them only in an Event."""
+        """Return the addresses that a Service had before another controller overwrote its status.
+
+        They come from an annotation, or else from the Kubernetes Event in which earlier vipring releases stored them.
+        """
         return reserved_addresses(service) or self.recalled.get(service.metadata.uid, ())
 
     def _overwritten(self, service: Service) -> bool:

@@ -72,9 +72,9 @@ class Space:
 
 
 def _is_routers(address: Address) -> bool:
-    """Whether it is the Subnet-Router anycast address of a /64 (RFC 4291 2.6.1).
+    """Whether `address` is the Subnet-Router anycast address of a /64 (RFC 4291 2.6.1).
 
-    Every node that forwards has that address too, so it is assigned only on request.
+    Nodes with IPv6 forwarding answer for that address themselves, so automatic allocation skips it.
     """
     return address.version == 6 and not int(address) & (1 << 64) - 1
 

@@ -31,13 +31,13 @@ class WorkQueue:
         self._pause = Backoff(rng, first_s=0.5, cap_s=_CAP_S)
         self._paused_until = 0.0
         self._not_before = 0.0
-        """The end of the server's Retry-After."""
+        """The time until which the API server's Retry-After header forbids further requests."""
 
     def __len__(self) -> int:
         return len(self._ready.keys() | self._due.keys() | self._busy)
 
     def add(self, key: str) -> None:
-        """Put a key in the queue; a delayed one is due at once."""
+        """Queue a key. If it was scheduled for a later time, it becomes due at once."""
         if key in self._busy:
             self._again.add(key)
             return

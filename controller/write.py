@@ -43,10 +43,10 @@ class Write:
         self.echoes |= {self.outcome.addresses}
 
     def is_shown(self, service: Service) -> bool:
-        """Whether this watched version of the Service confirms the write.
+        """Whether `service`, as received from the watch, shows that this status write has been stored.
 
-        After several writes, an older version may have equal addresses, so the Service must also equal the server's
-        response.
+        If several different statuses were sent, an outdated watch event could have the same addresses by chance.
+        `service` must then also equal the object that the API server returned for the write.
         """
         if self.written_for is None or not shows(service, self.outcome.ingress):
             return False
@@ -76,10 +76,10 @@ class Writes:
         self.open[key] = Write(outcome, known.sent, known.echoes) if known else Write(outcome)
 
     def repeats(self, key: str, outcome: Outcome) -> bool:
-        """Whether the Service's last finished write had this outcome's addresses and pool.
+        """Whether the Service's last finished status write had the same addresses and pool as `outcome`.
 
-        If so, needing another write means that the last one was undone. Call it at each reconciliation, to drop an
-        outdated record.
+        If so, and the Service needs a write again, something has undone the last write. If not, the record of that
+        write is deleted as outdated, which is why each reconciliation must call this method.
         """
         if self.last.get(key) != (outcome.addresses, outcome.pool):
             self.last.pop(key, None)

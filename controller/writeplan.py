@@ -1,4 +1,4 @@
-"""Decides whether an outcome must be written to its Service, and whether another controller has undone it before. Pure."""
+"""Decides whether a Service's status must be written, and detects writes that another controller undid. Pure."""
 
 from __future__ import annotations
 
@@ -39,7 +39,10 @@ def plan_write(service: Service, outcome: Outcome, writes: Writes, allocator: Al
 
 
 def _must_write(service: Service, outcome: Outcome, known: Write | None, allocator: Allocator) -> bool:
-    """Whether the API server may have another status than `outcome`, according to the watch or to a write in flight."""
+    """Whether the Service's stored status or annotations might differ from `outcome`, so that a write is needed.
+
+    `known` is an earlier write to the Service that the watch has not confirmed yet, if any.
+    """
     annotations = annotations_for(outcome, allocator)
     if known is None:
         return not (shows(service, outcome.ingress) and service.metadata.has_annotations(annotations))

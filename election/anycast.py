@@ -26,11 +26,12 @@ class Answer(NamedTuple):
 
 
 def announces(election: Election, service: ServiceView, address: Address) -> Callable[[str], Answer]:
-    """Return a function that decides whether a given node announces an anycast address for this Service.
+    """Return a function that decides whether a given node announces an anycast (BGP) address for this Service.
 
-    The node's speaker need not be in the ring. A node in maintenance, or with only terminating endpoints, announces
-    only if no better node can. A node without a BGP peer does not displace one that has a peer. A cordon only makes
-    the route a backup, because the other nodes' sessions may be down.
+    The node's speaker need not be a ring member. A node in maintenance, or with only terminating endpoints, does not
+    announce if a node in a better state can. If the node has a BGP peer, that better node must have a peer too.
+
+    A node that is merely cordoned keeps announcing, as a backup route, in case the others' BGP sessions are down.
     """
     return partial(_answer, election, service, election.homes.get(address), rule_of([service], Order.CURRENT))
 

@@ -10,7 +10,10 @@ from election.order import Order
 
 
 def usable(endpoint: EndpointView, order: Order) -> bool:
-    """Whether the election counts an endpoint: it is ready or, under Order.CURRENT, terminating but serving."""
+    """Whether an endpoint can take traffic for the purposes of the election.
+
+    A ready endpoint can. The algorithm Order.CURRENT also accepts a terminating endpoint that is still serving.
+    """
     return endpoint.ready or (order is Order.CURRENT and endpoint.serving)
 
 
@@ -18,9 +21,9 @@ def usable(endpoint: EndpointView, order: Order) -> bool:
 class Rule:
     """The inputs for ranking the candidate nodes of one address.
 
-    `text` is hashed with each node's name. `nodes` are the nodes that the Services allow, or None for all. `weights`
-    take precedence over the hash. `ending` are the allowed nodes that rank last, because all their endpoints are
-    terminating.
+    Nodes are sorted by their `weights`, highest first, and then by the hash of their name and `text` (an address or a
+    Service key). `nodes` are the nodes that the Services allow, or None for all. `ending` are the allowed nodes that
+    rank last, because all their endpoints are terminating.
     """
 
     text: str
@@ -66,7 +69,7 @@ def rule_of(services: Sequence[ServiceView], order: Order, *, serving_alike: boo
 
 
 def differing_nodes(one: Rule, other: Rule) -> frozenset[str] | None:
-    """The nodes that two rules admit or rank differently. None if that may be any node."""
+    """Return the nodes that two rules allow or rank differently, or None if every node could be affected."""
     if one.text != other.text or (one.nodes is None) != (other.nodes is None):
         return None
     admitted = (one.nodes or frozenset()) ^ (other.nodes or frozenset())
@@ -79,8 +82,8 @@ def address_refusal(
 ) -> Reason | None:
     """Return why a node may not announce an address, or None if it may.
 
-    If the Services give different reasons, the one that comes closest to allowing the node is returned. `homes` are
-    the Nodes that have the address as their own node IP.
+    If the address's Services give different reasons, an unready endpoint is reported in preference to a missing
+    endpoint, and both in preference to other reasons. `homes` are the Nodes whose own node IP is this address.
     """
     if homes and node not in homes:
         return Reason.ADDRESS_OF_ANOTHER_NODE

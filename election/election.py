@@ -83,13 +83,13 @@ class Election:
     def set_dialect(
         self, order: Order, *, serving_alike: bool, maintenance: bool = True, by_segment: bool = True
     ) -> set[Address]:
-        """Change the election algorithm and its options. Return the addresses whose owner changed.
+        """Change the election algorithm (`order`) and its options. Return the addresses whose owner changed.
 
         `serving_alike`: terminating endpoints that still serve count as ready. `maintenance`: nodes in maintenance
-        rank lower. `by_segment`: a node that has lost one segment may still announce addresses in other segments.
+        rank lower. `by_segment`: a node without a link to one network segment may still announce addresses in others.
 
-        Node eligibility and maintenance apply at once. The rest applies to each Service at its next `set_service` or
-        `renew`, because it costs one hash for each node and address.
+        Changes to node eligibility and maintenance apply at once. A Service's ranking rule is rebuilt only at its next
+        `set_service` or `renew`, because ranking again costs one hash for each node and address.
         """
         self._order, self._serving_alike, self._by_segment = order, serving_alike, by_segment
         self._refresh(self._known() | self._eligible | set(self._owned))
@@ -200,7 +200,7 @@ class Election:
         return any(self.admits(address, node) and not self._lost.concerns(node, address) for node in able)
 
     def would_win(self, address: Address, node: str) -> bool:
-        """Whether a node would own an address if it were eligible, and had lost no segment."""
+        """Whether a node would win an address's election, supposing that it were eligible and all its links worked."""
         entry = self._entries[address]
         rank = *self._preference(entry.rule, node), digest(node, entry.rule.text)
         return self.admits(address, node) and (entry.best is None or rank <= entry.best)
@@ -275,10 +275,10 @@ class Election:
         return rank
 
     def ranking(self, address: Address) -> Ranking:
-        """All candidates of `address`, best first, and a reason for every other known node.
+        """Return all candidate nodes of `address`, best first, and why each other known node is excluded.
 
-        A node in maintenance is a candidate only where the owner is in maintenance too. Raises KeyError for an address that
-        no Service uses.
+        Nodes in maintenance are listed as excluded, unless the best candidate is itself in maintenance. Raises
+        KeyError for an address that no Service uses.
         """
         entry = self._entries[address]
         candidates = self._candidates(address, entry.rule)
@@ -320,8 +320,8 @@ class Election:
     def _known(self) -> set[str]:
         """Return the names of all Kubernetes nodes and live ring members.
 
-        Under Order.V09 without a ring, the nodes named by endpoints are included, because an endpoint is then the only
-        requirement for a candidate.
+        With MetalLB 0.9's algorithm (Order.V09) and unknown membership, any node with a ready endpoint can be a
+        candidate. Those nodes are then included too.
         """
         known = set(self._nodes)
         if self._members is not None:

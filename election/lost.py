@@ -52,7 +52,7 @@ class LostSegments:
         return any(address in prefix for prefix in self.of(node))
 
     def covers(self, node: str, prefix: Network) -> bool:
-        """Whether a node cannot announce any address of a prefix."""
+        """Whether all of `prefix` lies within one of the prefixes to which the node has lost its link."""
         return any(_within(prefix, lost) for lost in self.of(node))
 
 

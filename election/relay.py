@@ -85,9 +85,10 @@ def _union(sets: Sequence[frozenset[str] | None]) -> frozenset[str] | None:
 
 
 def _candidates(service: ServiceView, allowed: frozenset[str] | None, order: Order) -> frozenset[str] | None:
-    """Return the nodes that may get a Service's connections in a planned move, or None for all nodes.
+    """Return the nodes to which a Service's address could move, for example in a drain, or None for all nodes.
 
-    Where a local endpoint is required, an unready one counts too.
+    The result is limited to `allowed`, unless that is None. If the announcing node needs a local endpoint, nodes are
+    included whether their endpoint is ready or not.
     """
     if order is Order.CURRENT and not service.local:
         return allowed
@@ -107,9 +108,10 @@ def next_hop(group: Sequence[str], node: str) -> str | None:
 
 
 class Shortlist:
-    """Caches the top-ranked nodes of one segment for an address: its relay group and a few spares.
+    """Caches the top-ranked nodes of one network segment for an address: its relay group and a few spares.
 
-    Removing a node usually costs no hash, and adding one costs two. In a small cluster, a returning node costs none.
+    Nodes are ranked by hash, and the cache avoids hashing all of them at each change. Removing a node usually computes
+    no hash, and adding a node computes two, or none if it returns to a small cluster.
     The `former` owners of the address are added to the group in the given order, up to LARGE members in total.
     """
 
@@ -138,10 +140,10 @@ class Shortlist:
         """Whether the cached ranking (`_ranked`) has all possible group members, rather than just the top ones."""
 
     def update(self, nodes: frozenset[str], uncounted: frozenset[str]) -> int:
-        """Update the shortlist for a new set of `nodes`. Return the approximate number of hashes computed.
+        """Update the cached ranking for a new set of `nodes`. Return the approximate number of hashes computed.
 
-        `uncounted` nodes announce nothing, for example because of the exclude label. They can be members, since they
-        may still have older connections, but they do not count towards the group's size.
+        `uncounted` are nodes that announce nothing, for example because a label excludes them from load balancing.
+        They might still have older connections, so they can be in the relay group, in addition to its normal size.
         """
         removed, added = _difference(self._nodes, nodes)
         self._nodes, self._uncounted = nodes, uncounted
@@ -165,16 +167,18 @@ class Shortlist:
         return True
 
     def group(self) -> tuple[str, ...]:
-        """The members, in the order in which a packet visits them.
+        """Return the relay group's members, in the order in which a relayed packet visits them.
 
-        Weights choose the members, but never their order. So nodes that see different weights still relay in one direction.
+        The order depends on hashes alone, although node weights affect who is a member. So nodes that disagree about
+        the weights still pass packets around the group in the same direction.
         """
         members = self._ranked[: self._length() if self._uncounted else self._rule.size]
         if self._by_digest_alone:
             return members
         if (candidates := self._rule.candidates) is not None:
-            # Nodes that may not announce the address fill the relay group only up to SMALL members. Earlier releases
-            # leave such nodes out, and their hop limit would be too low for a larger group.
+            # Keep nodes that are not allowed to announce the address only to pad the relay group to SMALL members.
+            # Speakers of earlier releases omit such nodes, so their limit on a packet's hops would be too low for a
+            # larger group.
             ranked = sorted(members, key=lambda node: node not in candidates and node in self._uncounted)
             members = tuple(ranked[: max(SMALL, len(candidates.intersection(members)))])
         former = (node for node in self._former if node in self._nodes and node not in members)
@@ -187,8 +191,8 @@ class Shortlist:
     def next_hop(self, group: Sequence[str], node: str) -> str | None:
         """Return the member of `group` to which `node` relays packets, or None if there is none.
 
-        A node outside the group relays to the member that follows it in hash order, because other nodes may regard it
-        as a member.
+        If `node` is outside the group, it relays to the member that follows it in hash order, just as a member would.
+        Nodes with a different view of the cluster might be relaying to it as a member.
         """
         rule = self._rule
         if node in group or (self._by_digest_alone and (rule.nodes is None or node in rule.nodes)):
@@ -210,7 +214,10 @@ class Shortlist:
         return self._exhaustive or _ranked(rule, (*self._ranked[-1:], node))[0] == node
 
     def leaving(self, nodes: frozenset[str]) -> frozenset[str]:
-        """Return the address's current candidates that are missing from `nodes`, whether in the relay group or not."""
+        """Return the nodes that may announce the address, and that an `update` to the set `nodes` would remove.
+
+        The result is not limited to members of the relay group.
+        """
         return self._rule.candidates_among(_difference(self._nodes, nodes)[0])
 
     def _length(self) -> int:
@@ -278,7 +285,10 @@ def _without(ranked: tuple[str, ...], removed: frozenset[str]) -> tuple[str, ...
 
 @lru_cache(maxsize=256)
 def _restored(hashed: tuple[str, ...], ranked: tuple[str, ...], added: frozenset[str]) -> tuple[str, ...]:
-    """Merge `added` into `ranked`, in the order of `hashed`. Return () if `hashed` lacks an added node."""
+    """Insert the `added` nodes into the ranking `ranked`, at their places in the earlier ranking `hashed`.
+
+    Return () if `hashed` lacks an added node.
+    """
     return tuple(filter(added.union(ranked).__contains__, hashed)) if added.issubset(hashed) else ()
 
 

@@ -17,7 +17,7 @@ def slots(nodes: Collection[str], addresses: Sequence[Address]) -> Mapping[str, 
     used = addresses[: len(nodes) // 2]
     if not used:
         return {}
-    # Round the capacity per address up. Without slack, adding or removing one node would reassign many.
+    # The most nodes that one address may get: the average, rounded up so that every node finds a place.
     room = -(-len(nodes) // len(used))
     fewest = len(nodes) // len(used)
     wishes = sorted((digest(node, str(address)), node, address) for node in nodes for address in used)

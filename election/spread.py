@@ -73,18 +73,21 @@ class Spread(NamedTuple):
 
 
 class Bucket(NamedTuple):
-    """The node that gets a bucket's new connections, and the nodes that later packets visit, in order."""
+    """Where the packets of the clients in one hash bucket go.
+
+    The node `target` gets new connections. The nodes of `group` are tried in order to find an existing connection.
+    """
 
     target: str
     group: tuple[str, ...]
 
 
 def spread_of(elected: Sequence[ServiceView], routed: Sequence[ServiceView]) -> Spread | None:
-    """Return how an address is spread, or None if none of its Services enables spreading.
+    """Return how an address's new connections are spread over nodes, or None if none of its Services enables that.
 
-    `elected` are its layer 2 Services, and `routed` its BGP Services. An address has one bucket map, so a target node
-    must be able to serve all its spread Services. A Service with externalTrafficPolicy Local is skipped if it shares
-    no serving node with the Services accepted before it.
+    `elected` are its layer 2 Services, and `routed` its BGP Services. They share one mapping from clients to nodes, so
+    a target node must be able to serve every Service that is spread. Services are added one by one. One with
+    externalTrafficPolicy Local is left out if no node could serve both it and those already added.
     """
     asking = [(each, each.scope.nodes if each.scope else None) for each in elected if each.spread]
     asking += [(each, each.routed) for each in routed if each.spread]
@@ -140,10 +143,11 @@ def weights(
     maintenance: Container[str],
     cordoned: Container[str] = (),
 ) -> dict[str, int]:
-    """The weight of each node that gets new connections, among the `nodes` that the relay reaches.
+    """Choose which of `nodes` get new connections, and return the weight (number of endpoints) of each.
 
-    As in the election, a node in maintenance or with only terminating endpoints counts if no better one exists. The last
-    resort is a node that is not eligible, such as one that has just booted. Of the nodes in maintenance, `cordoned` come first.
+    Of the nodes with a serving endpoint, those in the best state are chosen. The criteria, most important first: the
+    node is `eligible` to announce addresses (unlike one that has just booted), it has a ready endpoint, and it is not
+    in `maintenance`. Among nodes in maintenance, those that are merely `cordoned` are preferred.
     """
     ranks = {
         each: (each.node not in eligible, not each.ready, each.node in maintenance, each.node not in cordoned)
@@ -168,10 +172,11 @@ def shares(weights: Mapping[str, int]) -> dict[str, float]:
 def buckets(weights: Mapping[str, int], holders: Mapping[str, int], part: int, node: str) -> list[Bucket]:
     """Compute the target node and relay group of each hash bucket in chunk `part`, for use on `node`.
 
-    `holders` has the nodes that may have open connections. `weights` has the non-empty subset that gets new ones. A
-    group consists of the bucket's top-ranked `holders`, at most LARGE. Weights choose its members, but never their
-    order. `node` is always included, because other nodes may regard it as a member. So nodes with different views
-    still relay in one direction.
+    `holders` has the weights of the nodes that might have open connections. `weights` has those of the non-empty
+    subset that gets new connections. A group consists of the bucket's top-ranked `holders`, at most LARGE. `node` is
+    added, because other nodes might relay to it as a member.
+
+    A group is sorted by hash alone, so that nodes that disagree about weights pass packets in the same direction.
     """
     names, counted = sorted(holders), sorted(weights)
     everyone = names if node in holders else [*names, node]

@@ -17,7 +17,11 @@ PUSH_PULL_SCALE_THRESHOLD: Final = 32
 """Beyond this many members, the push/pull interval grows with the ring (memberlist util.go)."""
 
 SMALL_RING: Final = 32
-"""Beyond this many members, a ring with heartbeats uses fixed gossip partners and extra state exchanges (decision 102)."""
+"""The member count above which a ring with heartbeats is treated as large (docs/decisions/102-large-rings.md).
+
+Each member then gossips to a fixed set of peers, because random peers would cause many ARP broadcasts. It also
+exchanges its full state after refuting its own death, to recover from a partition sooner.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,8 +51,9 @@ class SwimConfig:
     gossip_to_the_dead_time_s: float = 30.0
     """How long a dead member still gets gossip, so that it can refute; then it is forgotten."""
     dead_node_reclaim_time_s: float = 0.0
-    """How long a member must have been dead before its name may return at another address. With 0, it must first expire
-    from the table.
+    """How long a member must have been dead before its name is accepted with another IP address.
+
+    With 0, the dead member must first expire from the member table.
     """
 
     gossip_interval_s: float = 0.2
@@ -100,7 +105,7 @@ class SwimConfig:
     max_relays: int = 512
     """The maximum number of concurrent indirect pings on behalf of other members."""
     max_stream_bytes: int = 20 * 1024 * 1024
-    """The maximum size of one encrypted frame or one plain stream. memberlist has the same limit."""
+    """The maximum size of one encrypted frame, or of one unencrypted TCP stream. memberlist has the same limit."""
     max_buffered_bytes: int = 40 * 1024 * 1024
     """The maximum total size of the data buffered for unfinished streams."""
     max_user_bytes: int = 2 * 1024 * 1024
@@ -171,7 +176,7 @@ class SwimConfig:
 
     @property
     def versions(self) -> Versions:
-        """The six version bytes that we announce."""
+        """The minimum, maximum and current version of memberlist's protocol and of the application's, as sent to peers."""
         return Versions(
             1,
             5,

@@ -32,7 +32,7 @@ T = TypeVar("T")
 
 
 class Ask(Protocol):
-    """The function through which a connection's task calls the node."""
+    """A function through which a TCP connection's task runs an action on the `SwimNode`, and awaits the result."""
 
     def __call__(self, action: Callable[[SwimNode, float], T], /) -> Awaitable[T]:
         """Run `action` with the node and the current time in the ring's loop, and return its result."""
@@ -151,9 +151,10 @@ class Connections:
             await self._ask(lambda node, now: node.stream_ended(number, error=error, now=now))
 
     def _check_own_address(self) -> None:
-        """Raise OSError if the host has lost the ring's address.
+        """Raise OSError if the host no longer has the IP address to which the ring's UDP socket is bound.
 
-        Otherwise the node would keep rejoining through another interface, and advertise an unreachable address.
+        Without this check, the node would keep rejoining through another interface, and advertise an unreachable
+        address.
         """
         if self._udp is not None and not _has_address_of(self._udp):
             raise OSError(errno.EADDRNOTAVAIL, os.strerror(errno.EADDRNOTAVAIL))
@@ -205,14 +206,18 @@ class Connections:
 
 
 def _has_address_of(udp: socket.socket) -> bool:
-    """Whether the host still has a socket's address. It uses a route lookup, since `ip_nonlocal_bind` allows any bind."""
+    """Whether the host still has the IP address to which `udp` is bound.
+
+    The test is a route lookup. A trial bind is not enough, since it succeeds for any address with `ip_nonlocal_bind`.
+    """
     host, *_ = own = udp.getsockname()
     if ip_address(host).is_unspecified:
         return True
     with socket.socket(udp.family, socket.SOCK_DGRAM) as trial:
         try:
-            # IPv4 finds no route from a source address that is not local. IPv6 does, so check its source selection
-            # instead: it picks the destination itself if that is local (RFC 6724, rule 1).
+            # With IPv4, bind to the address: the connect below then fails unless it is local. With IPv6 that would not
+            # fail, so let the kernel choose the source address. It chooses the destination itself if that is local (RFC
+            # 6724, rule 1).
             if "." in host:
                 trial.bind((host, 0))
             # Connecting a UDP socket sends no packet.

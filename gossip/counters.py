@@ -58,8 +58,9 @@ class Counters:
     doubts: int = 0
     """How often a monitored member began to miss heartbeats. One lost packet is enough."""
     vetoes: int = 0
-    """Suspected failures that an indirect, TCP, ARP or NDP probe cancelled, or that waited because this node's own link
-    might be down.
+    """How often this node cancelled or postponed accusing a member that had missed heartbeats.
+
+    It cancels if the member answers an indirect, TCP, ARP or NDP probe. It postpones if its own link might be down.
     """
     verdicts: int = 0
     """Members that this node's heartbeat failure detector declared dead."""

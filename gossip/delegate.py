@@ -83,7 +83,8 @@ class Delegate:
             raise UsageError(f"broadcast: {_MAX_WAITING} messages wait to be gossiped; try again later")
         self._waiting += 1
         self._number += 1
-        # Queue keys are member names, which the NUL prefix avoids. A collision would only displace one message.
+        # The queue's other keys are member names, so start this key with NUL to keep it distinct. If a member had such
+        # a name anyway, just one queued message would be lost.
         self._queue.put(f"\0user{self._number}", encode(User(payload)), on_done=self._sent)
 
     def _sent(self) -> None:

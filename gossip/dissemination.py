@@ -16,8 +16,10 @@ from gossip.timers import TimerKind
 from gossip.transmit import Transmitter
 
 _RESYNC_AFTER_JOIN: Final = 10
-"""The gossip intervals between a join and an extra state exchange. When many members join at once, gossip alone leaves
-about one in a thousand unknown to some member until the next regular exchange.
+"""The delay between a join and an extra state exchange, in gossip intervals.
+
+When many members join at once, gossip fails to deliver about one join in a thousand. Without the extra exchange, such
+a member would stay unknown to a peer until the next regular exchange.
 """
 
 _RESYNC_AFTER_REFUTATION_S: Final = 0.5
@@ -63,17 +65,18 @@ class Dissemination:
             self._context.timers.set((TimerKind.PUSH_PULL, 0), now + stagger + interval)
 
     def joined(self, now: float) -> None:
-        """This node has joined others: exchange state once more soon."""
+        """Bring the next state exchange forward after this node has joined the ring, to fetch what gossip missed."""
         config = self._context.config
         if config.push_pull_interval_s > 0 and not self._merging:
             soon = now + min(_RESYNC_AFTER_JOIN * config.gossip_interval_s, config.push_pull_interval_s)
             self._context.timers.set((TimerKind.PUSH_PULL, 0), soon)
 
     def refuted(self, now: float) -> None:
-        """In a large ring, follow this node's refutation with a state exchange with a recently returned member.
+        """In a large ring, schedule a state exchange after this node has refuted a report of its own failure.
 
-        After a partition, all members refute at once, and each notifies only those that it considers alive. Gossip needs
-        many seconds for hundreds of refutations, but any member of the other side knows all of that side's.
+        When a partition heals, all members refute at once, each notifying only the members that it considers alive.
+        Gossip needs many seconds for hundreds of refutations. A single exchange with a member from the other side of
+        the partition fetches all refutations of that side.
         """
         large = len(self._membership.order) > SMALL_RING
         if large and self._context.config.push_pull_interval_s > 0 and not self._merging:
@@ -129,7 +132,7 @@ class Dissemination:
 
 
 def push_pull_scale(members: int) -> int:
-    """By how much the push/pull interval grows with the table (memberlist util.go, pushPullScale)."""
+    """Return the multiplier of the push/pull interval for a ring of this size (memberlist util.go, pushPullScale)."""
     if members <= PUSH_PULL_SCALE_THRESHOLD:
         return 1
     return math.ceil(math.log2(members) - math.log2(PUSH_PULL_SCALE_THRESHOLD)) + 1

@@ -145,7 +145,8 @@ class Exchanges:
             message = encode_user(user)
         else:
             message = self._table(join=purpose is StreamPurpose.JOIN)
-        # Give a TCP ping one overall deadline that includes connecting, because an ack after its probe is useless.
+        # Give a TCP ping one overall deadline that includes connecting. Its ack is useless once the liveness check that
+        # sent it has timed out.
         end = now + timeout_s if purpose is StreamPurpose.PING else None
         keys = self._peers.stream_keys(to) if self._peers is not None else ()
         reader = self._reader(reply=True)
@@ -162,13 +163,13 @@ class Exchanges:
         self._context.emit(OpenStream(number, stream.peer, stream.purpose, data))
 
     def _dial_again(self, stream: _Stream, now: float) -> bool:
-        """Retry a failed request on a new stream with the next key, since the peer may hold a different one.
+        """Retry a failed request on a new stream with the next encryption key, in case the peer lacks the one just used.
 
         Return False if the peer never accepted the connection, or no key is left.
         """
         if not stream.connected or not stream.others:
             return False
-        # If the peer sent an error reply, try the key that decrypted it first.
+        # If the peer sent an error reply, it holds the key that decrypted that reply. So try that key first.
         spoken = stream.reader.key
         key, *others = sorted(stream.others, key=lambda key: key != spoken)
         again = _Stream(
@@ -213,7 +214,10 @@ class Exchanges:
         return oldest is not None
 
     def progressed(self, number: int, now: float) -> None:
-        """Restart an outgoing stream's timeout after it has connected or written its request, unless it has a deadline."""
+        """Restart an outgoing stream's timeout after it has connected or written its request.
+
+        The timeout of a TCP ping is not restarted, because it covers all steps together.
+        """
         stream = self._streams.get(number)
         if stream is None:
             return
@@ -233,10 +237,10 @@ class Exchanges:
         self._advance(number, stream, lambda: stream.reader.feed(data), now)
 
     def expand(self, now: float) -> None:
-        """Decompress one slice of a pending message, so that no large message blocks the ring.
+        """Decompress one slice of a received message, so that a large message does not block the event loop.
 
-        The message with the least data left goes first. With round robin all would finish too late, and in arrival
-        order a very long one would delay the others.
+        The message with the least data left goes first. With round robin, all messages could time out together. In
+        arrival order, a very long message would delay the others.
         """
         number = min(self._expanding, key=self._unexpanded)
         stream = self._streams.get(number)
@@ -352,7 +356,10 @@ class Exchanges:
         self._context.emit(CloseStream(number))
 
     def _heard(self, peer: Endpoint, key: bytes | None) -> None:
-        """Record the key of an incoming stream's peer. It is matched by address alone, since its port is ephemeral."""
+        """Record which encryption key a member used on an incoming stream.
+
+        The member is looked up by IP address alone, because the stream's source port is ephemeral.
+        """
         members = self._membership.at(peer.host)
         if self._peers is not None and key is not None and len(members) == 1:
             self._peers.heard(members[0].endpoint, key)

@@ -18,15 +18,18 @@ class FastLaneConfig:
     misses: int = 4
     """The consecutive missed heartbeats before a member is accused, if an ARP or NDP probe got no reply either.
 
-    It is a margin for a healthy node's pauses. Two misses at twice the interval would detect a death later.
+    Requiring several tolerates a healthy node's short pauses. The default of four detects a death sooner than two
+    would with a doubled heartbeat interval.
     """
     misses_without_wire: int = 10
     """The consecutive missed heartbeats before a member is accused, if it cannot be probed by ARP or NDP."""
     agreement: int = 2
     """The quorum: how many monitors must accuse a member before it is declared dead. A lone survivor decides alone."""
     reclaim_s: float = 5.0
-    """How long a vipring member must have been dead before it may return at another address. A safety margin. A shorter,
-    nonzero `dead_node_reclaim_time_s` overrides it. 0 means never.
+    """How long a vipring member must have been dead before its name is accepted with another IP address.
+
+    The delay is a safety margin. A shorter, nonzero `dead_node_reclaim_time_s` overrides it. With 0, the dead member
+    must first expire from the member table.
     """
     quick: bool = False
     """Whether an unanswered ICMP echo is retried every QUICK_RETRY_S. `misses` failed retries then cause an accusation."""
@@ -53,7 +56,10 @@ With more, heartbeats would detect a failure hardly sooner than memberlist's own
 """
 
 QUICK_RETRY_S: Final = 0.02
-"""The retry interval of the setting `quick`. It leaves a margin over the round-trip time of a wired network."""
+"""The interval at which an unanswered ICMP echo is resent if `FastLaneConfig.quick` is set.
+
+It leaves a margin over the round-trip time of a wired network.
+"""
 
 PACE_ALLOWED_S: Final = (0.02, 1.0)
 MISSES_ALLOWED: Final = (2, MISSES_MAX)

@@ -14,8 +14,10 @@ from gossip.fastlane.watch import WireAnswer
 _MISSES_MIN: Final = MISSES_ALLOWED[0]
 
 _STALL_S: Final = 0.3
-"""How much longer a member may be silent while its kernel answers ICMP echoes.
-Derived: added to the default of four missed heartbeats, it outlasts a process stall of 0.6 s."""
+"""The extra time before a silent member is accused, if its kernel still answers ICMP echoes.
+
+Together with the default of four missed heartbeats, it lets the member survive a process stall of 0.6 s.
+"""
 
 
 class Evidence(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -24,13 +26,17 @@ class Evidence(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     misses: int
     """Consecutive missed heartbeats. A reply to an indirect, TCP, ARP or NDP probe resets the count."""
     misses_with_link: int
-    """How many of `misses` happened while another host answered this node. The first one always counts."""
+    """The missed heartbeats during which another host answered this node, which shows that its own link worked.
+
+    The first missed heartbeat is included even without such an answer.
+    """
     silent_intervals: int
     """Missed heartbeats since the member's last direct ack. Replies to other probes do not reset the count."""
     unseen_misses: int
-    """How many heartbeats this node skipped to save CPU time, just before the member fell silent.
+    """How many heartbeats this node did not send, to save CPU time, just before the member fell silent.
 
-    They count as missed once another monitor accuses the member. Until then the value is 0.
+    They are treated as missed, so that this node confirms another monitor's accusation sooner. The value is 0 until
+    another monitor accuses the member.
     """
     echoes_work: bool
     """Whether the member normally answers ICMP echoes. Otherwise `echo_misses` means nothing."""
@@ -47,16 +53,19 @@ class Evidence(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     lateness_factor: int
     """1 while this node's own timers fire on time, and up to 4 while they are late."""
     link_works: bool
-    """Whether this node's own link works: a third host has answered recently, and since the member fell silent.
+    """Whether this node's own link works, as shown by a recent reply from a host other than the silent member.
 
-    It is also true if there is no third host.
+    The reply must have arrived after the member fell silent. The value is also true if there is no other host.
     """
     retry_misses: int
-    """With the setting `quick`: consecutive retries that found the ICMP echo still unanswered."""
+    """How often in a row the ICMP echo to the member was still unanswered at a rapid retry (setting `quick`)."""
     retries_with_link: int
-    """With the setting `quick`: consecutive retries that were sent while `link_works` was true."""
+    """How many rapid ICMP echo retries (setting `quick`) in a row were sent while this node's own link worked."""
     isolated: bool
-    """With the setting `quick`: the ring has further members, but this node has no recent contact with any."""
+    """Whether the ring has members besides this node and the silent one, but none was recently in contact with us.
+
+    It prevents the early accusation that the setting `quick` allows.
+    """
 
 
 class Decision(Enum):
@@ -78,12 +87,14 @@ def decide(evidence: Evidence, config: FastLaneConfig, *, by_retries: bool = Fal
             evidence.retry_misses >= config.misses
             and evidence.wire is WireAnswer.SILENT
             and evidence.link_works
-            # Require two retries sent over a working link, because the latest one may still be answered.
+            # Require two ICMP echo retries sent while this node's link worked, because the reply to the latest retry
+            # could still be on its way.
             and evidence.retries_with_link > 1
-            # Exclude a member that recently recovered from a silence. One interval is tolerated as a lost packet.
+            # Do not accuse early if the member's machine recently paused and recovered, as it might do again. A pause
+            # of one heartbeat interval is ignored, since a single lost packet explains it.
             and evidence.machine_silence <= 1
-            # Do not accuse while this node reaches no other member. It would declare the death alone, and the ring
-            # would accept that after a short partition.
+            # Do not accuse while this node reaches no other member. It would declare the member dead without a second
+            # monitor, and if this node's own outage ended soon, the others would believe it.
             and not evidence.isolated
         )
         return Decision.ACCUSE if failed else Decision.WAIT
@@ -113,12 +124,13 @@ def delay_reasons(evidence: Evidence, config: FastLaneConfig, *, held_back: bool
 def _misses_needed(evidence: Evidence, config: FastLaneConfig) -> int:
     base = config.misses_without_wire
     if evidence.wire is WireAnswer.SILENT:
-        # Require one missed heartbeat fewer after an ICMP "port unreachable". That makes up for the late detection of
-        # an ended process, whose kernel still answers echoes.
+        # Require one missed heartbeat fewer after an ICMP "port unreachable", which shows that the member's process has
+        # exited. An exit is noticed late, because the kernel keeps answering ICMP echoes.
         base = max(_MISSES_MIN, config.misses - evidence.port_closed)
     earlier = _earlier_silence(evidence, config)
     needed = min(MISSES_MAX, max(base, 2 * earlier)) * _lateness_factor(evidence, config)
-    # Count the heartbeats that this node skipped as missed, unless the timeout has been extended beyond `base`.
+    # Require fewer missed heartbeats if this node skipped sending some (`unseen_misses`). This does not apply if the
+    # member's earlier pauses or this node's late timers have raised the threshold above `base`.
     return needed if needed > base else max(_MISSES_MIN, base - evidence.unseen_misses)
 
 
@@ -129,7 +141,10 @@ def _may_be_stalled(evidence: Evidence, config: FastLaneConfig) -> bool:
 
 
 def _is_down(evidence: Evidence, config: FastLaneConfig) -> bool:
-    """Whether the member's kernel is silent too, or reports a closed port. CPU starvation explains neither."""
+    """Whether a silent member has also stopped answering ICMP echoes, or has replied "port unreachable".
+
+    Either shows that its process is not merely short of CPU time, because the kernel sends these replies.
+    """
     misses = evidence.echo_misses + evidence.unseen_misses
     return evidence.port_closed or (evidence.echoes_work and misses >= config.misses)
 

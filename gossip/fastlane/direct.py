@@ -16,9 +16,9 @@ _PAUSE_S: Final = 0.005
 """The pause between two batches of datagrams, as a margin for the node's other work."""
 
 _AGAIN: Final = (0, 1, 4, 10)
-"""When the copies of a direct message are sent, in heartbeat intervals.
+"""The delays after which the copies of a message are sent to its recipients, in heartbeat intervals.
 
-The repeats are a margin against loss bursts, because gossip does not retransmit a failure declaration.
+The repeats protect against bursts of packet loss, because gossip does not retransmit a failure declaration.
 """
 
 
@@ -42,7 +42,10 @@ class Direct:
         self.due(now)
 
     def forward(self, members: Sequence[Member], messages: list[bytes], now: float) -> None:
-        """Send encoded messages to these members. Each repetition goes to a third of them, because others forward too."""
+        """Send encoded messages to all `members` now, and once more to each later, a third of the members at a time.
+
+        One repeat for each member is enough, because other nodes forward the same messages.
+        """
         repeats = _AGAIN[1:]
         for parts in self._transmitter.in_packets(messages):
             self._push(now, parts, members)

@@ -8,8 +8,9 @@ from typing import Final
 
 NONCE_BYTES: Final = 8
 _LOSS_WEIGHT: Final = 3
-"""A lost ICMP echo adds this to the loss score, and an answered one subtracts 1. So the score rises if over a quarter are
-lost.
+"""What a lost ICMP echo adds to the score that detects a firewall's ICMP filter.
+
+An answered echo subtracts 1, so the score rises if more than a quarter of the echoes are lost.
 """
 _FILTERED_SCORE: Final = 10 * _LOSS_WEIGHT
 """The loss score at which a firewall is assumed to drop ICMP echoes. It has a margin: ten consecutive lost echoes reach
@@ -24,11 +25,16 @@ _GAP_WEIGHT: Final = 30
 heartbeat interval subtracts 1.
 """
 _LOSSY_SCORE: Final = _GAP_WEIGHT + 1
-"""The gap score from which lost echoes are attributed to packet loss instead of a firewall. Two runs of unanswered signed
-heartbeats in a short time reach it, but a single stall does not.
+"""The value of `Echoes._gap_score` from which lost ICMP echoes are blamed on packet loss instead of a firewall.
+
+That score rises with each run of unanswered signed pings. Two runs in a short time reach this value. A single run, as
+when the member's process stalls, does not.
 """
 _MOST_GAP_SCORE: Final = 10 * _GAP_WEIGHT
-"""The cap on the packet loss score. With a higher value, past loss hides an ICMP filter for longer."""
+"""The cap on `Echoes._gap_score`, which measures general packet loss.
+
+No ICMP filter is reported while that score is high, so a higher cap would delay the report after the loss ends.
+"""
 
 
 class Echoes:
@@ -54,7 +60,10 @@ class Echoes:
         self.misses = 0
         """Consecutive heartbeat intervals without an echo reply."""
         self.works = False
-        """Whether an echo was answered, and no ICMP filter was detected since. Otherwise a lost echo means nothing."""
+        """Whether the member has answered an ICMP echo, and no ICMP filter was detected since.
+
+        While it is false, a lost echo is no evidence that the member has failed.
+        """
         self.filtered = False
         """Whether echoes get lost although signed heartbeats are answered."""
         self._score = 1
@@ -64,7 +73,7 @@ class Echoes:
 
     @property
     def reliable(self) -> bool:
-        """Whether an echo may replace a signed heartbeat."""
+        """Whether recent ICMP echoes were answered reliably enough to serve as heartbeats in place of signed pings."""
         return not self._score
 
     def send(self, nonce: bytes, now: float) -> bool:
@@ -83,9 +92,10 @@ class Echoes:
         return True
 
     def count(self, now: float, *, signed_answered: bool) -> None:
-        """Update the loss scores at the end of a heartbeat interval.
+        """At the end of a heartbeat interval, update the scores that tell an ICMP filter from general packet loss.
 
-        A silence in which signed pings fail too counts as a single lost echo, because it does not indicate a filter.
+        `signed_answered`: the member answered a signed ping. While it answers neither pings nor echoes, only the first
+        lost echo is scored as a sign of a filter, because an ICMP filter would let the pings through.
         """
         # While echoes are reliable, most intervals have no signed ping, so a missing ack is no sign of loss.
         was_in_gap, self._in_gap = self._in_gap, not (signed_answered or self.reliable)

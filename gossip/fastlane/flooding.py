@@ -1,8 +1,10 @@
-"""Floods failure declarations through the gossip partners of a large ring (docs/decisions/102-large-rings.md).
+"""Floods failure declarations through a large ring (docs/decisions/102-large-rings.md).
 
-Sending a declaration to every member would fill the sender's neighbour table. So it goes to the sender's partners, and
-each member forwards it to its own. The partners acknowledge it by sending it back. If too few do, it goes to every member
-after all, because they are dead or run a release that does not forward.
+Sending a declaration to every member would fill the sender's ARP or NDP table. So the sender sends it to its partners,
+the few fixed members with which it gossips, and each recipient forwards it to its own partners.
+
+The sender's partners acknowledge the declaration by sending it back. If too few do, the sender sends it to every
+member after all: the silent partners might be dead, or run a release that does not forward.
 """
 
 import math
@@ -23,17 +25,27 @@ from gossip.wire.messages import Dead, encode
 FLOOD_ABOVE: Final = 128
 """In a ring of up to this many live members, a failure declaration goes directly to all."""
 _MOST_MISSING: Final = PARTNERS // 4
-"""If more partners fail to acknowledge a declaration, flooding might not reach every member."""
+"""How many gossip partners may fail to acknowledge a failure declaration before it is sent to all members.
+
+With more of them missing, forwarding from partner to partner might not reach every member.
+"""
 _ACK_WITHIN_S: Final = 0.05
-"""How long the declaring member waits for acknowledgements. Without enough of them, the failover is this much later."""
+"""How long a member waits for its gossip partners to acknowledge its failure declaration.
+
+If too few do, it sends the declaration directly to all members, so the failover can be delayed by this time.
+"""
 _GAP_S: Final = 0.02
-"""The minimum time between two rounds of forwarding. When many members die, their declarations then share packets."""
+"""The minimum time between two batches of forwarded failure declarations, so that many can share a packet."""
 _NEAR: Final = 3 * PARTNERS
-"""A member that has this node as a partner is practically always among this many of this node's best-ranked members."""
+"""How many members this node checks to guess whether a sender has chosen it as a gossip partner.
+
+Each member ranks the others by a hash of both names, and chooses the first PARTNERS. A member that has chosen this
+node is practically always within this many places from the top of this node's own ranking.
+"""
 
 
 class _Declared(NamedTuple):
-    """One of this node's declarations, and the addresses of the partners that have not acknowledged it."""
+    """A failure declaration that this node sent, and the gossip partners that have not acknowledged it, by address."""
 
     incarnation: int
     deadline: float
@@ -58,9 +70,10 @@ class Flooding:
         self._next_round = -math.inf
 
     def declare(self, declaration: Dead, send_to_all: Callable[[float], None], now: float) -> None:
-        """Spread this node's own declaration, or call `send_to_all` with the time if flooding cannot do that.
+        """Send this node's declaration that a member is dead to its gossip partners, which forward it.
 
-        Call it after the declaration is applied to the member table.
+        If the ring is too small for that, or uses no fixed partners, call `send_to_all` with the current time instead.
+        It is also called later if too few partners acknowledge. Apply the declaration to the member table first.
         """
         if not self._membership.partners.in_use or self._membership.partners.ring_size < FLOOD_ABOVE:
             send_to_all(now)
@@ -74,10 +87,11 @@ class Flooding:
         self._set_timer()
 
     def received(self, message: Dead, source: Endpoint, now: float, *, accused: bool) -> None:
-        """Handle a trusted declaration, before it is applied to the member table.
+        """Acknowledge and forward a trusted failure declaration as needed, before it is applied to the member table.
 
-        `accused` says whether this node has accused the member. A first-hand message may then be a mere reply from an
-        outdated table, which must not spread.
+        `accused`: this node has itself accused the member that is declared dead. A declaration that comes directly
+        from its author is then not forwarded, because it could be a mere reply to the accusation, based on outdated
+        state.
         """
         if message.node in self._declared:
             self._declared[message.node].missing.discard(source.host)
@@ -86,7 +100,8 @@ class Flooding:
         if not partners.in_use or member is None or member is self._membership.me:
             return
         if accuser is not None and accuser.endpoint.host == source.host:
-            # In a smaller ring, or from a distant member, it has been sent to all and needs no forwarding.
+            # If the ring is small, or this node is unlikely to be the sender's gossip partner, the sender has sent its
+            # failure declaration directly to all members. It then needs no forwarding.
             if partners.ring_size <= FLOOD_ABOVE or accuser.name not in partners.names(_NEAR):
                 return
             self._transmitter.send_together(accuser, [encode(message)])
@@ -94,14 +109,18 @@ class Flooding:
                 return
         if member.state.present and message.incarnation >= member.incarnation:
             if member.name in partners.names():
-                # The member is about to stop being a partner, but must be able to refute a false positive.
+                # Send the failure declaration to the member that it declares dead, which can refute it if it is alive.
+                # Later forwarding would miss that member, because a dead member is no longer a gossip partner.
                 self._transmitter.send_together(member, [encode(message)])
             self._queued.append(encode(message))
             self._forward(now)
             self._set_timer()
 
     def due(self, now: float) -> None:
-        """Forward the queued declarations, and send this node's own to all members if too few partners confirmed them."""
+        """Forward the queued failure declarations, and check the acknowledgements of those that this node made.
+
+        A declaration that too few gossip partners have acknowledged in time is sent directly to all members.
+        """
         self._forward(now)
         for name in [name for name, each in self._declared.items() if each.deadline <= now]:
             declared = self._declared.pop(name)
@@ -124,6 +143,10 @@ class Flooding:
             self._context.timers.set((TimerKind.FLOOD, 0), min(deadlines))
 
     def _partners(self) -> Sequence[Member]:
-        """This node's partners, except a MetalLB member that has just joined (decision 013)."""
+        """Return this node's gossip partners (the fixed members to which it gossips) that run vipring.
+
+        A MetalLB speaker that has just joined must not get a heartbeat-based failure declaration, because it would
+        take over addresses without probing whether they are still in use (decision 013).
+        """
         found = (self._membership.members[name] for name in self._membership.partners.names())
         return [each for each in found if is_ours(each.meta)]

@@ -22,7 +22,7 @@ The value is a generous margin, and need not be exact.
 """
 _SELDOM_S: Final = 2.0
 _SELDOM_FOR_S: Final = 86_400.0
-"""How long a dead member is pinged, with a wide margin. One that returns after a day must rejoin by itself."""
+"""How long a dead member keeps being pinged to notice its return. If it returns later, it must rejoin by itself."""
 
 _MAX: Final = 256
 """The most dead members that are pinged. The oldest are dropped first."""
@@ -83,7 +83,7 @@ class Healing:
             self._context.timers.set((TimerKind.HEAL, 0), max(now, soonest))
 
     def remove(self, name: str) -> tuple[float, bytes] | None:
-        """Stop pinging a member. Returns when it died and its meta then, or None if it was not pinged."""
+        """Stop pinging a dead member. Return its time of death and last metadata, or None if it was not being pinged."""
         dead = self._dead.pop(name, None)
         return None if dead is None else (dead.at, dead.meta)
 
@@ -107,7 +107,10 @@ class Healing:
         self.begin(now)
 
     def acked(self, name: str, now: float) -> None:
-        """Exchange state with a dead member that has answered, so that each side can refute its own death."""
+        """Exchange state with a member that was considered dead, but has answered a ping.
+
+        Each of the two nodes thereby learns whether the other considers it dead, and can refute that.
+        """
         dead = self._dead.get(name)
         if dead is None or now - dead.synced_at < _SYNC_PAUSE_S:
             return

@@ -193,7 +193,10 @@ class FastLane:
         self.monitor.accused(member.name, accuser.name, now)
 
     def refute_again(self, message: Suspect | Dead, source: Endpoint) -> None:
-        """Reply to a member that accuses an earlier incarnation of this node. It has missed the refutation."""
+        """Resend this node's Alive message to a member that accuses an earlier incarnation of this node.
+
+        The outdated incarnation number shows that the accuser has missed this node's refutation.
+        """
         outdated = message.node == self._me.name and message.incarnation < self._me.incarnation
         if outdated and not self._membership.leaving and (accuser := self._sender(message.accuser, source)):
             self._transmitter.send_together(accuser, [self._membership.own_alive()])
@@ -201,9 +204,11 @@ class FastLane:
     def trusts(self, declaration: Dead, now: float) -> bool:
         """Whether to accept a Dead message, instead of downgrading it to a suspicion.
 
-        A node that was isolated found all others silent, and still reports that after it reconnects. So a declaration
-        by the heartbeat failure detector counts only from a live member. One by memberlist's timers counts for a
-        vipring member only if this node also suspects it, and has had no recent contact with it.
+        A node that was cut off considers all others dead, and still reports that after it reconnects. So a message
+        from the heartbeat failure detector is accepted only if its author is a live member.
+
+        A message from memberlist's suspicion timeout about a vipring member must meet two conditions: this node
+        suspects that member too, and has had no recent contact with it.
         """
         if declaration.node in (self._me.name, declaration.accuser):
             return True
@@ -242,10 +247,10 @@ class FastLane:
         return member
 
     def _pings_dead(self, name: str) -> bool:
-        """Whether this node is one of the three that keep pinging the dead member `name`.
+        """Whether this node is one of the three that keep pinging the dead member `name`, to notice its return.
 
-        They are the vipring members that follow it in hash order. A node that knows no other vipring member chooses
-        among all members.
+        The three are the vipring members that follow `name` in the order of name hashes. If this node knows no other
+        vipring member, members that run other programs are included in that order.
         """
         circle = self._circle if len(self._circle) > 1 else self._plain
         return self._me.name in islice(circle.after(name), WATCHERS)
@@ -256,7 +261,8 @@ class FastLane:
         if dead is None:
             return
         before, after = Meta.decode(dead[1]), Meta.decode(member.meta)
-        # A member that did not run vipring when it died must have restarted, since it does now.
+        # The member has restarted if its instance ID has changed, or if it ran another program than vipring when it
+        # died (`before` is None).
         restarted = before is None or (after is not None and before.instance != after.instance)
         if not restarted:
             self._context.counters.false_deaths += 1

@@ -4,7 +4,10 @@ _NEVER = float("-inf")
 
 
 class LinkProof:
-    """The monotonic times of the latest acks from two different members, and of the latest ARP or NDP reply."""
+    """Records when other hosts last answered this node, as evidence that its own link works.
+
+    It keeps the monotonic times of the latest acks from two different members, and of the latest ARP or NDP reply.
+    """
 
     __slots__ = ("_last", "_other", "_wire_at", "has_wire")
 
@@ -21,7 +24,10 @@ class LinkProof:
         self._last = name, now
 
     def probed(self, now: float, *, proven: bool) -> None:
-        """An ARP or NDP probe has ended. `proven`: the gateway or a neighbour replied meanwhile."""
+        """Record the end of an ARP or NDP probe of a silent member.
+
+        `proven`: the gateway or a neighbour replied during the probe, which shows that this node's link works.
+        """
         self.has_wire = True
         if proven:
             self._wire_at = now

@@ -9,14 +9,17 @@ from gossip.fastlane.probes import LIFETIME_S
 WINDOW_S: Final = 30.0
 """The period over which loss is measured. A longer one reports past loss for longer, and a shorter one misses low rates."""
 _OUTAGE: Final = 8
-"""This many consecutive lost pings count as an outage, and not as packet loss."""
+"""A run of this many lost pings is treated as an outage, and left out of the reported packet loss."""
 _LEAST_GAPS: Final = 5
 """Packet loss is reported only after this many separate runs of lost pings."""
 _LEAST_PERCENT: Final = 5
 
 
 class PacketLoss:
-    """Measures the loss of signed pings to one member. A late ack counts, so a stall is not reported as loss."""
+    """Measures the loss of signed pings to one member.
+
+    A ping counts as answered even if its ack is late, so that a stalled process is not reported as packet loss.
+    """
 
     __slots__ = ("_sent", "_unanswered")
 

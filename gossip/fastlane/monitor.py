@@ -26,8 +26,9 @@ If many nodes fail together, as in a rack, this detects the dead members whose o
 """
 
 _PROBED_MISSES: Final = 5 * MISSES_MAX
-"""Indirect pings and ARP or NDP probes stop after this many missed heartbeats. Derived: it exceeds the most that an
-accusation can need.
+"""Indirect pings and ARP or NDP probes of a silent member stop after this many missed heartbeats.
+
+The value exceeds the highest number of missed heartbeats that can be required to accuse a member.
 """
 
 _EXTRA_MAX: Final = 32
@@ -37,7 +38,7 @@ Each costs one probe per heartbeat interval.
 
 
 class Monitor:
-    """Holds a `Watch` for each monitored member, and passes the silent ones to `Quorum`.
+    """Sends heartbeats to the monitored members, and passes those that miss some to `Quorum`, which may accuse them.
 
     `entropy` supplies the nonces of ICMP echoes. Without it, all heartbeats are signed pings.
     """
@@ -67,7 +68,7 @@ class Monitor:
         self._nonce = b""
         self._watches: dict[str, Watch] = {}
         self._targets: frozenset[str] = frozenset()
-        """The members that this node always monitors. Any other member is monitored only until it answers."""
+        """The members that this node monitors permanently. Others, added on a suspected failure, stay until they answer."""
         self._nearest = ""
         self._chosen = True
 
@@ -98,7 +99,7 @@ class Monitor:
         }
 
     def circle_changed(self) -> None:
-        """Select the monitored members again at the next tick."""
+        """Note a membership change, so that the members to monitor are selected again in the next heartbeat interval."""
         self._chosen = False
 
     def remove(self, name: str) -> bool:
@@ -133,7 +134,8 @@ class Monitor:
         self._choose()
         if self._entropy is not None:
             self._nonce = self._entropy(NONCE_BYTES)
-        # While any member is silent, all get signed pings, because only their acks show that this node's link works.
+        # While any monitored member is silent, send signed pings to all of them. This node must show that its own link
+        # works before it accuses anyone, and unsigned ICMP echo replies are not accepted for that.
         any_silent = any(watch.unanswered or watch.silent for watch in self._watches.values())
         signed_target = self._nearest if self.schedule.begin_tick(now, monitors=len(self._targets)) else ""
         members = self._membership.members
@@ -158,7 +160,10 @@ class Monitor:
             self.schedule.end_tick(now)
 
     def _skip_if_idle(self) -> None:
-        """Skip the ticks that other monitors cover, if all monitored members answer and timers are punctual."""
+        """Save CPU time by sleeping through the heartbeat intervals in which other monitors check the same members.
+
+        This requires that all monitored members answer, and that this node's timers fire on time.
+        """
         if (
             self._chosen
             and self.schedule.slots.spare_ticks
@@ -181,9 +186,9 @@ class Monitor:
         self._skip_if_idle()
 
     def alerted(self, name: str, now: float) -> None:
-        """Treat an indirect ping request for the member `name` as a missed heartbeat.
+        """Handle another node's request to ping the member `name` for it, as a sign that `name` missed a heartbeat.
 
-        This node may have sent the member only ICMP echoes, which cannot reveal a hung process.
+        This node might not have noticed by itself: the member's kernel answers ICMP echoes even if its process hangs.
         """
         watch = self._watches.get(name)
         if watch is not None and self.schedule.slots.spare_ticks:
@@ -195,8 +200,8 @@ class Monitor:
             watch.missed(now, proven=False, skipped=self.schedule.slots.spare_ticks > 0)
             self._send_heartbeat(watch, now)
         elif now - watch.sent_at < self._config.pace_s / 4:
-            # Monitors tick together, so the indirect ping request can arrive before the echo reply. Send a signed ping,
-            # so that the kernel's reply cannot hide a hung process.
+            # Our ICMP echo has only just been sent, since all monitors send heartbeats at the same time. Add a signed
+            # ping, because the member's kernel will answer the echo even if its process hangs.
             self._send_heartbeat(watch, now)
 
     def acked(self, name: str, sequence: int, now: float, *, direct: bool) -> None:
@@ -236,7 +241,7 @@ class Monitor:
         self._skip_if_idle()
 
     def pinged(self, name: str, now: float) -> None:
-        """Handle a signed ping from one of this node's monitors, and align this node's ticks with it."""
+        """Handle a signed ping from a member that monitors this node, and align our heartbeat timing with the sender's."""
         self._heard(name, now)
         # Align heartbeat timing with the sender only if its name hash is higher. Members that aligned with each other
         # in a cycle might never converge.
@@ -244,7 +249,8 @@ class Monitor:
         nearest = name in self._circle.next_after(self._me.name, 1)
         if (due := self.schedule.pinged(now, nearest=nearest, follow=follow)) is None:
             return
-        # Do not tick early while a heartbeat is unanswered: its ack may be queued in the socket behind this ping.
+        # Start the next heartbeat interval early only if all heartbeats are answered. Otherwise an ack that is still
+        # waiting in the socket's buffer would be counted as missed.
         if not any(watch.unanswered for watch in self._watches.values()):
             self._tick(due, now)
 
@@ -277,7 +283,10 @@ class Monitor:
             self._quorum.judge(watch, now, by_retries=True)
 
     def _choose(self) -> None:
-        """Monitor the three members that precede this node in hash order, and drop others that have answered."""
+        """Select the members to monitor: the three that precede this node in the order of name hashes.
+
+        Stop monitoring any other member, unless a heartbeat to it is still unanswered.
+        """
         if self._chosen:
             return
         self._chosen = True
@@ -318,7 +327,8 @@ class Monitor:
             self._reach_beyond(now)
         self._pinger.through_any(member, self._watches, now)
         if watch.silent_intervals <= 2 and self._entropy is not None:
-            # The other monitors may be sending the member only ICMP echoes. An indirect ping request alerts them.
+            # Alert the silent member's other monitors, by asking them to ping it for us. They might be sending it only
+            # ICMP echoes, which do not reveal a hung process.
             for name in self._circle.watchers(watch.name):
                 if name != self._me.name:
                     self._pinger.through(self._membership.members[name], member, now)
@@ -358,7 +368,10 @@ class Monitor:
             self._context.timers.set((TimerKind.QUICK_RETRY, 0), now + QUICK_RETRY_S)
 
     def _reach_beyond(self, now: float) -> None:
-        """Start monitoring further predecessors in hash order, whose own monitors may have died too."""
+        """Start monitoring a few more of the members that precede this node in the order of name hashes.
+
+        It is called when a member falls silent. If many nodes have failed together, some might have no monitor left.
+        """
         begun = 0
         for name in self._circle.before(self._me.name):
             if name not in self._watches:
