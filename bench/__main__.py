@@ -1,4 +1,4 @@
-"""`python -m bench`: every figure of the README and docs/figures/, one lab at a time, in about four hours.
+"""`python -m bench`: every figure of the README and docs/figures/, one lab at a time, in about 4.5 hours.
 
 Each measurement is a command of its own, which is printed before it runs. The results go to bench/results/, with their
 commit and load average. The pages are written at the end.

@@ -65,6 +65,10 @@ def _cell(runs: Sequence[Run], step: str, form: str) -> str:
     return "; ".join(cells) or "not run"
 
 
+def _commits(runs: Sequence[Run]) -> str:
+    return ", ".join(dict.fromkeys(short(run.commit) for run in runs))
+
+
 def measured(found: Found) -> list[str]:
     """The tables, where they come from, and what has failed."""
     if not found:
@@ -73,6 +77,7 @@ def measured(found: Found) -> list[str]:
     crowds = [name for name in clusters if name.startswith("stubs")]
     runs = [(name, run) for name in clusters for run in found[name]]
     rows = [[what, *(_cell(found[name], step, form) for name in crowds)] for step, what, form in _ROWS]
+    rows.append(["commit", *(_commits(found[name]) for name in crowds)])
     updates = [
         [_title(name), run.step, *(_cell([run], run.step, form) for form in _UPDATE.values())]
         for name, run in runs
@@ -88,7 +93,6 @@ def measured(found: Found) -> list[str]:
         for each in limits(found)
     ]
     failed = [f"* {_title(name)}, step `{run.step}`: {run.failure}" for name, run in runs if run.failure]
-    commits = ", ".join(dict.fromkeys(short(run.commit) for _, run in runs))
     return [
         *table(["one real speaker, by the number of members", *map(_title, crowds)], rows),
         "",
@@ -96,7 +100,7 @@ def measured(found: Found) -> list[str]:
         "",
         *table(["target, with 1,000 members unless stated", "last run", "at most", "met"], judged),
         "",
-        f"Commit {commits}. {busy([run.load for _, run in runs])}",
+        f"Commit {_commits([run for _, run in runs])}. {busy([run.load for _, run in runs])}",
         *(["", "Steps that failed:", "", *failed] if failed else []),
     ]
 
