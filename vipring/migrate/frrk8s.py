@@ -27,14 +27,14 @@ frr-k8s polls FRR only every two minutes, or when that object changes.
 
 
 def sessions(baseline: Baseline, node: str) -> dict[str, Item]:
-    """The sessions that a node must have, by the name that frr-k8s gives the router."""
+    """Return the BGP sessions that the migration requires on `node`, keyed by frr-k8s's name for the router."""
     return {_name(item.name): item for item in baseline.of_node(node) if item.kind == SESSION}
 
 
 def lacking(baseline: Baseline, node: str, states: Iterable[Tree]) -> list[Item]:
-    """Return the node's required sessions that its BGPSessionState objects do not show as established.
+    """Return the node's required BGP sessions that its BGPSessionState objects do not show as established.
 
-    Each VRF has its own object.
+    `states` may have several objects for one router, because the session in each VRF has its own.
     """
     statuses = [at(state, "status") for state in states]
     up = Counter(status.get("peer") for status in statuses if status.get("bgpStatus") == ESTABLISHED)

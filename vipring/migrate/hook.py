@@ -81,7 +81,7 @@ class Chart(msgspec.Struct):
         return [_WEBHOOKS, saved, *self.leftovers, *filter(None, [self.secret])]
 
     def live(self, cluster: Store, kind: str) -> Workload | None:
-        """The DaemonSet or the Deployment that has this chart's name."""
+        """Return the cluster's speaker DaemonSet or controller Deployment with the name the chart uses, or None."""
         part = "speaker" if kind == "DaemonSet" else "controller"
         tree = cluster.get(Ref(kind, self.namespace, f"{self.fullname}-{part}"))
         return Workload(tree) if tree else None
@@ -94,11 +94,11 @@ def prepare(
     skipped: Collection[str] = (),
     skipped_architectures: Collection[str] = (),
 ) -> Move:
-    """Plan the Helm hook's refusals and steps. `key` is used to create the memberlist Secret if that is missing.
+    """Plan the Helm hook's steps, and collect its reasons to refuse the installation or upgrade.
 
-    The result's `speakers` is set if MetalLB's speakers are about to be replaced; the caller must then check their
-    announcements. An upgrade from vipring's own chart is never refused for an invalid configuration, because it may be
-    the fix.
+    `key` is used to create the memberlist Secret if that is missing. The result's `speakers` is set if MetalLB's
+    speakers are about to be replaced; the caller must then check their announcements. An invalid configuration does
+    not block an upgrade from vipring's own chart, because the upgrade may fix the error.
     """
     speaker, controller = (chart.live(cluster, kind) for kind in ("DaemonSet", "Deployment"))
     foreign = [each for each in (speaker, controller) if each and not _of_this_chart(each)]

@@ -36,14 +36,14 @@ async def cleaning_up(client: ApiClient, chart: Chart, tell: Callable[[str], Non
 
 async def _clean_up(client: ApiClient, chart: Chart, *, succeeded: bool) -> None:
     path = f"/apis/batch/v1/namespaces/{chart.namespace}/jobs/{chart.job}"
-    # The Role grants access only to the newest Job. An older Job is denied here, so it leaves the role bindings in
-    # place for the newest one.
+    # The hook's Role allows access only to the most recently applied hook Job. If this process belongs to an older Job,
+    # the read is denied and the cleanup is skipped, so the newer Job keeps its permissions.
     job = await if_there(if_allowed(client.get(path, Tree))) if chart.job else None
     if not job or not _from_kubectl(job):
         return
     if succeeded:
-        # Let the Job be deleted: the next `kubectl apply` restores the role bindings, and only a new Job would remove
-        # them again.
+        # Have Kubernetes delete the finished Job, so that the next `kubectl apply` runs it anew. Otherwise that apply
+        # would recreate the hook's role bindings, and nothing would remove them.
         await client.patch(path, {"spec": {"ttlSecondsAfterFinished": 0}}, msgspec.Raw)
     for binding in (
         Ref("ClusterRoleBinding", "", f"{chart.namespace}:{chart.account}"),

@@ -56,7 +56,10 @@ class MetalLB(msgspec.Struct):
     generations: dict[str, int] = {}
     """The `metadata.generation` of each configuration resource, so that a rollback can list the changed ones."""
     status_protocols: list[str] = []
-    """The protocols for which MetalLB keeps complete status objects, so a missing one means no announcement."""
+    """The protocols for which MetalLB reliably writes a ServiceL2Status or ServiceBGPStatus per announcement.
+
+    For these protocols, a Service without such an object is taken to be unannounced.
+    """
 
     @property
     def speaker(self) -> Workload:
@@ -107,7 +110,7 @@ class MetalLB(msgspec.Struct):
         return Ref("FRRConfiguration", namespace, f"metallb-{node}")
 
     def users_frr(self, cluster: Store) -> Store:
-        """Return the user's own FRRConfigurations, which are all that no speaker has written."""
+        """Return the user's own FRRConfigurations: those that were not written by a MetalLB speaker."""
         return {
             ref: tree
             for ref, tree in of_kind(cluster, "FRRConfiguration").items()
@@ -116,7 +119,7 @@ class MetalLB(msgspec.Struct):
         }
 
     def sparing_frr(self, cluster: Store) -> MetalLB:
-        """Return this installation without frr-k8s's objects if the user has their own FRRConfigurations."""
+        """Return this installation, with frr-k8s excluded from deletion if the user has FRRConfigurations for it."""
         if not self.users_frr(cluster):
             return self
         leftovers = [
@@ -224,7 +227,7 @@ def found_in(cluster: Store, speaker: Workload, controller: Workload) -> MetalLB
 
 
 def status_protocols(cluster: Store, speaker: Workload) -> list[str]:
-    """The protocols for which these speakers of MetalLB keep complete status objects."""
+    """Return the protocols whose announcements can be read from MetalLB's ServiceL2Status or ServiceBGPStatus."""
     reliable = (speaker.program.version or _RELIABLE_SINCE) >= _RELIABLE_SINCE
     return [protocol for protocol, kind in STATUS_KINDS.items() if reliable and of_kind(cluster, kind)]
 

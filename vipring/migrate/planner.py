@@ -79,8 +79,8 @@ def forward(
     taken = sorted((rbac.keys() & cluster.keys()) - replaced.keys())
     if keep_helm:
         move.refusals += release.of_keeping(cluster, metallb, speaker)
-        # Move vipring's RBAC rules into the Helm release's roles. Count vipring's separate roles as replaced, because
-        # an earlier migration without --keep-helm may have created them.
+        # Move vipring's RBAC rules into the Helm release's roles. An earlier migration without --keep-helm may have
+        # created separate roles for vipring, so add those to the obsolete roles in `replaced`.
         replaced, rbac = replaced | rbac, release.folded(rbac, metallb)
     if not speaker.ours or not all(speaker_in(pod).ours for pod in speaker.pods(cluster).values()):
         move.refusals += routers.conflicts(cluster, metallb)
@@ -88,7 +88,7 @@ def forward(
     for each in (speaker, controller, metallb.speaker, metallb.controller):
         needed += pruning.needed_by(each)
     tools = pruning.managers(cluster[ref] for ref in needed if ref in cluster)
-    # With --keep-helm the release stays in Git, so its objects need no protection from pruning.
+    # With --keep-helm the release stays in Git, so Argo CD and Flux need not be kept from pruning its objects.
     guarded = [] if keep_helm else tools
 
     def protected(tree: Tree) -> Tree:
@@ -190,7 +190,8 @@ def back(
         draft.webhook_server(server)
     draft.speakers_back(skipped, troubled)
     if Ref(CRD, "", Ref(L2_STATUS.name).resource) in stored(metallb.crds).keys() & cluster.keys():
-        # Delete the ServiceL2Status objects: MetalLB 0.14 would reuse another node's, whose field `node` is immutable.
+        # Delete the ServiceL2Status objects. A MetalLB 0.14 speaker would try to update an object written for another
+        # node, and fail because the field `node` is immutable.
         draft.step(
             "Let MetalLB write its ServiceL2Status objects anew", [Clear(Ref(L2_STATUS.name, namespace))]
         )

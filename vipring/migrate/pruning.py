@@ -27,7 +27,7 @@ _OPTIONS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
 _KEYS: Final = {ARGO: "argocd.argoproj.io/", FLUX: "toolkit.fluxcd.io/"}
 _MANAGERS: Final = {ARGO: ("argocd",), FLUX: ("kustomize-controller", "helm-controller")}
 _ARGO_LABEL: Final = "app.kubernetes.io/instance"
-"""Argo CD before 3.0 tracks by this label alone. Helm's charts set it too."""
+"""The label by which Argo CD before 3.0 marks its objects. Helm charts also set it, even without Argo CD."""
 
 
 def managers(trees: Iterable[Tree]) -> list[str]:
@@ -46,7 +46,10 @@ def managers(trees: Iterable[Tree]) -> list[str]:
 
 
 def protection(tree: Tree, tools: Collection[str]) -> Tree:
-    """Return the annotation changes that keep the GitOps `tools` from pruning an object. Other options are kept."""
+    """Return the annotation changes that keep the GitOps `tools` from pruning an object.
+
+    Argo CD's annotations hold comma-separated options; unrelated options in them are preserved.
+    """
     present, changes = at(tree, "metadata", "annotations"), {}
     for key, options in (each for tool in tools for each in _OPTIONS[tool].items()):
         given = [each.strip() for each in present.get(key, "").split(",") if each.strip()]

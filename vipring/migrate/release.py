@@ -21,7 +21,7 @@ _WRITERS: Final = frozenset({"vipring", "kubectl-create", "kubectl-patch", "kube
 
 
 def release_of(tree: Tree) -> str:
-    """Names the Helm release or the Argo CD application that would delete an object; empty without one."""
+    """Return the Helm release or Argo CD application that manages an object, or "" if there is none."""
     annotations = at(tree, "metadata", "annotations")
     return str(
         annotations.get(_ARGO, "").partition(":")[0]
@@ -38,7 +38,10 @@ def from_chart(tree: Tree) -> bool:
 
 
 def outlives(tree: Tree) -> bool:
-    """Whether an object stays when its release no longer has it. Argo CD prunes in spite of Helm's annotation."""
+    """Return whether an annotation protects the object from deletion when it is dropped from its chart.
+
+    Under Helm that takes `helm.sh/resource-policy: keep`. Argo CD prunes despite it, and needs `Prune=false`.
+    """
     annotations = at(tree, "metadata", "annotations")
     if _ARGO not in annotations and _HELM[1] in annotations:
         return KEEP in annotations.items()
@@ -67,7 +70,7 @@ def of_frr_k8s(cluster: Store, metallb: MetalLB, speaker: Workload) -> Iterator[
 
 
 def of_keeping(cluster: Store, metallb: MetalLB, speaker: Workload) -> Iterator[str]:
-    """Yield the reasons why --keep-helm cannot return the release to Helm."""
+    """Yield the reasons to refuse --keep-helm, which leaves the migrated objects under Helm's management."""
     if not from_chart(metallb.daemon_set):
         yield f"no chart has installed {speaker.ref}: leave out --keep-helm"
     yield from of_frr_k8s(cluster, metallb, speaker)
@@ -101,9 +104,10 @@ def marked(tree: Tree, model: Tree) -> Tree:
 
 
 def folded(rbac: Store, metallb: MetalLB) -> Store:
-    """Return the Helm release's roles and bindings with vipring's RBAC rules, for the upgrade to rewrite later.
+    """Return the roles and bindings of MetalLB's Helm release, with their rules replaced by vipring's from `rbac`.
 
-    A vipring role stays separate if the release has no role of that kind for one of the role's service accounts.
+    The later Helm upgrade can then rewrite them. A role in `rbac` is returned unchanged, with its binding, if one of
+    its service accounts has no binding of the same kind (RoleBinding or ClusterRoleBinding) to a role of the release.
     """
     own = stored(tree for tree in metallb.rbac if release_of(tree) == release_of(metallb.daemon_set))
     found: Store = {}
@@ -153,8 +157,8 @@ def written_by_move(tree: Tree) -> bool:
 def handed_over(tree: Tree, successor: str) -> list[Tree]:
     """Return the object's managedFields with the migration's fields transferred to the field manager `successor`.
 
-    If `successor` is empty, the fields become unowned. A server-side apply conflicts with another manager's fields, and
-    removes only its own.
+    If `successor` is empty, the fields become unowned. Without the transfer, a later server-side apply could neither
+    change these fields without a conflict, nor remove them.
     """
     entries, fields = [], Tree()
     for entry in tree["metadata"].get("managedFields", ()):

@@ -1,6 +1,7 @@
 """Reads MetalLB's rendered Helm manifest, for a rollback when no migration has saved the installation. Pure.
 
-Decision 084 has the reasons.
+A plain `helm rollback` can replace all speakers before any has a BGP session. So `vipring migrate --back --to FILE`
+restores MetalLB from the manifest one node at a time (decision 084).
 """
 
 from __future__ import annotations
@@ -110,14 +111,15 @@ class Rendered(NamedTuple):
 
 
 def _is_of_release(live: Tree, metallb: MetalLB) -> bool:
-    """Return whether `live` belongs to MetalLB's release. An object without ownership metadata never counts."""
+    """Return whether the object `live` belongs to MetalLB's Helm release or Argo CD application, if there is one."""
     return release.release_of(live) == release.release_of(metallb.daemon_set) != ""
 
 
 def outdated(cluster: Store, metallb: MetalLB) -> Iterator[Tree]:
-    """Yield MetalLB's auxiliary objects whose live content differs, as after a rollback to a different manifest.
+    """Yield the auxiliary CRDs, ConfigMaps, Services and webhooks of `metallb` that differ in the cluster.
 
-    Secrets are left alone, because programs fill them at run time.
+    An earlier rollback to a different manifest leaves such differences. Secrets are not compared, because programs
+    fill them at run time.
     """
     for ref, tree in of_kind(stored(metallb.leftovers), CRD, "ConfigMap", "Service", WEBHOOKS).items():
         if ref in cluster and _OF_METALLB.search(ref.name) and _is_of_release(cluster[ref], metallb):

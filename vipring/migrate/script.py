@@ -43,9 +43,9 @@ _MISSING: Final = rf"""
   $1 == "expect" {{ for (i = 3; i <= NF; i++) if (!seen[$2, $i] || down[$2, $i]) missing = $2 " " $i }}
   END {{ print missing; exit (missing != "") }}
 """
-"""An awk program that checks a speaker's metrics.
+"""An awk program that fails if a speaker's metrics lack an expected BGP session, route or address.
 
-It reads the metrics and then the lines from `_expected`. If expected items are missing, it prints one and fails.
+Its input is the metrics, followed by the expectations that `_expected` formats. It prints one of the missing items.
 """
 _CHECK: Final = """\
 (

@@ -264,7 +264,8 @@ class Cluster:
                 and not any(each.only_waits for each in move.steps[number : number + 1])
             ):
                 reached = nodes.index(waits[-1].pods.node) + 1
-                # Besides the new nodes, recheck the first and the last verified one: a BGP session may fail late.
+                # Check the nodes migrated since the previous check. Also recheck the first node and the most recently
+                # checked node, because a BGP session may fail some time after it was established.
                 recent = {nodes[0], *nodes[max(verified - 1, 0) : reached]}
                 await self._verify(move, waits[-1], recent if reached < len(nodes) else None)
                 verified = reached
@@ -275,7 +276,8 @@ class Cluster:
 
         If `nodes` is None, all migrated nodes are checked.
         """
-        # Start from the original baseline: a Service that had no endpoints at the last check may have some again.
+        # Start again from all announcements that the migration initially expected. An earlier check may have dropped
+        # those of a Service without endpoints, which may have endpoints again by now.
         baseline = move.baseline
         replan_at = anyio.current_time() + (0 if self._plan_changed else _REPLAN_S)
 
@@ -304,10 +306,10 @@ class Cluster:
         await self._until(attempt, STEADY_S if sessions else 0, _SURVEY_S)
 
     async def _unmet(self, baseline: Baseline, pods: Collection[Tree], checked: set[str]) -> list[Item]:
-        """Query the speakers, and return the expected sessions, routes and addresses that are missing.
+        """Query the speakers, and return the sessions, routes and addresses in `baseline` that are missing.
 
-        It queries the `checked` nodes and the expected layer 2 owners, and the others only if a layer 2 address is
-        missing.
+        It first queries the nodes in `checked` and those expected to announce a layer 2 address. If a layer 2 address
+        is missing there, it also queries the remaining nodes, to which the address may have moved.
         """
         asked = checked | {item.node for item in baseline.layer2}
         reports = await self._survey.reports([pod for pod in pods if node_of(pod) in asked], checked)
@@ -334,7 +336,8 @@ class Cluster:
             if is_ready(pod) or is_ready(objects.get(Ref("Node", "", node_of(pod)), {}))
         }
         found = load([(name, msgspec.json.encode(document).decode())])
-        # Prefer the loadBalancerClass of a vipring speaker. In a rollback, MetalLB's may come from a wrong manifest.
+        # Read the loadBalancerClass from a vipring speaker if there is one. In a rollback, MetalLB's speakers may have
+        # a wrong class, if the user passed the wrong manifest to --to.
         speakers = sorted(map(speaker_in, pods), key=lambda speaker: not speaker.ours)
         lb_class = speakers[0].setting("lb-class") if speakers else None
         return plan(found, sorted(up) or None, namespace=self._namespace, lb_class=lb_class)
@@ -484,8 +487,8 @@ class Cluster:
         if not pod.ready:
             name = pod.metadata.name
             why = status.not_ready or await self._survey.page(name, wanted.port, "readyz") if status else ""
-            # Keep waiting for an unready speaker, unless it only lacks BGP sessions. `sessions_down` has shown that no
-            # required session is down.
+            # Keep waiting for an unready speaker, unless the reason is that it has no BGP session. That reason is
+            # tolerated, because the sessions that the migration requires were already checked above.
             if not status or (status.not_ready_code or codes.unready_by_text(why)) != Unready.NO_SESSION:
                 detail = f" ({shown(why.strip(), 500)})" if why else ""
                 return f"Pod {name} is not ready{detail}: see `kubectl describe pod -n {self._namespace} {name}`, and its log"

@@ -13,7 +13,10 @@ from vipring.migrate.announcements import Baseline, StatusTerms
 from vipring.migrate.frrk8s import NODE_STATE, SESSION_STATE
 
 STEADY_S: Final = 3.0
-"""How long BGP sessions must stay up to count. A router may accept one, and close it when the routes arrive."""
+"""How long a node's BGP sessions must stay established before the migration continues.
+
+A router may accept a session, and then close it when the routes arrive.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +70,8 @@ class Clear:
 class Observed:
     """Wait until Kubernetes has observed a DaemonSet's new template, so that recreated Pods use it.
 
-    Also wait until at most `spared` of its nodes lack a Pod: if new Pods are being rejected, no more may be deleted.
+    Also wait until the number of nodes that lack their Pod is at most `spared`. This keeps the migration from deleting
+    more Pods while the cluster rejects their replacements.
     """
 
     ref: Ref
@@ -106,8 +110,8 @@ class Gone:
 class Ready:
     """Wait until one of the selected Pods is ready.
 
-    `port` is set for a vipring speaker, and serves its status. That speaker must also have its BGP sessions
-    established, and see all nodes in `ring` as live members.
+    For a vipring speaker, `port` is the port of its /status endpoint; otherwise it is 0. A vipring speaker must also
+    have its BGP sessions established, and see all nodes in `ring` as live members.
     """
 
     pods: Pods
@@ -170,7 +174,11 @@ class Move:
 
 
 class Skipped(NamedTuple):
-    """The values of the --skip flags: what not to wait for, and architectures that the user's own image supports."""
+    """The values of a migration's --skip flags.
+
+    The migration does not wait for these `nodes`, BGP `peers` and `addresses`. `architectures` are CPU architectures
+    for which it does not refuse nodes, because the user's own image supports them.
+    """
 
     nodes: Collection[str] = ()
     peers: Collection[str] = ()

@@ -63,7 +63,7 @@ def needed(cluster: Store, metallb: MetalLB, speaker: Workload) -> dict[str, str
 
 
 def notes(metallb: MetalLB) -> Iterator[str]:
-    """Yield a note on the Helm value that keeps frr-k8s's metric names: its prerequisites and the alternative."""
+    """If Prometheus scrapes frr-k8s, yield a note on how to keep the `frrk8s_*` metric names with vipring's chart."""
     if metallb.monitors_frr_k8s:
         yield (
             "prometheus.frrk8sMetricNames=true keeps the names `frrk8s_*`, and needs prometheus.serviceMonitor "

@@ -97,7 +97,7 @@ class Workload:
 
     @property
     def requires_lease(self) -> bool:
-        """Whether the controller acts only while it holds the Lease, so that it can overlap with others that do too."""
+        """Whether the controller acts only while it holds the leader Lease, so that replicas can run side by side."""
         return is_on(self.flags, "require-lease")
 
     @property
@@ -114,7 +114,7 @@ class Workload:
 
     @property
     def revision(self) -> str | None:
-        """The Pod template's REVISION label, or None if no migration has written the template."""
+        """The label value that identifies a Pod template written by a migration, or None for any other template."""
         return revision_of(self.tree["spec"]["template"])
 
     @property
@@ -261,8 +261,8 @@ def converted(old: Workload, shipped: Workload, image: str | None, notes: list[s
         if not new.requires_lease:
             spec["strategy"] = RECREATE
         elif not old.ours or spec.get("strategy") == RECREATE:
-            # Use the shipped update strategy in place of MetalLB's, or of the Recreate that vipring 0.2.0 set. Any
-            # other strategy of a vipring controller is the user's choice, and is kept.
+            # Take the update strategy from vipring's manifests if the controller was MetalLB's, or had `Recreate`,
+            # which vipring 0.2.0 set. Any other strategy of a vipring controller is the user's choice, and is kept.
             spec["strategy"] = wanted["strategy"]
     notes += [f"{old.ref}: {line}" for line in messages]
     return new
@@ -316,8 +316,8 @@ def _container(new: Workload, shipped: Workload, messages: list[str]) -> None:
 def _resources(new: Workload, shipped: Tree, messages: list[str]) -> None:
     """Adjust the container's CPU and memory settings for vipring, and describe each change in `messages`.
 
-    Kubernetes defaults a missing request to the limit. So before a limit is raised or removed, it is copied to a
-    missing request.
+    Kubernetes defaults a missing request to the limit. So when a limit is raised or removed, a missing request is set
+    to the old limit, which keeps the effective request unchanged.
     """
     resources = new.container["resources"] = new.container.get("resources") or shipped
     limits, requests, needed = at(resources, "limits"), at(resources, "requests"), shipped["limits"]["memory"]
@@ -342,7 +342,7 @@ def _resources(new: Workload, shipped: Tree, messages: list[str]) -> None:
 
 
 def _relay_capability(new: Workload, shipped: Workload, messages: list[str]) -> None:
-    """Grant NET_ADMIN to the speaker, unless its relay is off."""
+    """Grant the speaker NET_ADMIN, which it needs to relay connections to other nodes, unless relaying is off."""
     default = shipped.container["securityContext"]
     default["capabilities"]["add"].remove("NET_ADMIN")
     new.container.setdefault("securityContext", default)

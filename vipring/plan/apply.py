@@ -37,7 +37,8 @@ def applied(present: Tree, manifest: Tree) -> Tree:
     wanted = {key: value for key, value in manifest.items() if key != "status"}
     named = wanted.get("metadata")
     if isinstance(named, dict):
-        # kubectl always sends an annotation of its own, so annotations are removed one by one, never as a whole map.
+        # Default to an empty map of annotations, so that the merge never drops the whole map. kubectl behaves the same,
+        # because it always sends its last-applied-configuration annotation.
         wanted["metadata"] = {"annotations": {}, **named}
     return _merged(_released(present, manifest), wanted, before if isinstance(before, dict) else {})
 

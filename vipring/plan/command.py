@@ -65,7 +65,7 @@ _PLANNED: Final = frozenset(
         "ServiceNotAnnounced",
     }
 )
-"""The findings of `vipring status` that a plan reports itself, because it must also detect them in files."""
+"""The IDs of the `vipring status` findings that `vipring plan` also detects itself, and need not report twice."""
 
 Files = Annotated[
     list[str] | None,
@@ -200,12 +200,13 @@ def plan(
         planned = partial(planned, has_crds=_ask(has_crds, where))
     found: list[Finding] = []
     if where and installed(objects.pods.values()).namespace is not None:
-        # Live BGP sessions and findings apply only if no file or overlay changes the cluster's objects.
+        # Use the cluster's current BGP session states and health findings only if no --file or --overlay is given,
+        # because changed objects could make them obsolete.
         snapshot, unchanged = cache(partial(collect, where, where.ask_s)), not files and not changes
         planned = partial(planned, observe=cache(partial(_observe, snapshot, where, sessions=unchanged)))
         found = about_configuration(snapshot()) if unchanged else []
     result = overlaid(objects, load([*documents, *changes]), planned) if changes else planned(objects)
-    # Unannounced addresses are only warnings if there are other errors, which are often their cause.
+    # If there are other errors, downgrade unannounced addresses to warnings: those errors are often the cause.
     (result.remarks if result.errors else result.errors).extend(result.unannounced or ())
     if where:
         for lines in (result.errors, result.remarks):
@@ -267,7 +268,8 @@ def convert(
 def _cluster(kubeconfig: str | None, context: str | None, namespace: str | None) -> tuple[Where, str | None]:
     """Locate the installation for --live, and return its connection settings and the namespace to plan with.
 
-    The namespace is None if the user gave none and the default was detected. The files may then select another.
+    If the user named no namespace and the installation is in metallb-system, the returned namespace is None. The plan
+    may then take the namespace from the configuration in the input files.
     """
     try:
         where = locate(

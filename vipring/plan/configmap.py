@@ -51,7 +51,8 @@ class Chosen:
         If the configuration is a YAML block scalar, the error's line numbers are made relative to the file.
         """
         if self.config_map is not None and self.place is not None and self.place.line is not None:
-            # Parse the text again after blank lines as padding, so that the error has the file's line numbers.
+            # Prepend one blank line for each file line above the configuration, and parse it again, so that the error's
+            # line numbers match the file.
             text = (self.config_map.data or {}).get(DATA_KEY, "").removeprefix("\N{BYTE ORDER MARK}")
             padded = "\n" * self.place.line + text
             try:
@@ -63,10 +64,10 @@ class Chosen:
 
 
 def chosen_config(objects: Objects, name: str, namespace: str | None = None) -> Chosen:
-    """Select the ConfigMap that the controller reads. `namespace` is the controller's, if it is known.
+    """Select the ConfigMap called `name` that the controller would read from its `namespace`.
 
-    The default is metallb-system. If that has no such ConfigMap, one from another namespace is used, provided that it
-    is the only one with a configuration.
+    If `namespace` is None, metallb-system is tried first. Failing that, a ConfigMap called `name` in another namespace
+    is used, provided that exactly one of those holds a load balancer configuration.
     """
     found = {key: each for key, each in objects.config_maps.items() if each.metadata.name == name}
     home = namespace or NAMESPACE
@@ -139,8 +140,8 @@ def _misnamed(objects: Objects, name: str) -> str:
 def refusal_while_in_use(objects: Objects, config: Config, lb_class: str | None = None) -> str | None:
     """Return the error with which a running controller would reject `config`, or None if it would accept it.
 
-    The controller keeps its old configuration while the new one has no pool for an address that it has assigned. Node
-    addresses are ignored, because another load balancer writes them. So are Services of another class than `lb_class`.
+    The controller rejects a configuration that has no pool for an address in use. A Node's IP in a Service's status is
+    ignored, because another load balancer wrote it. If `lb_class` is given, Services of other classes are ignored too.
     """
     nodes = _node_addresses(objects)
     users: dict[Address, list[str]] = {}
@@ -158,7 +159,7 @@ def refusal_while_in_use(objects: Objects, config: Config, lb_class: str | None 
 
 
 def without_config(objects: Objects, source: Source = "configmap") -> Iterator[str]:
-    """Yield a warning on how processes behave without a usable configuration, if Services have addresses."""
+    """If Services have addresses, yield a warning on what controller and speakers do without a valid configuration."""
     if _has_addresses(objects):
         anew = "give and announce nothing until there is one"
         if source == "resources":
@@ -185,7 +186,7 @@ def _has_addresses(objects: Objects) -> bool:
 def other_controller(objects: Objects, config: Config) -> str | None:
     """Return a warning about Services whose status another load balancer writes, or None.
 
-    Such a status has only Node addresses that are in no pool.
+    Such a Service is recognised by its ingress IPs: all are IPs of Nodes, and none is in a pool.
     """
     nodes = _node_addresses(objects)
     found = []

@@ -40,7 +40,10 @@ T = TypeVar("T", bound=Object)
 SERVICE_NAME_LABEL: Final = SERVICE_NAME
 
 _NAMESPACES: Final = dict.fromkeys(("Service", "EndpointSlice", "Endpoints", "Pod"), "default")
-"""The default namespace by kind. ConfigMaps are absent, because the plan selects one by its content."""
+"""The namespace assumed for an object that names none, by kind.
+
+ConfigMaps get no default, because `vipring plan` can recognise the load balancer's ConfigMap by its content.
+"""
 
 
 class EndpointAddress(Object, frozen=True):
@@ -339,8 +342,9 @@ def _put(store: dict[str, T], tree: Tree, model: type[T], namespace: str) -> str
 def _as_stored(value: object, *, exact: bool = False) -> object:
     """Normalise a manifest as kubectl and the API server would.
 
-    Null fields are dropped, keys become strings, and whole floats such as 4.2e+09 become integers. An ambiguous scalar
-    such as `y` or `08` stays a string, except with `exact` or inside the `spec` of a metallb.io resource.
+    Null fields are dropped, keys become strings, and whole floats such as 4.2e+09 become integers. With `exact`,
+    unquoted scalars such as `y` or `08` become booleans or numbers, as in kubectl; otherwise they stay strings.
+    `exact` is switched on inside the `spec` of a metallb.io resource.
     """
     if isinstance(value, dict):
         ours = "spec" in value and in_group(value)

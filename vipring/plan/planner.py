@@ -104,11 +104,17 @@ class PoolPlan(msgspec.Struct):
 
 
 class Change(msgspec.Struct):
-    """One difference that an overlay makes.
+    """One change that applying the --overlay files would cause. `of` names the affected object.
 
-    `what` is `address` (of a Service), `owner` (of an address), `route` (the nodes that announce it), `attributes` (of a route
-    whose nodes stay), `session` (the nodes that reset theirs with a peer, and the `reason`), `interfaces` (on which the owner
-    answers for an address), `shares` (of a spread address) or `source`.
+    `what` says which values `before` and `after` hold:
+    - `address`: a Service's addresses.
+    - `owner`: the node that announces a layer 2 address.
+    - `route`: the nodes that advertise a BGP route.
+    - `attributes`: the BGP attributes of a route that the same nodes still advertise.
+    - `session`: the nodes whose BGP session with a peer is reset; `reason` says why.
+    - `interfaces`: the interfaces on which ARP or NDP requests for an address are answered.
+    - `shares`: each node's fraction of the new connections to an address.
+    - `source`: whether the configuration comes from a ConfigMap or from metallb.io resources.
     """
 
     what: str
@@ -122,8 +128,9 @@ class Change(msgspec.Struct):
 class Details:
     """Plan data that is used only to compute the changes for --overlay.
 
-    `sessions` has the settings of each BGP session. `interfaces` maps each address to its owner's announcing
-    interfaces; an empty set means all. `stored` means that the plan uses the saved copy of the last valid pools.
+    `sessions` has the settings of each BGP session. `interfaces` maps each address to the interfaces on which it is
+    announced; an empty set means all. `stored` is true if the current pools are invalid, and the plan falls back to a
+    saved copy of the last valid ones.
     """
 
     sessions: dict[NodeSession, Peer] = field(default_factory=dict)
@@ -205,8 +212,8 @@ def plan(
         chosen = replace(chosen, errors=(f"{no_pool(chosen.namespace)}: nothing is allocated or announced",))
     both = configured(objects, chosen, namespace, lb_class)
     stored = isinstance(both.reading.found, Refusal) and both.reading.found.stored
-    # Normally skip the grace period, so that the plan shows the release of addresses that are in no pool. Keep it if
-    # the pools are invalid and their last valid copy is used, because such addresses are not released then.
+    # The controller waits GRACE_S before it releases an address that is in no pool. Skip that wait, so that the plan
+    # shows the release. The exception is a fallback to the last valid pools (`stored`), which releases no such address.
     core = Reconciler(lb_class, GRACE_S if stored else 0.0)
     core.config_name = config_name
     steps = _reconcile(core, objects, both)
@@ -306,7 +313,10 @@ def _has_config_key(objects: Objects) -> bool:
 def _configuration_messages(
     core: Reconciler, objects: Objects, chosen: Chosen, both: Configured, lb_class: str
 ) -> tuple[list[str], list[str], bool]:
-    """Return the errors and warnings on files and configuration, and whether running processes would reject it."""
+    """Return (errors, warnings, refused) for the input files and their configuration.
+
+    `refused` is true if a running controller would reject the configuration.
+    """
     errors, remarks = [*objects.errors, *both.errors], list(both.remarks)
     of_config_map = both.reading.source == "configmap"
     refused = core.refusal is not None and not core.refusal.bgp_only
@@ -381,8 +391,8 @@ def _reconcile(core: Reconciler, objects: Objects, both: Configured) -> list[Ste
     steps: list[Step] = []
     while batch := list(iter(core.step, None)):
         steps += batch
-        # Confirm status writes only after the batch, because the real controller continues while they are in flight. A
-        # released address is free only after its write.
+        # Simulate the Service status writes only after all queued steps, because the real controller keeps reconciling
+        # while writes are in flight. A released address cannot be reused until its Service's write has completed.
         for step in batch:
             if step.write:
                 annotations = annotations_for(step.outcome, core.allocator)
@@ -428,7 +438,11 @@ def _excluded_warnings(objects: Objects) -> list[str]:
 
 
 def _order_warnings(mode: CompatibilityMode) -> list[str]:
-    """Return warnings on the election algorithm: why v0.9's applies, and Pods with an unknown or conflicting one."""
+    """Return warnings about the algorithm that elects the owners of addresses (--order).
+
+    They explain why MetalLB v0.9's algorithm was selected automatically, and name the speaker Pods whose algorithm is
+    unknown or contradicts --order.
+    """
     because = [f"the order of election is {mode.order}: {mode.because}"]
     return [
         *(because if mode.order is Order.V09 and not mode.given else ()),
@@ -463,7 +477,7 @@ def _decide(
 
 
 def _owners(decider: Decider) -> dict[str, OwnerPlan]:
-    """Every layer 2 address with its ranking."""
+    """Return the election result for each layer 2 address: its owner, the ranked nodes and the excluded nodes."""
     owners = {}
     for address in decider.addresses():
         ranking = decider.ranking(address)

@@ -50,7 +50,8 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class
             "this plan holds only if controller and speakers run there too"
         )
     sources, files = Sources(lb_class), {}
-    # Process resources without a namespace last: with `kubectl apply -n`, they replace the cluster's versions.
+    # Process resources without a namespace last, so that they override same-named resources from the cluster, as they
+    # would with `kubectl apply -n`.
     for kind, resource, file in sorted(
         found.resources.values(), key=lambda each: not each.resource.metadata.namespace
     ):
@@ -106,7 +107,7 @@ def _near_misses(objects: Objects, chosen: Chosen) -> Iterator[str]:
 
 
 def namespaces(objects: Objects) -> list[Namespace]:
-    """The Namespaces of the files, with the label that the API server gives each."""
+    """Return the loaded Namespaces, each with the label `kubernetes.io/metadata.name` that the API server adds."""
     return [
         Namespace(ObjectMeta(name=name, labels={**each.metadata.labels, "kubernetes.io/metadata.name": name}))
         for name, each in objects.custom.namespaces.items()

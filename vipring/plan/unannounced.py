@@ -89,7 +89,8 @@ def announced(
 ) -> Announced:
     """Derive the BGP routes and the unannounced addresses from the speakers' decisions.
 
-    `only_controller` means that vipring is installed without speakers.
+    `observe` queries the running speakers. Messages on unannounced addresses are produced only if the cluster's nodes
+    are known (`nodes_known`). `only_controller` means that vipring is installed without speakers.
     """
     pools = decider.config.pools if decider.config is not None else ()
     confined = any(
@@ -167,10 +168,11 @@ def _unannounced(
     *,
     only_controller: bool,
 ) -> Iterator[str]:
-    """A line for each address that nobody announces, as far as the objects show that.
+    """Yield a message for each address that no node announces, or nothing if the input has no endpoints at all.
 
-    Manifests have no endpoints, so a Service without any counts only if it comes from a cluster. With `only_controller`
-    another program may announce by BGP, such as Calico.
+    A Service without EndpointSlices is reported for lacking endpoints only if it was read from a cluster, because
+    manifests normally include none. `only_controller` means that vipring runs without speakers. BGP-only addresses are
+    then not reported, because another program, such as Calico, may advertise them.
     """
     served = {piece.service_key for piece in objects.service_slices()}
     if not served:

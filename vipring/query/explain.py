@@ -189,7 +189,10 @@ def _without_finding(key: str, snapshot: Snapshot) -> str:
 
 
 def _service_at(where: Where, snapshot: Snapshot, address: str) -> str:
-    """Return the Service that has an address, preferring an unserved one if it is shared. Raises SourceError."""
+    """Return the `namespace/name` of the Service that has `address`. Raises SourceError if there is none.
+
+    If several Services share the address, one for which the speaker reports a problem is preferred.
+    """
     table = snapshot.table or as_table(fetch_status(where, view=TABLE, tell=tell))
     rows = [row.services for row in table.addresses if row.address == address]
     unserved = [each.service for each in table.unserved if address in map(str, map(parse, each.addresses))]
@@ -223,7 +226,8 @@ def _example(
 ) -> tuple[RouteStatus, str]:
     """Pick one node's view of a BGP route to display, and return the route and that node.
 
-    The queried node `asked` is used if it should advertise the route. Otherwise one that does is preferred.
+    `heard` has the speakers' statuses by node, and `asked` is the node that was queried first. `asked` is picked if it
+    is meant to advertise the route. Otherwise a node that is actually advertising it is preferred.
     """
     node = asked if asked in route.nodes else next(iter((*known.announcing, *known.failing)), asked)
     own = next((each for each in heard[node].routes if each.address == route.address), route)

@@ -56,7 +56,8 @@ def of_service(
 def _by_layer2(found: Findings, address: str, known: Announcement, *, presumed_dead: bool) -> None:
     """Add a message to `found` unless the owner confirms that it announces a layer 2 address.
 
-    An unresponsive owner is an error only if `presumed_dead`, because an enabled ring would replace a dead one.
+    An owner that does not respond normally causes a warning: it is probably alive, or memberlist would have detected
+    its failure and the address would have moved. `presumed_dead`, for speakers without memberlist, makes it an error.
     """
     if known.owner is None:
         found.errors.append(f"{address} has no owner on layer 2")
@@ -94,8 +95,8 @@ def _by_bgp(
     elif known.unknown and not known.peers:
         found.remarks.append(f"{address}: whether a router has its route is unknown")
     else:
-        # If layer 2 announces the address too, only a session that is down is an error. Many clusters have a
-        # BGPAdvertisement without any peer.
+        # For an address that is also announced on layer 2, a missing route is an error only if a BGP session is down.
+        # Otherwise it is a warning, because many clusters have a BGPAdvertisement without any peer.
         down = any(peer.state != ESTABLISHED for node in known.failing for peer in heard[node].peers)
         unheard = f" from {few(known.failing)}; the other nodes were not heard" if known.unknown else ""
         found.add(f"no router has a route to {address}{unheard}", error=alone or down)

@@ -108,7 +108,10 @@ def _lacks(
 
 
 def _without_peer(where: Where, table: SpeakerStatus) -> str | None:
-    """A Service with an address that needs BGP and has no peer. Raises SourceError."""
+    """Name a Service whose address relies on BGP but has no peer to be advertised to, or return None.
+
+    `table` is a speaker's status with the list of all addresses. Raises SourceError.
+    """
     rows, unserved = [row for row in table.addresses if row.routed and not row.owner], table.unserved
     if not table.view:
         # Older speakers diagnose only one Service per request, so sample one Service for each IP version.

@@ -136,7 +136,10 @@ def _seen_by(phase: Phase) -> str:
 
 
 def _moments(seen: Mapping[str, str], *, of: int | None = None) -> str:
-    """Format the number of observers and their times. Of more than FEW, only the first and last are named."""
+    """Format how many speakers logged a state, followed by their names and timestamps from `seen`.
+
+    With more than FEW speakers, only the earliest and the latest are named. `of` overrides the printed count.
+    """
     ordered = _by_time(seen)
     if len(ordered) <= FEW:
         history = ", ".join(f"{who} {_time(ts)}" for who, ts in ordered)

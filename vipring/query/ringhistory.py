@@ -47,10 +47,11 @@ class Sighting(msgspec.Struct, frozen=True):
 
 
 class Phase(msgspec.Struct):
-    """A period in which a member had one state, from its first observation until the next phase began.
+    """A period in which a ring member had one state, such as alive or dead, according to the speakers' logs.
 
-    `seen_by` maps each observing speaker to when it logged the state. `disagreeing` maps speakers to the different
-    state that they still saw NEWS_S after the start. It is empty for shorter phases.
+    `seen_by` maps each speaker to when it logged the state. `disagreeing` has the speakers that still saw another
+    state NEWS_S after `start`, when gossip should have reached them, with that state. It is empty if the period ended
+    sooner.
     """
 
     state: str
@@ -195,9 +196,10 @@ class _Views:
 
 
 def _disagreeing(member: str, phase: Phase, views: _Views, last: Mapping[str, int]) -> dict[str, str]:
-    """Return the speakers that still saw another state NEWS_S after the phase began, each with that state.
+    """Return the speakers whose view of `member` differed from `phase.state`, each with the state that it saw.
 
-    Dead speakers are excluded, because their logs simply end with an outdated view.
+    Views are compared NEWS_S after `phase.start`, when gossip should have reached all speakers. Dead speakers are
+    excluded, because their logs end with an outdated view. `last` has the time of each speaker's last log line.
     """
     now = _moment(phase.start) + int(NEWS_S * NS_PER_S)
     if phase.end is not None and _moment(phase.end) <= now:
@@ -210,10 +212,11 @@ def _disagreeing(member: str, phase: Phase, views: _Views, last: Mapping[str, in
 
 
 def _add(phases: list[Phase], seen: Sighting) -> None:
-    """Add a logged event to a member's state history, either to a matching phase or as a new phase.
+    """Add the log event `seen` to `phases`, a member's history as a list of periods with one state each.
 
-    A lagging speaker's event joins the latest phase with the same state and incarnation, unless that phase is over and
-    the speaker has already reported it.
+    Speakers log the same change at different times, so the event joins the latest period with its state and
+    incarnation number. If there is no such period, a new one begins. A new one also begins if the matching period has
+    ended and already has an event from this speaker, because the member has then returned to that state.
     """
     for phase in reversed(phases):
         if phase.state == seen.state and phase.incarnation == seen.incarnation:

@@ -117,7 +117,8 @@ def command(
 ) -> bool:
     """Run the simulations, print the results and write the output files. Return False if an invariant was violated.
 
-    Raises SimulateError for invalid input, or if a file cannot be written.
+    `fast_lane` enables the heartbeat failure detector. `plain` is the number of members that run only memberlist,
+    without heartbeats. Raises SimulateError for invalid input, or if a file cannot be written.
     """
     plan = find_plan(faults, members)
     if plain > members:

@@ -23,13 +23,16 @@ from vipring.tables import footnote
 from vipring.terminal import console, print_json, progress_line, tell
 
 AGAIN_S: Final = 1.0
-"""The pause between two snapshots."""
+"""The pause between two polls of the cluster with --wait or --watch."""
 
 
 def once(
     where: Where, namespace: str | None, wait_s: float | None, *, as_json: bool, everything: bool
 ) -> int:
-    """Print the status once, after waiting up to `wait_s` for a healthy, settled cluster. Return the exit status."""
+    """Print the status once, and return the exit status.
+
+    With `wait_s`, first wait up to that long until all components have started and are healthy. `everything` is --all.
+    """
     deadline, printed, exit_status = time.monotonic() + (wait_s or 0.0), "", 2
 
     def take(located: Where, known: Overview) -> bool:

@@ -19,13 +19,21 @@ T = TypeVar("T")
 MOST: Final = 10
 """The most findings, and rows per table, that are shown without --all. Truncated tables list problems first."""
 _PLANNED: Final = frozenset({"starting", "maintenance", "metallb", "moving", "notAsked"})
-"""States that are not faults. Large clusters list them after faults, so that an update cannot hide a dead node."""
+"""The states of table rows that are neither healthy nor faults.
+
+In a large cluster these rows are sorted after the faults, so that the many starting speakers of a rolling update
+cannot push a dead node out of a truncated table.
+"""
 
 
 def show(
     console: Console, known: Overview, advice: Callable[[str], str], *, everything: bool = False
 ) -> None:
-    """Print the health summary, findings and tables. In a large cluster, long tables only count their healthy rows."""
+    """Print the health summary, findings and tables.
+
+    In a large cluster, the healthy rows of long tables are replaced by their count, unless `everything` (--all) is
+    set.
+    """
     most = None if everything else MOST
     summarise = is_large(len(known.speakers)) and not everything
     show_verdict(console, known.verdict, known.summary)

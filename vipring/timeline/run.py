@@ -113,9 +113,10 @@ def _require_one(journals: Journals) -> None:
 
 
 def _by_services(whole: Timeline, name: str, meant: Sequence[str], where: Where | None) -> Timeline:
-    """Filter the timeline for a Service or address that is in no journal, such as a BGP-only one.
+    """Filter the timeline for a Service or address that no speaker's event journal mentions, as with BGP only.
 
-    The name is resolved through the API server. Raises SourceError if it is unknown.
+    `name` is looked up among the API server's Services. `meant` has the `namespace/name` keys that it may stand for.
+    Raises SourceError if nothing matches.
     """
     services = where.run(_services) if where is not None else []
     listed, address = {each.metadata.key for each in services}, as_address(name)

@@ -14,7 +14,7 @@ DEFAULT_S: Final = 3600.0
 
 
 class Window(NamedTuple):
-    """The period that the user asks for. Each bound is in seconds since 1970, or in seconds before now."""
+    """The period that the timeline should cover. `start` and `end` are Unix times; `*_ago_s` are relative to now."""
 
     start: float | None = None
     start_ago_s: float | None = None
@@ -22,7 +22,7 @@ class Window(NamedTuple):
     end_ago_s: float = 0.0
 
     def bounds(self, now: float) -> tuple[float, float]:
-        """Return the window's start and end in Unix seconds. The end is never later than `now`."""
+        """Return the requested period's start and end in Unix seconds. The end is never later than `now`."""
         end = now - self.end_ago_s if self.end is None else min(self.end, now)
         if self.start is not None:
             return self.start, end
@@ -97,10 +97,11 @@ def as_address(text: str) -> str | None:
 
 
 def of_addresses(timeline: Timeline, addresses: Collection[str]) -> Timeline:
-    """Filter the timeline to the moves of these addresses and the events of their owners.
+    """Filter the timeline to the owner changes of `addresses`, and the events of the nodes that owned them.
 
-    All death reports and resets are kept, because any node may run the Services' Pods. Addresses without a layer 2
-    history may use BGP, so the events of all nodes and sessions are kept for them.
+    Reports of dead nodes and connection resets are kept for all nodes, because any node may run the Services' Pods. If
+    none of the addresses has a layer 2 history, they may use BGP, so the events of all nodes and BGP sessions are
+    kept.
     """
     histories = tuple(each for each in timeline.addresses if each.address in addresses)
     moves = tuple(move for move in timeline.moves if move.address in addresses)

@@ -88,7 +88,7 @@ class Board:
     _wanted_until: float = 0.0
 
     def post(self, name: str, document: object, *, good_for_s: float) -> None:
-        """Replace a document. It is stale if no other follows within `good_for_s`."""
+        """Store a new version of the document `name`. It becomes stale unless it is replaced within `good_for_s`."""
         body = msgspec.json.encode(document)
         self._slots[name] = _Slot(body, f"{zlib.crc32(body):08x}", time.monotonic(), good_for_s)
         self._posted.set()

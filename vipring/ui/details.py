@@ -29,7 +29,7 @@ NODE: Final = "node"
 """ADDRESS and NODE are the two kinds of detail view. Table columns with these headings refer to such views."""
 AGAIN_S: Final = 1.0
 ASKED_PER_S: Final = 10.0
-"""The most speaker queries per second that one detail view may cause. A view that needs more refreshes less often."""
+"""The limit on speaker queries per second for one open detail view. Its refresh interval grows to stay within it."""
 _NOT_ASKED: Final = f"Ranks after the first {RANKED}, excluded nodes, routes and relay groups need a running speaker's answer."
 
 
@@ -60,10 +60,10 @@ class Details(msgspec.Struct, frozen=True, kw_only=True):
 def of_address(
     row: AddressRow, snapshot: Snapshot, overview: Overview, asked: Mapping[str, SpeakerStatus]
 ) -> Details:
-    """Build the detail view of an address.
+    """Build the web page's detail view of an address.
 
-    `asked` has the responses to /status?service= by node, the most trusted first. If it is empty, the snapshot's
-    statuses are used.
+    `asked` has the speakers' responses to /status?service= by node; earlier entries take precedence. If it is empty,
+    the speakers' statuses in `snapshot` are used.
     """
     heard = asked or {node: _with_only(status, row) for node, status in snapshot.heard().items()}
     sections = [*_layer2(row, heard), *_bgp(row, heard, snapshot), _relay(row, heard, len(snapshot.nodes))]
@@ -111,7 +111,8 @@ def _layer2(row: AddressRow, heard: Mapping[str, SpeakerStatus]) -> Iterator[Sec
 def nodes_to_ask(nodes: Sequence[str]) -> Sequence[str]:
     """Return which of a BGP address's announcing nodes to query: all, or a sample if there are many.
 
-    Each response lists all members, so the total size of all responses would grow quadratically.
+    Each speaker's response lists all ring members, so querying every node would cost traffic quadratic in their
+    number.
     """
     return nodes[:: len(nodes) // AT_ONCE] if is_large(len(nodes)) else nodes
 

@@ -18,7 +18,10 @@ HISTORY_S: Final = 86400.0
 
 
 class TimelineRow(msgspec.Struct, frozen=True, kw_only=True):
-    """One timeline line on the web page. The search filter matches `names`; `moved` are addresses that left a node."""
+    """One entry of the web page's timeline.
+
+    The page's search box matches against `names`. `moved` has the addresses that left a node in this event.
+    """
 
     at: float
     kind: str
@@ -50,7 +53,7 @@ def aimed(overview: Overview, advice: Callable[[str], str]) -> Overview:
 def existing(snapshot: Snapshot) -> set[str] | None:
     """Return the keys of all LoadBalancer Services, or None if they are unknown.
 
-    The speaker's table is included, because it shows a new Service before the cached list does.
+    Services that a speaker reports are included, because the cached list from the API server may lack the newest ones.
     """
     if not snapshot.services_listed or "services" in snapshot.unread or snapshot.table is None:
         return None

@@ -40,7 +40,11 @@ class Inspector:
         return replace(found, command=self.where.advice(found.command))
 
     async def _announcers(self, row: AddressRow) -> dict[str, SpeakerStatus]:
-        """Query the speaker that supplied the address table, and those that should announce the address."""
+        """Fetch the status of the row's Service from the speakers that should announce its address, keyed by node.
+
+        The speaker from which the page's list of addresses came is queried too. Of many BGP nodes, a sample is
+        queried.
+        """
         if self.client is None or self.snapshot.table is None or not row.services:
             return {}
         fanout, key = Fanout(self.client), row.services[0]

@@ -33,14 +33,14 @@ With lower values, an open web page sends the speakers more requests.
 ROWS_PER_S: Final = 2000.0
 """The limit on address rows per second sent to a browser tab, on average. Larger overviews refresh less often."""
 JOURNALS_PER_S: Final = 25.0
-"""The limit on speakers polled for their journals per second, on average. Status requests have their own limit."""
+"""The limit on requests per second, on average, for the speakers' event journals, from which the timeline is built."""
 REST: Final = 4.0
 """The pause after a refresh is at least this multiple of the CPU time that building the document took."""
 PATIENCE_S: Final = 5.0
 """How long a refresh may take before the web page marks its data as stale.
 
-If the pause between refreshes is longer, that is the limit. With a lower value, a slow API server makes the page look
-disconnected.
+If refreshes are further apart than this, a refresh may take as long as the pause between them. With a lower value, a
+slow API server makes the page look disconnected.
 """
 RETRY_S: Final = 1.0
 
@@ -85,7 +85,7 @@ class Pollers:
         known = aimed(overview(snapshot), self._where.advice)
         blind = known.verdict == "unknown" and (bool(snapshot.failure) or not snapshot.heard())
         if blind and self._had_contact:
-            # Contact is lost. Keep showing the last known state with an error, instead of an empty overview.
+            # The cluster can no longer be queried. Show the last known state with an error, not an empty overview.
             why = next(each for each in known.findings if CATALOG[each.id].blind)
             self._board.fail(OVERVIEW, f"{why.cause}; {why.remedy}")
             return RETRY_S
@@ -105,7 +105,10 @@ class Pollers:
             )
 
     def _post(self, name: str, document: object, began: float, least_s: float) -> float:
-        """Publish a document, and return the pause before its next refresh. `began` is the CPU time before it was built."""
+        """Publish a document to the browser tabs, and return the pause before its next refresh, at least `least_s`.
+
+        `began` is `time.process_time()` from before the document was built. A costlier build gives a longer pause.
+        """
         pause_s = max(least_s, REST * (time.process_time() - began))
         self._board.post(name, document, good_for_s=pause_s + max(PATIENCE_S, pause_s))
         return pause_s

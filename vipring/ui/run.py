@@ -43,7 +43,10 @@ async def live(where: Where, listener: socket.socket, browse: bool) -> None:
 
 
 def context_name(where: Where) -> str:
-    """Return the name of the kubeconfig context in use, or "". Pipes are skipped, as they can be read only once."""
+    """Return the name of the kubeconfig context in use, or "".
+
+    A kubeconfig that is a pipe is skipped, because it can be read only once, and the API client needs it.
+    """
     if where.context:
         return where.context
     for path in filter(Path.is_file, kubeconfig_paths(where.kubeconfig, os.environ)):
