@@ -71,9 +71,9 @@ class _Flight:
 
 
 class Reviewer:
-    """Authorizes requests by running the token reviews that an `Authorizer` calls for.
+    """Authorizes HTTP requests by having the API server review their bearer tokens, unless a result is cached.
 
-    Reviews run in `tasks`, so that each one completes even if its client disconnects.
+    Reviews run in the task group `tasks`, so that a review completes even if its HTTP client disconnects.
     """
 
     def __init__(self, client: ApiClient, tasks: anyio.abc.TaskGroup) -> None:

@@ -74,9 +74,9 @@ def _fast_lane(source: Source, default: str) -> FastLaneConfig | None:
     misses = source.number("fast-lane-misses", LANE.misses, MISSES_ALLOWED)
     pace_s = source.duration("fast-lane-pace", LANE.pace_s, PACE_ALLOWED_S)
     agreement = source.number("fast-lane-agreement", LANE.agreement, AGREEMENT_ALLOWED)
-    # Where no ARP or NDP probe can confirm a failure, more missed heartbeats are required: one second's worth, but at
-    # least `misses` and at most MISSES_MAX. With a heartbeat interval below 50 ms, that cap makes it less than a
-    # second.
+    # Compute how many heartbeats a node must miss to be declared dead where no ARP or NDP probe can confirm its
+    # failure: one second's worth. Below, the count is raised to at least --fast-lane-misses and capped at MISSES_MAX.
+    # With a heartbeat interval under 50 ms, the capped count covers less than a second.
     without_wire = round(LANE.misses_without_wire * LANE.pace_s / pace_s)
     lane = FastLaneConfig(
         pace_s=pace_s,

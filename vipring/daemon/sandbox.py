@@ -1,6 +1,7 @@
-"""Checks at startup whether the container's security profile lets the process work at all.
+"""Checks at startup whether the container's security profile lets the process create Unix sockets.
 
-The speaker imports this module before it forks, so it uses the smaller `_socket` (announcer/child/start.py).
+It imports the C module `_socket`, which takes less memory than `socket`. The speaker loads this module before it
+forks, and its child processes inherit all loaded modules (announcer/child/start.py).
 """
 
 from __future__ import annotations

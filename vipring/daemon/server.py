@@ -36,11 +36,11 @@ from vipring.serve import BRIEF, HEALTHZ, JOURNAL, MEMBERS, METRICS, NOT_SHOWN, 
 KEPT_S: Final = 1.0
 """How long a response body is cached.
 
-A lower value lets requests cost more CPU time. The command line tolerates one second of staleness, so a higher value
-would make it report stale responses as contradictions.
+A lower value lets requests cost more CPU time. The CLI compares the speakers' responses and assumes that each is at
+most a second old. With a higher value, it would mistake a stale response for a disagreement between speakers.
 """
 BRIEF_KEPT_S: Final = 0.25
-"""How long the brief view of /status is cached."""
+"""How long the response to /status?view=brief, the short form of /status, is cached."""
 MAX_KEPT: Final = 16
 """The maximum number of cached response bodies. /status has a separate one for each queried Service."""
 MAX_KEPT_BYTES: Final = 8 * 2**20
@@ -50,7 +50,10 @@ STATUS_PARAMS: Final = ("service", "view")
 REST: Final = 3.0
 """The pause after building a response, as a multiple of the build time, so that requests cannot saturate the CPU."""
 PIECE_BYTES: Final = 64 * 1024
-"""The chunk size of responses. Each chunk waits until the client has read the last, so all readers share one body."""
+"""The size of the chunks in which a response body is sent.
+
+Sending pauses while a client lags behind, so that slow clients do not each buffer a copy of the whole body.
+"""
 END_S: Final = 1.0
 """The longest wait for open requests at the shutdown."""
 BACKLOG: Final = 256
@@ -128,8 +131,8 @@ def application(pages: Pages) -> Starlette:
     routes = [Route(METRICS, metrics), *_probes(pages)]
     if pages.status is not None:
         build = pages.status
-        # The brief view is cheap and reports dead nodes. It gets its own cache, so that it never waits behind a large
-        # page.
+        # Give /status?view=brief its own cache, as a cache builds one page at a time. Clients learn of dead nodes from
+        # this short response, so it must not wait for a large page.
         briefs = PageCache(kept_s=BRIEF_KEPT_S)
 
         async def status(request: Request) -> Response:
@@ -165,7 +168,10 @@ def application(pages: Pages) -> Starlette:
 def _members(
     build: Callable[[Mapping[str, str]], Awaitable[bytes]], allowed: Collection[Network] | None
 ) -> Route:
-    """Build the route /members. Its response is small and reports dead nodes, so it is neither cached nor queued."""
+    """Build the route /members, which lists the ring's members.
+
+    Clients learn of dead nodes from this small response, so it is neither cached nor queued behind other pages.
+    """
 
     async def members(request: Request) -> Response:
         refusal = _not_shown(request, MEMBERS, allowed)
@@ -241,8 +247,8 @@ class PageCache:
             try:
                 body = await build()
             finally:
-                # Pause even after a cancelled build. Otherwise clients that disconnect early could keep the process
-                # busy.
+                # Delay the next build in proportion to this build's duration, even if it was cancelled. Otherwise
+                # clients that disconnect early could keep the CPU busy.
                 ended = time.monotonic()
                 self._rests_until = ended + min(REST * (ended - began), self._kept_s)
             if page is None:
@@ -306,7 +312,7 @@ async def serve(pages: Pages, listener: socket.socket, *, probes_only: bool = Fa
 
 
 def server_config(served: Starlette) -> uvicorn.Config:
-    """uvicorn's settings on every port."""
+    """Return the uvicorn configuration for the application `served`. All of a daemon's HTTP ports use it."""
     return uvicorn.Config(
         served,
         log_config=None,

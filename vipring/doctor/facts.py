@@ -72,7 +72,10 @@ def configured_proxy(source: str, files: Iterable[str]) -> KubeProxy | None:
 
 
 def flagged_proxy(pod: Pod) -> KubeProxy | None:
-    """kube-proxy's settings from its flags; None where a file overrides them, or a shell hides them."""
+    """Read kube-proxy's mode and strictARP setting from the command-line flags in its Pod.
+
+    Returns None if --config overrides the flags, or if no container runs kube-proxy directly, without a shell.
+    """
     for each in pod.spec.containers:
         program = each.command[0] if each.command else each.image
         if "kube-proxy" in program and "config" not in each.flags:
@@ -223,7 +226,10 @@ def ingress_backends(ingresses: Iterable[Ingress]) -> tuple[str, ...]:
 
 
 def endpoint_nodes(slices: Iterable[EndpointSlice], services: Collection[str]) -> dict[str, tuple[str, ...]]:
-    """Map each Service to at most two nodes with ready endpoints. Services with external endpoints are omitted."""
+    """Map each Service to at most two nodes with ready endpoints: enough to show whether it depends on one node.
+
+    A Service is omitted if one of its ready endpoints has no node name, as for a server outside the cluster.
+    """
     nodes: dict[str, set[str]] = {}
     for one in slices:
         if (key := one.service_key) is not None and key in services:
@@ -237,8 +243,8 @@ def unplanned_moves(timeline: Timeline) -> tuple[Flapping, ...]:
     losses: dict[str, list[tuple[str, str]]] = {}
     services: dict[str, tuple[str, ...]] = {}
     for move in timeline.moves:
-        # Count a speaker's stall only if the address stayed on its node or got no owner. If the address returns from
-        # another node after the stall, the failover to that node has already been counted.
+        # A move with the cause STALLED (a speaker's process froze) counts towards flapping only if the address kept its
+        # owner or got none. If the address returns from another node, the failover to that node is already in `losses`.
         paused = move.cause == Cause.STALLED and move.owner in {move.previous, None}
         if move.previous and (paused or move.cause in _FAILURES):
             losses.setdefault(move.address, []).append((move.previous, move.cause))

@@ -81,8 +81,8 @@ class _Reader:
     def log_reads(self, left_out: dict[str, str]) -> Reads:
         """Return functions that fetch each vipring Pod's log, and its previous log after a restart.
 
-        Other Pods are only noted in `left_out`, because their logs cannot be redacted. MetalLB, for example, logs
-        passwords from Secrets, which this command never reads.
+        The logs of other programs are skipped, with a note in `left_out`. They may contain passwords, as MetalLB's do.
+        This command reads no Secret, so it would not know which strings to redact.
         """
         runs: list[tuple[str, RunningPod, str, bool]] = []
         for pod in (msgspec.convert(tree, RunningPod) for tree in self.objects if tree["kind"] == "Pod"):

@@ -199,8 +199,9 @@ class Client:
             return
         self.response, self.answers.answered[number] = response, now
         self._end(number, ANSWER, now)
-        # Delete the ARP/NDP entry right after a reply, so that the measured gap begins at the moment when other
-        # programs on this machine lose the address too.
+        # Delete the ARP/NDP entry, so that the next request must resolve the address as a new client would. Do so right
+        # after a reply: outages are measured from the last reply, and other programs on this machine may lose the
+        # address from the deletion on.
         if self._neighbour is not None and self._neighbour.forget(now):
             self.forgets = True
 

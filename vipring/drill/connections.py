@@ -29,9 +29,9 @@ _CLOSED: Final = 7
 
 
 class Outcome(NamedTuple):
-    """Counts of connections that are still open, and of connections that were reset or hang.
+    """Counts of connections that are still open (`survived`), and of those that were reset or hang (`broken`).
 
-    A connection that the server closed in order counts as neither.
+    A connection that the server closed gracefully, with a FIN, is in neither count.
     """
 
     survived: int
@@ -70,6 +70,6 @@ def _fate(held: socket.socket) -> str:
     state, unanswered = _TCP_INFO.unpack(held.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size))
     if state == _ESTABLISHED:
         return "broken" if unanswered > MAX_UNANSWERED else "survived"
-    # EPIPE means that the server closed in order before the reset, so that connection does not count as broken.
+    # EPIPE means that the server sent a FIN before its RST. That is a graceful close, not a broken connection.
     reset = state == _CLOSED and held.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) != errno.EPIPE
     return "broken" if reset else "closed"

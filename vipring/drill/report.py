@@ -12,9 +12,16 @@ from vipring.drill.run import Played
 from vipring.drill.target import Target
 
 BEGINS_MS: Final = 150.0
-"""How long after the speaker's exit a client's outage may begin. Until then it uses the cached MAC address."""
+"""The tolerance when times in the speakers' logs are compared with the outage that the drill's client saw.
+
+The outage can begin a little after the speaker's exit, because the client still has the node's MAC address cached.
+Times that disagree by more are reported as unknown.
+"""
 LINGERS_MS: Final = 3000.0
-"""If failures last this much longer than the longest gap between replies, the failover does not explain them."""
+"""If requests keep failing for this much longer than the complete outage, the report suspects a dead node's Pods.
+
+The complete outage is the longest time without any reply.
+"""
 _ENDINGS: Final = {
     ANSWER: "was answered",
     TIMEOUT: "had no answer when the drill gave up",
@@ -83,7 +90,8 @@ def document(
     gap = played.gap
     if gap is not None and (held_up := played.answers.held_up_s(gap)):
         notes.append(f"this machine was busy: the gap may be up to {_ms(held_up * 1000)} too long")
-    # Half a request interval is the margin that keeps the first request after a failure period out of its count.
+    # A period of failures ends at about the time when the next, successful request is sent. Subtracting `half` from its
+    # end keeps that request out of `failing_requests`.
     half = played.answers.interval_s / 2
     gap_ms = None if gap is None else round(gap.seconds * 1000, 1)
     failing_ms = round(sum(each.seconds for each in played.failing) * 1000, 1)
@@ -174,7 +182,11 @@ def before(aim: Target, *, by_hand: bool) -> list[str]:
 
 
 def after(found: DrillDocument, *, near: bool, noise_ms: float) -> list[str]:
-    """Return the lines that describe the drill's result to the user."""
+    """Return the lines that describe the drill's result to the user.
+
+    `near` is whether this machine is on the tested address's layer 2 segment. A pause between replies of up to
+    `noise_ms` is treated as jitter.
+    """
     lines = [_failing(found)]
     if found.gap_ms is None:
         lines.append(f"{found.address} has not answered since")
@@ -231,7 +243,10 @@ def _patient(found: DrillDocument) -> list[str]:
 
 
 def _unnoticed(found: DrillDocument, *, near: bool) -> list[str]:
-    """Return lines that explain why this client saw no outage, and how long other clients would have waited."""
+    """Return lines that explain why this client saw no outage, and how long other clients would have waited.
+
+    `near` is whether this machine is on the tested address's layer 2 segment, rather than behind a router.
+    """
     who = "this machine" if near else "the router on the way"
     if ":" in found.address:
         # For IPv6, name both machines that may have cached the MAC address, even if this one is on the segment.

@@ -36,7 +36,7 @@ BACK_WITHIN_S: Final = 360.0
 PULLED_WITHIN_S: Final = 600.0
 MAX_SUCCESSOR_LOGS: Final = 3
 CLOCKS_S: Final = 5.0
-"""The margin added to the drill's duration when the speakers' logs are fetched."""
+"""How many extra seconds of the speakers' logs are fetched from before the drill's start, as a safety margin."""
 SKEW_S: Final = 0.5
 """The tolerated clock skew between this machine and a node, or between two nodes."""
 
@@ -170,7 +170,10 @@ async def play(cluster: Cluster, aim: Target, how: DrillOptions, tell: Tell) -> 
 
 
 async def _crashed(cluster: Cluster, aim: Target, value: str, tell: Tell) -> str | None:
-    """Crash the owner's speaker and wait until it is ready again. Return an error message on timeout, else None."""
+    """Crash the owner's speaker and wait until it is ready again. Return an error message on timeout, else None.
+
+    The crash is triggered by an annotation on the speaker's Pod, whose `value` identifies this drill.
+    """
     pod = (await cluster.speakers())[aim.owner]
 
     held_back = ""
@@ -255,9 +258,11 @@ async def _announced(cluster: Cluster, aim: Target) -> bool:
 async def _logged(
     cluster: Cluster, aim: Target, value: str, began: float, seconds: float
 ) -> tuple[float | None, Takeover | None, tuple[str, ...]]:
-    """Read the speakers' logs, and return the owner's exit time, the takeover, and notes about unreadable logs.
+    """Read the last `seconds` of the speakers' logs for the events of the failover.
 
-    `began` is the wall-clock time at which the client's outage began. It is used if no log shows the exit.
+    Returns when the old owner's speaker exited, which node took over and when, and notes about unreadable logs.
+    `value` is the value of the Pod annotation that triggered the crash, or "" with --by-hand. If no log shows the
+    exit, the search for the takeover starts at `began`, the wall-clock start of the client's outage.
     """
     died: float | None = None
     try:

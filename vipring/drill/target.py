@@ -80,9 +80,9 @@ def drill_port(service: Service, question: bytes | None, website: Website | None
 
 
 def owned(key: str, seen: SpeakerStatus, preferred: str | None = None) -> VipStatus:
-    """Return an address of the Service that has an owner in `seen`: `preferred` if possible, else the first.
+    """Return an address of the Service `key` for which the speaker's status `seen` shows a layer 2 owner.
 
-    Raises DrillError if there is none.
+    The address `preferred` is chosen if it qualifies, else the first that does. Raises DrillError if none does.
     """
     found = [vip for vip in seen.vips if key in vip.services and vip.owner is not None]
     if not found:

@@ -46,7 +46,10 @@ Tell = Callable[[str], None]
 
 
 def steady_s(interval_s: float) -> float:
-    """Return the failure-free time that counts as recovery. Failures closer together belong to one period."""
+    """Return for how long no request may fail before a drill considers the Service recovered.
+
+    `interval_s` is the time between requests. Failures less than the result apart are reported as one outage.
+    """
     return max(STEADY_S, STEADY_REQUESTS * interval_s)
 
 

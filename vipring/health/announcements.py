@@ -76,7 +76,10 @@ def routing(route: RouteStatus, heard: Mapping[str, SpeakerStatus]) -> Routing:
 
 
 def metallb_nodes(status: SpeakerStatus) -> list[str]:
-    """The nodes that run MetalLB's speaker, as during a migration: live members of the ring that name no version."""
+    """Return the nodes that run MetalLB's speaker, as during a migration.
+
+    They are recognised as live ring members that advertise no vipring version.
+    """
     return [
         each.name
         for each in status.ring.members

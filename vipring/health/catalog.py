@@ -30,9 +30,9 @@ class Subject(Flag):
 class Kind(NamedTuple):
     """The properties of one finding id, including its default severity.
 
-    `explains` lists the ids that this finding can cause. A finding with such an id is suppressed if both share a node,
-    or the cause names no node. `passing` marks a transient state, whose end `status --wait` awaits. `blind` means that
-    some or all of the cluster could not be inspected.
+    `explains` lists the ids of findings that can be consequences of this one. A consequence is hidden if it names one
+    of this finding's nodes, or if this finding names no node. `passing` marks a transient state: `status --wait` waits
+    until it ends. `blind` means that some or all of the cluster could not be inspected.
     """
 
     severity: Severity

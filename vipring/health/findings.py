@@ -111,8 +111,8 @@ _PLACE: Final = {kind: place for place, kind in enumerate(CATALOG)}
 def findings(snapshot: Snapshot) -> list[Finding]:
     """Run the checks and return their findings, ordered by severity, with causes before consequences.
 
-    A finding that another one explains is omitted. The cause inherits its Services, its `mention` text, and its
-    severity if that is worse.
+    A finding that is a consequence of another is merged into that cause. The merged finding has the Services of both
+    and the worse severity. If the catalog has a `mention` text for the consequence, that text is appended.
     """
     checks = CHECKS
     if snapshot.inspection is not None and snapshot.inspection.before_install:

@@ -116,14 +116,20 @@ class _Words:
         return self._answer_s[node] + seconds_between(moment, self.heard[node].now)
 
     def are_settled(self, views: dict[str, VipStatus]) -> bool:
-        """Return whether all `views` of an address were fetched at least MOVE_S after the latest change in any."""
+        """Return whether the speakers' reports on one address (`views`, by node) have had time to agree.
+
+        Each report must have been fetched at least MOVE_S after the latest change that any of them shows.
+        """
         began_s = min(
             self._age_s(node, each.claim.since if each.claim else each.since) for node, each in views.items()
         )
         return began_s - max(self._answer_s[node] for node in views) >= MOVE_S
 
     def is_settled_with_table(self, node: str) -> bool:
-        """Return whether the node's status and the address table were fetched at least MOVE_S after the last move."""
+        """Return whether the node's status and the table of all addresses have had time to agree.
+
+        Both must have been fetched at least MOVE_S after the most recent move of any address.
+        """
         return self._move_s - max(self._answer_s[node], self._table_s) >= MOVE_S
 
 
@@ -202,7 +208,11 @@ def _by_layer2(row: AddressStatus, words: _Words, table: SpeakerStatus) -> Addre
 
 
 def _state(owner: str | None, view: VipStatus | None, words: _Words, *, ring: bool) -> tuple[str, str]:
-    """Return the state and reason of a layer 2 address that has no address conflict or second owner."""
+    """Return the state and reason of a layer 2 address that has no address conflict or second owner.
+
+    `view` is the address's entry in its owner's status, `words` has all speakers' statuses, and `ring` is whether the
+    ring is enabled.
+    """
     if owner is None:
         return "unannounced", _NO_OWNER
     own = words.heard.get(owner)
@@ -309,7 +319,8 @@ def check_services(snapshot: Snapshot) -> Iterator[Finding]:
     if table is None or not table.unserved or not snapshot.heard():
         return
     created = {each.key: each.created for each in snapshot.services}
-    # A Service that the speaker knows but the fetched Service list lacks is newer than the list, so use the list's age.
+    # New Services get some time before they are reported. One that is missing from the fetched Service list was created
+    # after that fetch, so the list's age stands in for the Service's age.
     unlisted_s = snapshot.age_s(snapshot.services_listed)
     patience_s = {"noIPAllocated": FIRST_S if leader is None else WAITING_S, "noReadyEndpoint": POD_START_S}
     alike: dict[tuple[str, bool], list[ServiceDiagnosis]] = {}

@@ -1,4 +1,4 @@
-"""The findings for speakers that wait after their node's boot, or for kube-proxy's lost rules. Pure."""
+"""Reports speakers that wait for networking after a boot, and nodes that lost kube-proxy's rules. Pure."""
 
 from __future__ import annotations
 

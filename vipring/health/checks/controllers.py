@@ -106,8 +106,8 @@ def _absent(snapshot: Snapshot, known: dict[str, Condition]) -> Finding:
 def _is_new_or_ending(snapshot: Snapshot, pod: PodFacts) -> bool:
     """Return whether a Pod is terminating, or was recently created or changed its readiness.
 
-    Readiness counts because an update stops the old leader only once a new Pod is ready. After a slow image pull, that
-    is long after the Pod's creation.
+    These are signs of a rolling update. The Pod's age alone would not do: the old leader is stopped only once the new
+    Pod is ready, which after a slow image pull is long after its creation.
     """
     return is_ending(snapshot, pod) or min(map(snapshot.age_s, (pod.created, pod.changed))) < WAITING_S
 

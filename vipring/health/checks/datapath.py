@@ -43,10 +43,10 @@ It determines the number of connections, up to MOST_TRIES.
 """
 _BY_CHANCE: Final = 0.1
 THOROUGH: Final = 10
-"""How many spread addresses are tested with repeated connections.
+"""How many of the addresses whose traffic is spread over several nodes get repeated test connections.
 
-Further addresses are tested that way only if they use an untested node. The same limit applies to addresses with
-endpoints on a dead node.
+Beyond this number, an address gets them only if one of its nodes is still untested. A separate limit of the same size
+applies to addresses with endpoints on a dead node.
 """
 _WORDS: Final = {
     "connected": "connected",
@@ -88,7 +88,10 @@ def wanted_connections(snapshot: Snapshot) -> list[Connection]:
 
 
 def _with_dead_endpoints(connections: Iterable[Connection], snapshot: Snapshot) -> Iterator[Connection]:
-    """Add repeats for Services with endpoints on a dead node, as one connection would probably reach a live Pod."""
+    """Yield the planned test connections, with more attempts for Services that have endpoints on a dead node.
+
+    A single attempt would probably reach a live Pod and miss the fault.
+    """
     dead = {key: set(each.nodes) for each in check_dead_endpoints(snapshot) for key in each.services}
     endpoints, thorough = {each.service: each for each in snapshot.endpoints}, 0
     for each in connections:
@@ -170,7 +173,7 @@ class _Fault(NamedTuple):
 
 
 class _Evidence:
-    """The pools, owners and NodePorts that test connections reached, used to locate the failures of others."""
+    """Records which pools, owner nodes and NodePorts were reachable, to locate the cause of failed test connections."""
 
     def __init__(self, connections: Sequence[Connection]) -> None:
         good = [each for each in connections if each.opened]
@@ -222,9 +225,10 @@ class _Evidence:
         return _Fault(f"Service {failed.service}", f"{{}} accepts no connection{beside}", _CHECK_PODS)
 
     def _of_spread(self, failed: Connection, *, arrives: bool) -> _Fault | None:
-        """Locate the failure of a connection to a spread address, which any node with a share may have received.
+        """Locate the cause of a failed connection to an address whose traffic is spread over several nodes.
 
-        Returns None if the NodePorts give no clue and no address of the pool is reachable.
+        `arrives` is whether any test connection to the same pool and IP version succeeded. Returns None if none did
+        and the tests of the NodePorts show no cause either.
         """
         nodes = tuple(each.node for each in failed.shares)
         compared = any(each.tries for each in failed.shares)
@@ -283,9 +287,10 @@ def _question(connection: Connection) -> str:
 
 
 def _blocked(connection: Connection) -> tuple[str, ...]:
-    """Return the nodes whose NodePort failed every time, unless they are a majority or chance could explain it.
+    """Return the nodes on which every test connection to the Service's NodePort failed.
 
-    With externalTrafficPolicy Cluster, healthy nodes also fail sometimes, when they pick a Pod on a broken node.
+    The result is empty if that applies to most tested nodes. It is also empty if the other nodes fail so often that
+    this could be chance: with externalTrafficPolicy Cluster, a healthy node sometimes picks a Pod on a broken one.
     """
     tried = [each for each in connection.shares if each.tries]
     blocked = tuple(each.node for each in tried if each.failures == each.tries)

@@ -32,9 +32,9 @@ _UDP: Final = "udp"
 
 
 def check_dead_endpoints(snapshot: Snapshot) -> Iterator[Finding]:
-    """Services of which some or all new connections fail now.
+    """Report Services whose new connections can fail because endpoints on a dead node are still listed as ready.
 
-    With the traffic policy Local, a dead node's endpoints get no connection once the address has moved.
+    Services with externalTrafficPolicy Local are skipped: once the address has moved, those endpoints get no traffic.
     """
     if not snapshot.endpoints or snapshot.table is None:
         return
@@ -72,7 +72,10 @@ def check_dead_endpoints(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _without_pod_avoidance(service: ServiceFacts) -> str:
-    """Return _SCTP or _UDP if the Service has such a port for which the relay cannot avoid dead Pods, else ""."""
+    """Return _SCTP or _UDP if the relay cannot steer the Service's traffic of that protocol away from dead Pods.
+
+    This applies to any SCTP port, and to UDP ports outside `single_datagram_ports`. Returns "" without such a port.
+    """
     if any(each.protocol == "SCTP" for each in service.ports):
         return _SCTP
     udp = {each.port for each in service.ports if each.protocol == "UDP"}
@@ -137,8 +140,8 @@ def _dead_nodes(snapshot: Snapshot) -> set[str]:
 def _lives(snapshot: Snapshot, node: str, probes: Counter[str]) -> bool:
     """Return whether a node still runs although its speaker is down.
 
-    `probes` counts the other speakers' probe results for the node, by state. The lack of a death report proves
-    nothing, because the reporter never reports a node that it could not reach before.
+    `probes` counts the results of the other speakers' probes of the node; "silent" means unreachable. It is no sign of
+    life that the reporter has not declared the node dead: it skips nodes that it has never reached.
     """
     if probes:
         return 2 * probes["silent"] < probes.total()

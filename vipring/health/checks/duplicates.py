@@ -61,9 +61,9 @@ def _terms(service: ServiceFacts) -> Terms:
 
 
 def check_clashes(snapshot: Snapshot) -> Iterator[Finding]:
-    """Report assigned addresses that another Service uses in spec.externalIPs or under another class.
+    """Report assigned addresses that a second Service has in spec.externalIPs, or from another loadBalancerClass.
 
-    spec.externalIPs with different ports is only a note, because it is a known way to share an address.
+    An external IP is only a note if the Services use different ports, because that is a known way to share an address.
     """
     for use in snapshot.compared().uses:
         if not use.holders:
@@ -140,9 +140,10 @@ def check_other_classes(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _unassigned(snapshot: Snapshot, via: Via) -> list[Use]:
-    """Return the uses, of kind `via`, of pool addresses that vipring has not assigned.
+    """Return the cases in which a Service uses a pool address that vipring has assigned to no Service.
 
-    Pending Services are skipped. They may be about to get the address, and have their own finding otherwise.
+    `via` selects how the address is used, for example in spec.externalIPs. Pending Services are skipped: they are
+    either about to be assigned the address, or reported by another check.
     """
     waiting = {each.key for each in snapshot.services if not each.addresses}
     uses = snapshot.compared().uses
@@ -150,5 +151,8 @@ def _unassigned(snapshot: Snapshot, via: Via) -> list[Use]:
 
 
 def _in_gateway(name: str) -> str:
-    """Return the advice to change the Gateway, because its controller would undo an edit of the Service."""
+    """Return the advice to request an address by annotation, not by spec.addresses, in the Gateway `name`.
+
+    Editing the Gateway's Service would not help, because the Gateway's controller would undo the edit.
+    """
     return f"remove spec.addresses from the Gateway {name}, and put {_ANNOTATION} into its spec.infrastructure.annotations"

@@ -29,7 +29,7 @@ def check_packet_loss(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_echoes(snapshot: Snapshot) -> Iterator[Finding]:
-    """Report nodes between which ICMP echo fails, so that all heartbeats must be the costlier signed pings."""
+    """Report nodes between which ICMP echo fails. Their heartbeats then use signed UDP pings, which cost more CPU."""
     heard = snapshot.heard()
     pairs = (
         (node, other) for node, each in heard.items() for other in each.ring.without_echoes if other in heard

@@ -125,8 +125,8 @@ def check_starts(snapshot: Snapshot) -> Iterator[Finding]:
     heard = snapshot.heard()
     blind = {node: each for node, each in heard.items() if codes.unready(each) == Unready.FIRST_LIST}
     if errors := {node: each.api.error for node, each in blind.items() if each.api.error}:
-        # Decide whether all speakers lack API access. With --url only one is queried, so do not conclude that if it has
-        # live ring peers, which may still be announcing.
+        # Decide whether all speakers lack API access. With --url, only one speaker is queried. If it has live ring
+        # peers, they may well have access and be announcing, so the answer is no.
         all_blind = len(blind) == len(heard) and not (
             snapshot.by_url and any(each.ring.alive > 1 for each in heard.values())
         )

@@ -68,7 +68,10 @@ def blocked(status: SpeakerStatus) -> list[BlockedStatus]:
 
 
 def unexplained(lost: Iterable[str], status: SpeakerStatus) -> list[str]:
-    """Filter the prefixes to which a node has `lost` its link, dropping those that InterfaceUnusable covers."""
+    """Return the prefixes in `lost` that the finding InterfaceUnusable does not already account for.
+
+    `lost` lists the network prefixes to which the node has no working link.
+    """
     addresses = [ip_address(one) for each in blocked(status) for one in each.addresses]
     return [each for each in lost if not (addresses and any(map(ip_network(each).__contains__, addresses)))]
 

@@ -181,9 +181,10 @@ def check_unused(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _watched_nodes(snapshot: Snapshot) -> dict[str, bool | None]:
-    """Map each node to whether all speakers would avoid its Pods after its death, even if it runs no speaker.
+    """Map each node to whether all speakers would steer new connections away from its Pods if it died.
 
-    None means that no speaker needs to probe the node yet. Other nodes for which this is unknown are omitted.
+    Nodes without a speaker are included. In a large cluster, None marks a node that the speakers do not need to probe
+    yet. Any other node without probe results is omitted.
     """
     relays = [status.relay if status.ring.enabled else None for status in snapshot.heard().values()]
     avoiding = [
@@ -202,9 +203,9 @@ def _watched_nodes(snapshot: Snapshot) -> dict[str, bool | None]:
 
 
 def check_taints(snapshot: Snapshot) -> Iterator[Finding]:
-    """Report nodes that lack a speaker because of a taint, or will lose it at the next update.
+    """Report nodes that lack a speaker because of a taint, or will lose their speaker at the next update.
 
-    Nodes that the DaemonSet does not select are reported if the speakers cannot monitor them by ping.
+    A node that the DaemonSet does not select is reported too, if the speakers cannot ping it to detect its death.
     """
     having = {each.node for each in snapshot.speakers if each.pod and not each.pod.terminating}
     remedy = "unless that is meant, add a toleration to the speakers (Helm: speaker.tolerations)"

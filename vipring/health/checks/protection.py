@@ -78,7 +78,10 @@ def _relays(status: SpeakerStatus) -> bool:
 def _affected(
     gaps: list[tuple[str, UnprotectedStatus]], table: SpeakerStatus
 ) -> tuple[dict[str, tuple[str, ...]], list[str]]:
-    """Return the addresses that `gaps` leave unprotected, with their Services, and the nodes that announce them."""
+    """Return the addresses whose connections the relay cannot preserve, with their Services, and their nodes.
+
+    Each item of `gaps` pairs a node with its speaker's report of such addresses among those that it announces.
+    """
     owned = {address: node for node, gap in gaps for address in gap.addresses}
     routers = {v: {node for node, gap in gaps if gap.version == v and not gap.addresses} for v in (4, 6)}
     routing: dict[tuple[int | tuple[str, ...], int], set[str]] = {}
@@ -134,9 +137,9 @@ def check_segments(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _remote_nodes(relays: Mapping[str, RelayStatus], version: int) -> dict[str, set[str]]:
-    """Map each node to the nodes that share no layer 2 segment with it.
+    """Map each node to the nodes that share no layer 2 segment with it, for the IP `version` 4 or 6.
 
-    A node that is alone on its segment is omitted, because it reports NO_NEIGHBOUR itself.
+    A node that is alone on its segment gets no entry, because its speaker already reports that as NO_NEIGHBOUR.
     """
     found = {}
     for node, relay in relays.items():

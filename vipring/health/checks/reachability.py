@@ -57,7 +57,8 @@ def check_reachability(snapshot: Snapshot) -> Iterator[Finding]:
 def check_isolation(snapshot: Snapshot) -> Iterator[Finding]:
     """Report speakers that reach no other node, and announce addresses that the rest of the ring announces too.
 
-    A closed port cannot cause this, because the owners would still answer the isolated speaker's ARP probes.
+    This points to isolation on layer 2. If a firewall only blocked the ring's port, the addresses' owners would still
+    answer the speaker's ARP probes, and it would not announce those addresses.
     """
     heard = snapshot.heard()
     alone = [node for node, each in heard.items() if each.ring.enabled and each.ring.alive == 1]
@@ -88,8 +89,8 @@ def _failures(snapshot: Snapshot, heard: dict[str, SpeakerStatus]) -> Iterator[_
         for target, problem in problems.items():
             what = problem if problem == ANOTHER_SECRET else problem[:3]
             yield _Failure(node, target, what if what in {"TCP", "UDP", ANOTHER_SECRET} else _BOTH)
-        # Also count members that are listed as dead although their status shows that they run. The speaker itself would
-        # report them as unreachable only after a minute.
+        # If this speaker lists a member as dead although that member answered our /status request, the path between
+        # them has failed. The speaker itself would report the member as unreachable only after a minute.
         for member in status.ring.members:
             other = heard.get(member.name)
             if (

@@ -117,9 +117,9 @@ def remote_addresses(snapshot: Snapshot) -> list[RemoteAddress]:
             # has none, and would seem to be on another segment.
             settled = seconds_between(vip.claim.since if vip.claim else vip.since, status.now) >= MOVE_S
             deaf = hears == {False}
-            # Blame the owner's location for a test connection whose ARP or NDP failed. Behind a router that can look
-            # like a timeout, but so can a firewall, so a timeout counts only if the owner gets no frames from the
-            # segment.
+            # Decide whether a test connection failed because the owner is on the wrong segment. Failed ARP or NDP
+            # resolution is evidence of that. A client behind a router may see just a timeout, which a firewall can
+            # cause too. So a timeout is evidence only if the owner receives no frames from the address's segment.
             failed = True not in hears and (vip.address in unresolved or (deaf and vip.address in silent))
             if failed or (deaf and settled):
                 pool = pools.get(vip.address, "")
@@ -130,7 +130,8 @@ def remote_addresses(snapshot: Snapshot) -> list[RemoteAddress]:
 def _around(address: Address, vip: VipStatus, segments: Collection[_Segment]) -> list[_Segment]:
     """Return the segments whose subnet contains the address, or [] if none has a node that could own it.
 
-    `vip.ranking` is truncated to RANKED nodes, so with a full ranking any node may be eligible.
+    `vip.ranking` lists only the first RANKED candidates for owner. If it has that many, it may have been cut off, so
+    any node is assumed to be a candidate.
     """
     around = [each for each in segments if address in each.subnet]
     eligible = len(vip.ranking) >= RANKED or any(not each.nodes.isdisjoint(vip.ranking) for each in around)

@@ -72,9 +72,10 @@ def _condition(snapshot: Snapshot, reporter: Reporter, down: set[str]) -> Condit
 
 
 def _concerns_further_death(obstacle: ObstacleStatus, down: set[str]) -> bool:
-    """Return whether the failed self-check only warns that one more node's death would cost the quorum.
+    """Return whether a reporter's failed self-check is a lack of quorum that concerns only nodes that are still up.
 
-    This is normal after one of three nodes has died.
+    Too few speakers would remain to confirm the death of such a node. This is normal after one of three nodes has
+    died.
     """
     return obstacle.code == Obstacle.NO_QUORUM and bool(obstacle.nodes) and down.isdisjoint(obstacle.nodes)
 
@@ -85,7 +86,10 @@ def _covers(status: ReporterStatus, node: str) -> bool:
 
 
 def current_statuses(snapshot: Snapshot) -> list[ReporterStatus]:
-    """Return the reporter replicas' statuses. Those without API access may be stale, and are only a fallback."""
+    """Return the statuses of the reporter replicas that have API access, since the others' may be stale.
+
+    If no replica has access, all statuses are returned.
+    """
     statuses = [each.status for each in snapshot.reporters if each.status is not None]
     return [each for each in statuses if all(one.code != Obstacle.API for one in each.obstacles)] or statuses
 
@@ -122,7 +126,8 @@ def check_reporters(snapshot: Snapshot) -> Iterator[Finding]:
     def having(*states: State) -> list[str]:
         return [name for name, each in known.items() if each.state in states]
 
-    # With one replica per node, a surplus replica stays Pending for ever. Report that only if a node is free.
+    # Replicas must run on different nodes, so with too few nodes one stays Pending for ever. Report an unscheduled
+    # replica only if a usable node has no replica, or if no replica is on a live node.
     occupied = {pods[name].node for name in known if name not in having("down")}
     has_room = bool(_usable_nodes(snapshot) - occupied) or not any(occupied)
     broken = [name for name in having("absent", "notReady") if pods[name].scheduled or has_room]
@@ -176,7 +181,10 @@ def _oversized(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _unpublished(snapshot: Snapshot) -> Iterator[Finding]:
-    """Report replicas that cannot write the ConfigMap of marked Pods. Only connection resets depend on it."""
+    """Report replicas that cannot write the ConfigMap that lists the Pods which they marked not ready.
+
+    The speakers need that list to reset open connections to those Pods. The marking itself still works.
+    """
     messages = {
         each.pod.name: obstacle.message
         for each in snapshot.reporters
@@ -221,9 +229,10 @@ def _obstacles(snapshot: Snapshot, replicas: list[Reporter]) -> Iterator[Finding
 
 
 def _severity(snapshot: Snapshot, *nodes: str) -> Severity:
-    """Return "note" if a reporter on another node still covers each of `nodes`, and else "warning".
+    """Return the severity of a reporter's problem that affects `nodes`: "note" if it is harmless, else "warning".
 
-    Without `nodes`, any working replica is enough. A single-node cluster needs none.
+    It is harmless if, for each of `nodes`, a replica elsewhere could still mark that node's Pods not ready. Without
+    `nodes`, one working replica is enough. It is also harmless in a single-node cluster.
     """
     statuses = [each.status for each in snapshot.reporters if each.status is not None]
     served = all(
@@ -241,7 +250,10 @@ def _cannot_work(
 
 
 def check_reporter_wanted(snapshot: Snapshot) -> Iterator[Finding]:
-    """Suggest enabling the reporter if the relay alone cannot avoid a dead node's Pods. One node needs neither."""
+    """Suggest enabling the reporter if the relay alone cannot keep traffic away from a dead node's Pods.
+
+    Single-node clusters are skipped.
+    """
     if snapshot.inspection is None or snapshot.reporters or len(snapshot.speakers) < 2:
         return
     classes = snapshot.inspection.ingress_classes

@@ -35,7 +35,10 @@ _LIFTS: Final[dict[str, str]] = {
     BudgetReason.SLOW_VERSION: f"upgrade kube-proxy to {_CORRECTED} or later, or ",
     BudgetReason.UNKNOWN_VERSION: f"run kube-proxy {_CORRECTED} or later with its metrics on 127.0.0.1:10249, or ",
 }
-"""For each reason why the lists of tracked clients are capped, the advice that removes the cap."""
+"""The advice on how to let a node track more client connections, by the reason for its current limit.
+
+Connections are tracked so that they can be reset when a node dies. Each text is followed by a second remedy.
+"""
 _LATER_LIMIT: Final = "some connections to a dead node get no reset, and hang", _TIMEOUTS
 
 
@@ -68,7 +71,7 @@ def check_resets(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_reset_limits(snapshot: Snapshot) -> Iterator[Finding]:
-    """Report relays that cannot reset all connections to a dead node, including those through LoadBalancers."""
+    """Report nodes that can reset only some of the connections to a dead node, with one finding for each reason."""
     limits = {node: each.relay.reset_limits for node, each in _survivors(snapshot).items() if each.relay}
     for code, nodes in grouped((code, node) for node, found in limits.items() for code in found):
         consequence, remedy = _LIMITS.get(code, _LATER_LIMIT)

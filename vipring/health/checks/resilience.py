@@ -14,7 +14,10 @@ from vipring.health.wording.words import named
 
 FLAPPING_S: Final = 600.0
 FLAPPING_MOVES: Final = 3
-"""An address flaps if its owners fail this often within FLAPPING_S. The moves back are not counted."""
+"""An address is reported as flapping once the node that owns it has failed this many times within FLAPPING_S.
+
+The failures may be those of different nodes. A move back to a recovered node does not add to this number.
+"""
 
 
 def check_single_nodes(snapshot: Snapshot) -> Iterator[Finding]:
@@ -23,7 +26,8 @@ def check_single_nodes(snapshot: Snapshot) -> Iterator[Finding]:
         return
     endpoints = snapshot.inspection.endpoint_nodes
     rankings = {vip.address: vip.ranking for each in snapshot.heard().values() for vip in each.vips}
-    # Count an address's eligible nodes only if the ring is complete. Missing speakers have their own findings.
+    # Do not report an address as depending on one node unless all speakers are in the ring. Otherwise the cause may be
+    # a missing speaker, which has its own finding.
     whole = not any(each.ring.missing or not each.ring.enabled for each in snapshot.heard().values())
     backends = snapshot.inspection.ingress_backends
     by_pods = {key: endpoints[key][0] for key in backends if len(endpoints.get(key, ())) == 1}

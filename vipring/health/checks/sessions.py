@@ -78,7 +78,10 @@ def _why(session: PeerStatus) -> str:
 
 
 def _trouble(status: SpeakerStatus, session: PeerStatus, *, reached: bool) -> str:
-    """Return the finding id for a BGP session, or "" if it is healthy. `reached`: any node reaches this router."""
+    """Return the finding id for a BGP session, or "" if it is healthy.
+
+    `reached` is whether at least one node has an established session with the same router.
+    """
     established = session.state == ESTABLISHED
     if established and codes.bfd_fault(session) != BfdFault.NOT_UP and session.bfd in {"", "up"}:
         return ""

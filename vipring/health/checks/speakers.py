@@ -32,9 +32,9 @@ With a lower value, an ordinary start is reported as a fault.
 RESTARTS: Final = 5
 RECOVERED_S: Final = 600.0
 SHORT_RUN_S: Final = 1800.0
-"""A speaker counts as crash-looping only if its previous run began within this time.
+"""A speaker counts as crash-looping only if its previous container started less than this long ago.
 
-It must also have at least RESTARTS restarts, and have run for less than RECOVERED_S.
+Its Pod must also have at least RESTARTS restarts, and the current run must be shorter than RECOVERED_S.
 """
 
 NO_CONFIG: Final = frozenset({Unready.NO_CONFIG, Unready.ROUTES_MISSING})
@@ -206,7 +206,10 @@ def down_by_url(snapshot: Snapshot) -> dict[str, str]:
 
 
 def _is_alive(snapshot: Snapshot, node: str, in_ring: str) -> bool:
-    """Return whether the ring sees a node as alive, as it does when only the kubelet has died."""
+    """Return whether the ring sees a node as alive, as it does when only the kubelet has died.
+
+    `in_ring` is the node's state if the other speakers miss it, such as "dead" or "left", and otherwise empty.
+    """
     members = snapshot.table.ring.members if snapshot.table is not None else ()
     return not in_ring and any(each.name == node and each.state == "alive" for each in members)
 
@@ -351,7 +354,8 @@ def check_links(snapshot: Snapshot) -> Iterator[Finding]:
         lost = [prefix for member in status.ring.members if member.is_self for prefix in member.lost]
         if known[node].state == "notReady" and codes.unready(status) in _NO_LINK:
             causes.append((status.not_ready, node))
-        # A node without IPv6 always lists ::/0 as lost. That is no fault while other nodes have IPv6.
+        # Ignore ::/0: a node without IPv6 always reports that it has no link to this prefix. That is no fault while
+        # other nodes have IPv6.
         elif known[node].state != "starting" and (
             segments := [each for each in unexplained(lost, status) if each != "::/0"]
         ):
@@ -433,7 +437,8 @@ def check_relay(snapshot: Snapshot) -> Iterator[Finding]:
 def without_pod_avoidance(snapshot: Snapshot) -> list[str]:
     """Return the nodes whose relay cannot steer new connections away from a dead node's Pods.
 
-    This includes a node that is or would be the last survivor, since it has no neighbour to relay to.
+    Steering needs a second live node to relay to. So both nodes of a two-node cluster are included, and so is the last
+    live node of a larger one.
     """
     nodes = {each.node for each in snapshot.speakers}
     alone = len(nodes) == 2 or len(nodes - down_nodes(snapshot)) == 1 < len(nodes)

@@ -51,10 +51,10 @@ def check_spreading(snapshot: Snapshot) -> Iterator[Finding]:
 def _obstacles(
     heard: Mapping[str, SpeakerStatus], table: SpeakerStatus
 ) -> dict[str, tuple[set[str], set[str]]]:
-    """Map each reason for being left out of spreading to the affected nodes and addresses.
+    """Map each reason why a node gets no share of an address's connections to the affected nodes and addresses.
 
-    A node that fails the relay probes is listed under its own relay's problem, if it has one. Speakers without a relay
-    report nothing on spreading, so their addresses are taken from `table`.
+    If a node does not answer relay probes and reports a problem with its own relay, that problem is given as the
+    reason. Speakers without a relay report nothing on spreading, so their addresses are taken from `table`.
     """
     announcers = {row.address: (*row.nodes, row.owner) if row.owner else row.nodes for row in table.addresses}
     foreign = {*metallb_nodes(table), *(node for node, status in heard.items() if status.relay is None)}

@@ -57,7 +57,8 @@ def _by_arp(snapshot: Snapshot) -> list[tuple[str, ...]]:
 def _knows(status: SpeakerStatus) -> bool:
     """Return whether a speaker's status is enough to decide the strictARP check for its node.
 
-    Older speakers lack `kernel_answers`, but an active relay there proves that kube-proxy is not in IPVS mode.
+    The field `kernel_answers` shows whether the kernel answers ARP for the addresses on kube-ipvs0. Older speakers
+    lack it, but if their relay is active and reports no IPVS, kube-proxy is not in IPVS mode.
     """
     relay = status.relay
     relays = relay is not None and relay.state == "active"

@@ -17,9 +17,9 @@ def current_pods(pods: Iterable[PodFacts]) -> list[PodFacts]:
 
 
 def as_brief(answer: SpeakerStatus, now: str = "") -> SpeakerStatus:
-    """Reduce any /status response to the `brief` view.
+    """Reduce any /status response to what /status?view=brief returns: mainly the speaker's own addresses.
 
-    A response from an older speaker keeps its empty `view`, and gets `now` as its timestamp.
+    Older speakers do not support `view`. Their responses keep an empty `view` field, and get `now` as their timestamp.
     """
     ring = answer.ring
     members = tuple(each for each in ring.members if each.is_self or each.state != "alive")
@@ -38,9 +38,10 @@ def as_brief(answer: SpeakerStatus, now: str = "") -> SpeakerStatus:
 
 
 def as_table(answer: SpeakerStatus) -> SpeakerStatus:
-    """Convert an older speaker's full /status to the `table` view, without unserved Services.
+    """Convert an older speaker's full /status to the format of /status?view=table, with one row per address.
 
-    A response that already has a view is returned unchanged.
+    The result lacks the list of Services that no node announces. A response from a speaker that supports `view` is
+    returned unchanged.
     """
     if answer.view:
         return answer

@@ -64,7 +64,7 @@ if TYPE_CHECKING:
     from cluster.api.client import ApiClient
 
 LATER_S: Final = 0.25
-"""How long a snapshot after the first one waits for answers. Those that come later go into the next one."""
+"""How long each snapshot but the first waits for responses. Slower responses are used by a later snapshot."""
 CHOICE_S: Final = 0.3
 """How long to wait for more speakers after the first response, before choosing one to fetch the address table from.
 
@@ -86,7 +86,10 @@ With a lower value, a cluster that keeps changing gets more requests.
 ROWS_PER_S: Final = 500
 """The rate limit, in rows per second, for refetching the address table, which costs the speaker CPU time."""
 SMALL: Final = 2000
-"""Older speakers lack the brief view. Their full status is fetched only if speakers * addresses is at most this."""
+"""The largest product of speakers and addresses at which older speakers are polled for their full /status.
+
+They do not support the short /status?view=brief. Above this size, they are asked to omit all addresses.
+"""
 PODS_S: Final = 2.0
 OBJECTS_S: Final = 15.0
 """How long lists from the API server are cached: PODS_S for Pods, and OBJECTS_S for other objects.
@@ -143,7 +146,10 @@ class Collector:
         self._services_listed = ""
         self._comparison = Comparison()
         self._compared = ("", "")
-        """The leading controller's Pod and the Service list's timestamp when their Services were last compared."""
+        """The leading controller's Pod name and the Service list's timestamp at the last check for a stale cache.
+
+        That check compares the controller's Services with the API server's, and is repeated when either value changes.
+        """
         self._daemon_sets: list[Workload] = []
         self._resources: tuple[ResourceFacts, ...] = ()
         self._config_namespace = ""
@@ -189,9 +195,9 @@ class Collector:
             await _all(self._ask_pods())
 
     async def _ask_many(self, progress: Progress) -> None:
-        """Query all Pods of a large cluster, and then fetch the address table.
+        """Query all of vipring's Pods in a large cluster, and then fetch one speaker's table of all addresses.
 
-        If any Pods did not respond, the Pod list is refreshed once for all of them.
+        If any Pod did not respond, the Pods are listed once more, to see whether it has been deleted.
         """
         asked = waiting = self._ask_pods()
         while waiting := [done for done in waiting if not done.is_set()]:
@@ -268,8 +274,8 @@ class Collector:
                 self._unread[kind] = (
                     str(error) or f"{self.client.shown}: no list within {self._where.timeout_s:g} s"
                 )
-            # If the first snapshot has listed the Pods once, a failed refresh is not fatal: the first list is recent
-            # enough.
+            # An error in listing the Pods fails the whole snapshot. The exception is a repeated listing during the
+            # first snapshot, because the Pods that were listed moments ago are still usable.
             self._failure = "" if self._first and self.pods else self._unread.get("pods", "")
 
         before = self._requests.get(f"/{kind}")
@@ -431,7 +437,8 @@ class Collector:
         return name in self._requests and not self._requests[name].done.is_set()
 
     async def _ask_speaker(self, pod: PodFacts) -> None:
-        # Older speakers ignore `view`. Naming a nonexistent Service makes them omit all addresses, which is cheaper.
+        # Older speakers ignore `view=brief` and send every address. Unless the cluster is small, filter by a
+        # nonexistent Service, so that they send none.
         only = {} if self._is_small() else {"service": NO_SERVICE}
         answer = await self._fanout.get(self._path(pod), SpeakerStatus, self._wait_s, view=BRIEF, **only)
         await self._check_pods(answer, self._speakers.get(pod.name))
@@ -478,7 +485,8 @@ class Collector:
             return 0.0
         kept_s = len(self._table.addresses) / ROWS_PER_S
         if not self._table.view:
-            # Cache the table longer if the speaker's version lacks the table view: it ranks all nodes for each address.
+            # An older speaker ignores `view=table` and ranks all nodes for each address. Its CPU cost grows with the
+            # number of nodes, so cache its response that many times longer.
             return kept_s * len(self._speakers)
         return kept_s if self._requests[name].began >= self._swept else 0.0
 

@@ -16,7 +16,10 @@ from cluster.services.inventory import Inventory, entry
 from vipring.health.snapshot import Comparison, Difference, ServiceFacts
 
 PAUSES_S: Final = (0.2, 1.0, 1.0, 1.0, 1.0)
-"""The pauses between queries while the controller gets time to catch up. It caches its response for a second."""
+"""The pauses before each new query of a controller whose Services differ from the API server's.
+
+They let its watch catch up. Most last a second, because the controller caches its response for that long.
+"""
 
 
 async def compare(
@@ -50,7 +53,10 @@ async def compare(
 
 
 def differences(services: Sequence[ServiceFacts], known: Inventory) -> set[Difference]:
-    """Return the Services on which API server and controller differ. Empty if the controller does not report its own."""
+    """Return the differences between the API server's `services` and the controller's cached ones in `known`.
+
+    The result is empty if the controller's response has no list of Services.
+    """
     if (theirs := known.load_balancers) is None:
         return set()
     listed = {each.key: entry(each.uid, each.addresses) for each in services}
