@@ -1,4 +1,4 @@
-"""The pages of `docs/`, for `vipring help`. The wheel has them in this folder, and a checkout at its top level."""
+"""Reads the pages of `docs/` for `vipring help`, from the installed package or from the root of a checkout."""
 
 from __future__ import annotations
 

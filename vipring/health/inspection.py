@@ -7,7 +7,7 @@ from typing import Literal, TypeAlias
 import msgspec
 
 Outcome: TypeAlias = Literal["connected", "refused", "timeout", "unreachable", "noRoute"]
-"""How a TCP connection ended. With noRoute, the user's machine has sent nothing."""
+"""The result of a TCP connection attempt. noRoute means that the local machine had no route, and sent nothing."""
 Reason: TypeAlias = Literal["", "noNeighbour", "hostUnreachable", "prohibited"]
 """Why a connection's target was unreachable, if the operating system reports it.
 
@@ -24,7 +24,10 @@ class KubeProxy(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Balancer(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A Kubernetes object that shows an active load balancer. `lb_class` is empty if it serves classless Services."""
+    """A Kubernetes object whose presence reveals that the load balancer `product` is active in the cluster.
+
+    `lb_class` is the loadBalancerClass that the product serves, or empty if it serves Services without a class.
+    """
 
     product: str = ""
     kind: str = ""
@@ -83,13 +86,16 @@ class NodeTrial(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 class Connection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A test connection to one address of a Service, with its result.
 
-    `owner` is empty if only BGP announces the address. After a failure, `node_port` is tried on `node`, which is the
-    owner or a BGP node. `node_outcome` is null if it was not tried. `restricted` means that the Service has
-    loadBalancerSourceRanges.
+    `owner` is the node that announces the address on layer 2, or empty if only BGP is used. After a failure, the
+    Service's `node_port` is tried on `node`, which announces the address. `node_outcome` is the result of that
+    attempt, or null if there was none. `restricted` means that the Service has loadBalancerSourceRanges.
 
-    `repeats` more connections are opened if the address is spread over the nodes in `shares`, or has ready endpoints
-    on `dead_nodes` that no relay avoids. `failures` counts all failed connections. `outcome`, `reason` and
-    `reported_by` (the sender of the ICMP error) describe the first failure.
+    `repeats` counts extra connections, which are opened in two cases where a single one could miss a fault. In the
+    first, the address's traffic is spread over several nodes, listed in `shares`. In the second, traffic can still go
+    to ready endpoints on `dead_nodes`, whose speakers are down.
+
+    `failures` counts all failed connections. `outcome`, `reason` and `reported_by` (the sender of the ICMP error)
+    describe the first failure.
     """
 
     service: str = ""
@@ -127,12 +133,16 @@ class Connection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Inspection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The data of doctor's slower checks.
+    """The data for the slower checks of `vipring doctor`.
 
-    `before_install` stands for --pre, and `obstacles` are its unmet requirements. `cpu_limits` are the speakers', by node.
-    `endpoint_nodes` has up to two nodes with ready endpoints for each Service. `connections` is null without --connect.
-    `ingress_classes` are the IngressClasses and GatewayClasses, by kind and name. `ingress_backends` are the Services behind an Ingress.
-    `pooled_vips` are kube-vip's own addresses inside a pool. `unchecked` says for each check that lacks its data why.
+    `before_install` is true with --pre, and `obstacles` then lists the installation requirements that are not met.
+    `cpu_limits` maps each node to its speaker's CPU limit.
+    `endpoint_nodes` has up to two nodes with ready endpoints for each Service.
+    `connections` has the test connections of --connect, and is null without that flag.
+    `ingress_classes` are the IngressClasses and GatewayClasses, by kind and name.
+    `ingress_backends` are the Services behind an Ingress.
+    `pooled_vips` are kube-vip's own addresses inside a pool.
+    `unchecked` maps each check whose data is missing to the reason.
     """
 
     before_install: bool = False

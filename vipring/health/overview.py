@@ -1,4 +1,7 @@
-"""The document that `vipring status --json` prints and the page shows. Pure. Times are RFC 3339, or empty if unknown."""
+"""Builds the cluster overview for `vipring status --json` and the web UI. Pure.
+
+Times are RFC 3339, or empty if unknown.
+"""
 
 from __future__ import annotations
 
@@ -29,12 +32,13 @@ class SpeakerRow(msgspec.Struct, frozen=True, kw_only=True):
     """One speaker in the output of `vipring status`.
 
     `state` is ready, notReady, maintenance, starting, silent (unreachable), down, absent, metallb or notAsked, and
-    `reason` explains it. `ring` is its membership as the others see it: alive, suspect, dead, left, absent, off, or
-    empty if unknown. `watchers` are its monitoring peers. `addresses` counts the layer 2 addresses that it announces.
-    `since` is its start time.
+    `reason` explains it. `ring` is its membership as the other speakers see it: alive, suspect, dead, left, absent,
+    off, or empty if unknown. `watchers` are the peers that monitor it by heartbeat. `addresses` counts the layer 2
+    addresses that it announces. `since` is its start time.
 
-    `resets` is "on", an `announcer.relay.messages.Reason` or ConntrackUnreadable, and empty without
-    --reset-connections. `reset_limits` lists the `ResetLimit` values that apply.
+    `resets` is "on" if the speaker can reset connections to dead nodes, and empty without --reset-connections.
+    Otherwise it is an error code: an `announcer.relay.messages.Reason` or ConntrackUnreadable. `reset_limits` lists
+    the current limitations of that feature, as `ResetLimit` values.
     """
 
     node: str
@@ -64,11 +68,11 @@ class ControllerRow(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ReporterRow(msgspec.Struct, frozen=True, kw_only=True):
-    """One replica of the reporter in the output of `vipring status`.
+    """One replica of the reporter, which marks dead nodes' Pods as not ready, in the output of `vipring status`.
 
     `state` is ready, blocked, notReady, starting, silent (unreachable), down or absent, and `reason` explains it.
-    `obstacles` are its failed self-checks (`reporter.status.Obstacle`), for all nodes or some. A replica that would
-    only lose its quorum after one more node's death is ready, but lists that obstacle and its reason.
+    `obstacles` are the failed self-checks (`reporter.status.Obstacle`), each of which can affect all nodes or some. A
+    ready replica can list an obstacle too: that it would reach too few speakers if one more node died.
     """
 
     pod: str

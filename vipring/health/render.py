@@ -35,7 +35,11 @@ def report_with(
     as_json: bool,
     shown: Container[str] = (),
 ) -> None:
-    """Print a command's result like `terminal.report`, adding the findings `found`. JSON has them in `remarks` too."""
+    """Print a command's result, by calling `show` or as JSON, with the health findings in `found`.
+
+    In JSON, the findings are appended to `document.remarks`. `advice` adds the user's cluster flags to suggested
+    commands. `shown` has the errors that `show` already prints. Exits with status 1 if `document` has errors.
+    """
     if as_json:
         document.remarks += (advice(f"{each.object}: {each.cause}; {each.remedy}") for each in found)
 

@@ -26,15 +26,15 @@ INVENTORY: Final = "the controller's Services"
 RESOURCES: Final = "metallb.io resources"
 """The key in `Snapshot.unread` for a failure to list the metallb.io resources."""
 RECENT_S: Final = 0.5
-"""Statuses received within this time of the newest one count as recent, and decide which members are alive."""
+"""A speaker's status is recent enough to vote on which nodes are alive if it lags the newest by at most this."""
 
 
 class PodFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What Kubernetes says of a speaker's, controller's or reporter's Pod.
+    """The Kubernetes state of a speaker's, controller's or reporter's Pod.
 
-    `changed` is when it was created, or last became ready or unready; `deleted` is the end of its grace period.
-    `waiting` is why its container does not run, such
-    as ImagePullBackOff. `metallb`: it runs MetalLB's speaker, which has no /status.
+    `changed` is when the Pod was created, or last became ready or unready. `deleted` is when its termination grace
+    period ends. `waiting` is why its container does not run, such as ImagePullBackOff. `metallb` is true if the Pod
+    runs MetalLB's speaker, which has no /status endpoint.
     """
 
     name: str = ""
@@ -174,9 +174,10 @@ class Comparison(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class EndpointFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The ready endpoints of a Service that has some on nodes whose speakers are down.
+    """The ready endpoints of one Service, of which some are on nodes whose speakers are down.
 
-    `suspect` has the node and the Pod (namespace/name, or empty) of each of those. `others` counts the rest.
+    `suspect` has a (node, Pod) pair for each endpoint on such a node. The Pod is namespace/name, or empty. `others`
+    counts the ready endpoints on the remaining nodes.
     """
 
     service: str = ""
@@ -277,7 +278,10 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, di
         }
 
     def member_age_s(self, node: str) -> float:
-        """Seconds since a member's state last changed, by the speaker that saw it latest. 0 if no speaker lists the member."""
+        """Return the seconds since the node's membership state changed, or 0 if no speaker lists the node.
+
+        Speakers notice a change at different times, so the smallest age that any of them reports is used.
+        """
         return self._member_ages_s.get(node, 0.0)
 
     @cached_property
@@ -298,10 +302,10 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, di
         return {node: status for age_s, node, status in answers if age_s <= newest_s + RECENT_S}
 
     def _voters(self) -> dict[str, SpeakerStatus]:
-        """Return the statuses that decide which members are alive.
+        """Return the speakers' statuses that are new enough for the majority vote on which nodes are alive.
 
-        Polling a large cluster takes seconds, so a single late answer may be the only recent one. The newer half of
-        all answers therefore votes too.
+        Normally these are the statuses received within RECENT_S of the newest. Querying a large cluster takes seconds,
+        so that rule could leave a single status. There, the newer half of all statuses is included too.
         """
         if not is_large(len(self.speakers)):
             return self._recent

@@ -23,7 +23,10 @@ def about_configuration(snapshot: Snapshot) -> list[Finding]:
 def about_services(
     found: Iterable[Finding], keys: Collection[str], *, by_bgp: bool, pending: bool = False
 ) -> list[Finding]:
-    """The findings that name one of these Services, and those about what all Services depend on."""
+    """Return the findings that name a Service in `keys`, and general ones on the ring or the configuration.
+
+    `by_bgp` adds general findings on BGP. `pending`, for a Service without an address, adds those on allocation.
+    """
     shared = Subject.RING | Subject.CONFIG | (Subject.BGP if by_bgp else Subject.NONE)
     shared |= Subject.ALLOCATION if pending else Subject.NONE
     # Without a leading controller no Service gets an address, so show these two findings for any pending Service, even

@@ -33,13 +33,19 @@ All speakers observe the same events, so only the longest-running ones are used.
 RUNS_KEPT: Final = 10
 """How many journals the collector keeps per node. Each restart of a speaker begins a new journal."""
 MAX_PAGES: Final = 20
-"""The most journal pages fetched from one speaker in one poll. A full journal has six."""
+"""The most requests in a row for pages of one speaker's event journal. A full journal takes six."""
 PRECISE_S: Final = 0.005
-"""The target precision of a new speaker's clock offset. Small clusters get up to CLOCK_TRIES requests to reach it."""
+"""The precision to aim for when first measuring the offset between a speaker's clock and the local one.
+
+In a small cluster, the measurement is repeated up to CLOCK_TRIES times to reach it.
+"""
 CLOCK_TRIES: Final = 4
 SILENT_WAIT_S: Final = 0.25
 PATIENT_EVERY: Final = 5
-"""An unresponsive speaker gets the full timeout only on every Nth poll, and SILENT_WAIT_S on the others."""
+"""A Pod whose last request failed gets the full timeout on every Nth call of `Collector.poll`.
+
+The other calls use the short SILENT_WAIT_S, so that a dead node does not delay each refresh.
+"""
 
 
 class Collector:
@@ -132,10 +138,11 @@ class Collector:
         )
 
     def _worth_asking_again(self, nodes: list[str], observers: set[str]) -> list[str]:
-        """Choose the nodes whose clock offsets are measured again.
+        """Choose which of `nodes` get another request, to measure their clock offsets more precisely.
 
-        A short list is returned whole. Of a long one, only speakers that supply the times of address moves, or whose
-        first response was unusually slow, are kept.
+        All are chosen unless there are very many. Then a node is chosen if its first measurement was unusually
+        imprecise, or if its journal dates address moves. That applies to nodes that have owned an address, and to
+        `observers`, whose records of other nodes are fetched.
         """
         if not is_large(len(nodes)):
             return nodes
@@ -152,10 +159,10 @@ class Collector:
         return set(sorted(answering, key=lambda node: self._runs[node][-1].started)[:OBSERVERS])
 
     async def _set_clock(self, client: ApiClient, pod: RunningPod, *, observer: bool) -> None:
-        """Query a speaker again to measure its clock offset more precisely.
+        """Fetch a speaker's journal again to measure its clock offset more precisely.
 
-        The first round trip includes connection setup, so later ones are usually much shorter. They also fetch the
-        events that occurred while the poll waited for unresponsive speakers.
+        The first request included connection setup, so later round trips are usually much shorter. They also pick up
+        events logged since then. With `observer`, the speaker's records of other nodes are fetched too.
         """
         node = pod.spec.node_name
         for again in range(CLOCK_TRIES if len(self._runs) <= AT_ONCE else 1):

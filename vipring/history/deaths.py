@@ -15,7 +15,10 @@ BACK: Final = frozenset({"joined", "started"})
 
 
 class Death(NamedTuple):
-    """When a node was declared dead, and the group number of the resulting address moves. None means unrecorded."""
+    """When a node was declared dead, and the `Move.group` shared by the address moves that its death caused.
+
+    A field is None if the speakers' journals have no record of it.
+    """
 
     declared_at: float | None = None
     group: int | None = None

@@ -11,14 +11,17 @@ from vipring.history.interruptions import EDGE_S
 from vipring.history.model import Interruption, MemberEvent, Move, Silence, Timeline
 
 LATE_S: Final = 1.5
-"""How long after a node's return it may still be declared dead because of its absence."""
+"""A node that is declared dead within this time after a pause or link loss ended is not shown as a new failure."""
 RECOVERY_S: Final = 10.0
-"""The recovery time after an interruption, in which nodes gossip stale suspicions and their links are held down."""
+"""How long after a node's pause or link loss further events can still be attributed to it.
+
+During this time, nodes gossip stale suspicions, and wait before they use a restored link again.
+"""
 
 _UNDONE: Final = {"dead": ("joined", RECOVERY_S), "limited": ("restored", 60.0 + RECOVERY_S)}
-"""Maps an event to the event that reverses it, and to how long after the interruption that may happen.
+"""Maps a membership event to (the event that reverses it, the seconds allowed for that after an outage ends).
 
-A flapping link is held down for up to 60 s.
+"limited" records a lost link. Its limit is longer, because a speaker avoids a flapping link for up to 60 s.
 """
 _OF_LINKS: Final = frozenset(
     {
@@ -33,9 +36,9 @@ _OF_LINKS: Final = frozenset(
 
 
 class Consequences(NamedTuple):
-    """The membership events and address moves that are merged into an interruption's timeline line.
+    """The membership events and address moves that the timeline prints as part of a pause or link loss of nodes.
 
-    `moves` is empty unless all nodes lost their links. Takeovers by other nodes keep their own lines.
+    `moves` is empty unless all nodes lost their links. If only some did, the moves are printed separately.
     """
 
     events: set[MemberEvent]

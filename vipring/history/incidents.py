@@ -36,14 +36,14 @@ CLOCK_OFF_S: Final = 1.0
 """The clock skew above which the timeline warns that a speaker's log shows different times."""
 UNCERTAIN_S: Final = 0.05
 UNCERTAIN_MOVE_S: Final = 0.25
-"""The time uncertainty above which a move's line mentions it.
+"""If the time of an address move may be off by more than this, its timeline line states the uncertainty.
 
-Less is usually due to a slow connection, which gets one note for the whole timeline.
+Smaller errors usually come from a slow connection to the cluster, which gets one note for the whole timeline.
 """
 STAGGERED_S: Final = 1.0
-"""If an interruption's nodes return more than this far apart, its duration is shown as a range."""
+"""If nodes that failed together recover more than this far apart, their outage's duration is shown as a range."""
 SERIES_S: Final = 120.0
-"""In a large cluster, routine events of one kind share a line until they pause for longer than this."""
+"""The longest gap between equal routine events, such as restarts, that a large cluster's timeline puts on one line."""
 
 _ROUTINE_EVENTS: Final = {
     "started": "speaker started",
@@ -277,7 +277,8 @@ def _of_members(
 ) -> Incident:
     """Build one timeline line for a membership event that one or more nodes had at the same time.
 
-    The line is not marked as routine if the first event is in `unrecovered`, or one of the nodes is in `died`.
+    `unrecovered` has the events from which a node has not recovered, and `died` the nodes that were declared dead. A
+    line that involves either is not marked as routine, so that it is not hidden in a summary line.
     """
     first, nodes = events[0], tuple(each.node for each in events)
     if first in unrecovered:
@@ -291,7 +292,8 @@ def _of_members(
 def _of_sessions(events: Sequence[SessionEvent], failed: Container[tuple[str, str]]) -> Incident:
     """Build one timeline line for a BGP session event that one or more nodes had at the same time.
 
-    The line is not marked as routine if one of its (node, peer) pairs is in `failed`.
+    `failed` has the (node, peer) pairs whose sessions went down or failed anywhere in the timeline. A line that
+    involves such a pair is not marked as routine, so that it is not hidden in a summary line.
     """
     first = events[0]
     why = f": {first.detail}" if first.detail else ""

@@ -23,7 +23,7 @@ TOGETHER_S: Final = 3.0
 Detecting a failed link that keeps its carrier takes up to 2.8 s.
 """
 EDGE_S: Final = 0.5
-"""The tolerance at either end of a node's outage: a journal entry this close may really be outside it."""
+"""The error allowed in the start and end times of a node's outage when journal entries are matched to it."""
 SHORTEST_S: Final = 1.0
 """A loss of all links that is shorter than this is ignored, unless a node was declared dead.
 
@@ -118,8 +118,9 @@ class _Record:
         found = []
         for source, own in signs:
             node, reached = source.run.node, -inf
-            # A node that owns no address logs a link loss only as a "limited" event, which can have other causes. Treat
-            # that event as a link loss if, at the same time, any node lost its carrier or this one became unreachable.
+            # A node that owns no address logs a link loss only as a "limited" event, which can have other causes. So
+            # collect the times that corroborate a link loss: when any node lost its carrier, and when `node` became
+            # unreachable.
             lost = [*unplugged, *map(_silent_since, self._deaths(node))]
             own.extend(
                 _Absence(*span, node, None)
@@ -135,9 +136,10 @@ class _Record:
         return found
 
     def _dated(self, sign: _Absence) -> _Absence:
-        """Refine an absence's start and end from the node's contacts with other nodes.
+        """Return the outage `sign` with its start and end corrected from when its node was in contact with others.
 
-        A node stops probing after a failure declaration, so only the next contact shows that its link is back.
+        If a link loss got a node declared dead, the next contact is taken as the end. The logged end is unreliable
+        then, because nodes stop probing peers that they consider dead.
         """
         contacts = self._contacts[sign.node]
         index = bisect_right(contacts, sign.start + EDGE_S)
@@ -203,7 +205,7 @@ class _Record:
         )
 
     def _was_missed(self, absence: _Absence) -> bool:
-        """Return whether the node was declared dead during the absence, and its kernel did not respond either."""
+        """Return whether the node was declared dead during `absence`, with no record that its kernel answered probes."""
         span = Span(absence.start, absence.end)
         answered = any(span.start - NOTICED_S < at < span.end for at in self._kernel_answers[absence.node])
         return bool(self._declarations_about(absence.node, span)) and not answered
@@ -259,7 +261,10 @@ def _deafness(source: Source) -> list[_Absence]:
 
 
 def _withdrawals(source: Source) -> Iterator[_Absence]:
-    """The periods for which a node gave up its addresses for lack of a link. A hold-down time may lengthen them."""
+    """Yield the periods for which a node gave up its addresses because it had lost a link.
+
+    A period can outlast the link failure, because a speaker waits before it uses a restored link again.
+    """
     ends = [span.end for span in limited(source)]
     ends += (source.started + each.at for each in source.run.claims.entries if each.event == "announced")
     ends.sort()

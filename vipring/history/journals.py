@@ -35,10 +35,11 @@ class Copy(msgspec.Struct, Generic[T], frozen=True):
 
 
 class Run(msgspec.Struct, frozen=True, kw_only=True):
-    """The journal of one speaker process. The process started between `earliest` and `latest`.
+    """The local copy of one speaker process's event journal.
 
-    `answered` is the time of its last answer, and `wall` its wall clock then. `answered` and `joined` count since the
-    speaker started. The other fields are those of `JournalPage`.
+    The process started between `earliest` and `latest`, on the local monotonic clock. `answered` is when it last
+    responded to /journal, and `joined` is when it joined the ring, both in seconds since it started. `wall` is the
+    Unix time that it gave in that response. `JournalPage` describes the other fields.
     """
 
     node: str
@@ -66,7 +67,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Problem(msgspec.Struct, frozen=True):
-    """Why a node's journal is missing or outdated. `reason` is one of `Gap`'s, and `text` a clause for the user."""
+    """Why a node's journal is missing or outdated: `reason` is a code such as noAnswer, and `text` is for the user."""
 
     reason: str
     text: str
@@ -75,8 +76,8 @@ class Problem(msgspec.Struct, frozen=True):
 class Replica(msgspec.Struct, frozen=True, kw_only=True):
     """The node death reports fetched from one reporter Pod.
 
-    The Pod's clock showed `now` (RFC 3339) between `sent` and `received`. `problem` explains why the reports are
-    missing or stale.
+    `now` is the Pod's own time (RFC 3339) in its last response. `sent` and `received` are the local monotonic times of
+    that request and response. `problem` explains why the reports are missing or stale.
     """
 
     pod: str
@@ -122,7 +123,8 @@ def extended(run: Run, page: JournalPage, sent: float, received: float) -> Run:
     earliest = max(run.earliest - slack, sent - page.now)
     latest = min(run.latest + slack, received - page.now)
     if earliest > latest:
-        # The bounds contradict each other, so a clock has stopped, as on a suspended laptop. Start over.
+        # The old and new bounds on the speaker's start time do not overlap, so a clock has stopped, as on a suspended
+        # laptop. Keep only the bounds from this response.
         earliest, latest = sent - page.now, received - page.now
     return replace(
         run,

@@ -15,9 +15,12 @@ from vipring.history.sources import Source, deaf
 from vipring.times import NEWS_S
 
 SUSPICION_S: Final = 60.0
-"""A suspicion or last heartbeat reply is linked to a member's death only if it is at most this much older."""
+"""How far back from a member's death to search for the suspicion and the last heartbeat reply that preceded it."""
 BACKLOG_S: Final = 0.5
-"""The margin for a monitoring peer to read its queued packets after a stall or disconnection."""
+"""How long after a speaker's stall or disconnection its heartbeat receive times are distrusted.
+
+The speaker may still be reading queued packets, which are older than they appear.
+"""
 
 
 class Departure(NamedTuple):
@@ -67,7 +70,7 @@ def news(run: Run) -> Iterator[NodeEntry]:
 def departures(sources: Iterable[Source], events: Iterable[MemberEvent]) -> dict[str, list[Departure]]:
     """Return each node's deaths and graceful leaves in time order.
 
-    `heard` is the latest sign of life that any monitoring peer recorded.
+    In each result, `heard` is the last time that a peer monitoring the node saw it alive, or None if unknown.
     """
     signs: dict[str, list[tuple[float, float]]] = {}
     for source in sources:
@@ -75,8 +78,8 @@ def departures(sources: Iterable[Source], events: Iterable[MemberEvent]) -> dict
         for entry in source.run.local.entries:
             if entry.event == "lastHeard":
                 at = source.started + entry.at
-                # The dead node's last sign of life is reliable only until its monitoring peer stalled or was
-                # disconnected. That peer may then have missed a later heartbeat, or have read this one late.
+                # `at` is when this speaker last saw the peer alive. Do not use it for a death declared after the
+                # speaker itself stalled or lost its link: it may have missed heartbeat replies, or read them late.
                 valid_until = min((span.start for span in spans if span.end + BACKLOG_S > at), default=inf)
                 signs.setdefault(entry.name, []).append((at, valid_until))
     found: dict[str, list[Departure]] = {}
@@ -99,7 +102,10 @@ def departures(sources: Iterable[Source], events: Iterable[MemberEvent]) -> dict
 
 
 def _just_gone(earlier: list[Departure], at: float) -> bool:
-    """Return whether an event at `at` duplicates the last departure, as "left" just after "dead" does."""
+    """Return whether the node's last death or leave in `earlier` was just before `at`, with no return since.
+
+    A "left" event at `at` is then a duplicate.
+    """
     return bool(earlier) and earlier[-1].back == inf and at - earlier[-1].at < NEWS_S
 
 

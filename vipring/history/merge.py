@@ -83,9 +83,9 @@ def _order(address: str) -> tuple[int, int]:
 
 
 def _grouped(moves: Iterable[Move]) -> tuple[Move, ...]:
-    """Give the moves of each incident a common `group` number.
+    """Give the address moves of each incident, such as one node's death, a common `group` number.
 
-    The cause's description is part of the key, because it names the node that caused the move.
+    Moves are compared by the text of their cause instead of its code, because the text names the responsible node.
     """
     found = []
     count = 0

@@ -15,7 +15,10 @@ class Phase(msgspec.Struct, frozen=True):
 
 
 class Wait(msgspec.Struct, frozen=True):
-    """A `step` of a move that took longer than usual: detection, election or claim. Its `reasons` may be unknown."""
+    """A step of an address move that took longer than usual. `reasons` is empty if the cause is unknown.
+
+    `step` is detection (of the old owner's death), election (of the new owner) or claim (until that owner announces).
+    """
 
     step: str
     seconds: float
@@ -23,14 +26,15 @@ class Wait(msgspec.Struct, frozen=True):
 
 
 class Move(msgspec.Struct, frozen=True, kw_only=True):
-    """A node began to announce an address, or the last one stopped.
+    """A change of an address's owner: a node began to announce the address, or its last announcing node stopped.
 
-    `at` is the first announcement, and `uncertainty_s` how far that may be off. `previous` is None if the address is
-    new or its past is unknown. `owner` is None if no node took it over. Both are the same if a node resumed.
-    `cause` is a value of `speaker.journal.causes.Cause`. `ownerless_s` is the time before `at` in which no node
-    answered: 0 for a handover, None if unknown. Moves with the same `group` have one cause, such as one death.
-    `waits` is empty unless the move was slow. It is `contested` if the address had another announcer within 0.35 s.
-    Such moves may be incomplete or out of order.
+    `at` is the time of the change, and `uncertainty_s` how far that may be off. `previous` is the old owner, or None
+    if the address is new or its past is unknown. `owner` is the new owner, or None if no node took over. The two are
+    equal if a node resumed announcing. `cause` is a value of `speaker.journal.causes.Cause`.
+
+    `ownerless_s` is how long no node answered ARP or NDP before `at`: 0 for a handover, None if unknown. Moves with
+    the same `group` have one cause, such as one death. `waits` lists the steps that made a move slow. `contested`
+    means that another node announced the address within 0.35 s. Contested moves may be incomplete or out of order.
     """
 
     at: float
@@ -88,12 +92,14 @@ class SessionEvent(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DeathReport(msgspec.Struct, frozen=True, kw_only=True):
-    """The reporter's record that it found `node` dead at time `at`, merged from the Pods in `reporters`.
+    """The reporter's record that it found `node` dead at time `at`, merged from the replicas in `reporters`.
 
-    `marked` Pods were marked not ready, the first at `marked_at`. `spared` counts the node's other ready endpoints by
-    `reporter.status.Spared`. `ending` is a `reporter.status.Ending`, "unknown" if no replica recorded one, or None
-    while the report is active. `declared_dead_at` is when the ring declared the node dead, and `group` identifies the
-    resulting address moves.
+    `marked` counts the Pods that it set to not ready, the first at `marked_at`. `spared` counts the endpoints that it
+    left ready, by reason (`reporter.status.Spared`).
+
+    `ending` is why it stopped treating the node as dead (`reporter.status.Ending`). The value is "unknown" if no
+    replica recorded why, and None while the node still counts as dead. `declared_dead_at` is when the ring declared
+    the node dead, and `group` is the `Move.group` of the resulting address moves.
     """
 
     at: float
@@ -157,7 +163,7 @@ class Interruption(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Gap(msgspec.Struct, frozen=True, kw_only=True):
-    """A period for which the journal of `node` is missing. None stands for all nodes: nobody witnessed the period.
+    """A period for which the event journal of `node` is missing. If `node` is None, no speaker observed the period.
 
     `reason` is notRunning, dropped (the journal was full), noAnswer or noJournal (an older speaker).
     """

@@ -120,9 +120,10 @@ class History:
         return next((each for each in released if start < each.at < end), None)
 
     def _departure(self, tenure: Tenure, limit: float) -> Departure | None:
-        """Return the death or graceful leave that ended an ownership period, or None.
+        """Return the owner's death or graceful leave that ended the ownership period `tenure`, or None.
 
-        A departure is ignored as a false positive if the owner returned well before `limit`.
+        `limit` is when the address next changed owner or was recorded as having none. If the owner had rejoined more
+        than DISAGREE_S before that, its departure cannot be the cause, and None is returned.
         """
         # The last fetched copy of the owner's journal proves that it announced until `confirmed`. Ignore deaths from
         # which it returned before then, because those were only ring partitions.
@@ -149,8 +150,8 @@ class History:
         if index and self._release(self._tenures[index - 1].start, at) is None:
             before, end = self._tenures[index - 1], self._ends[index - 1]
             previous, phases = before.node, _phases(before, end)
-            # Detect an old owner whose journal shows it announcing past this move, without a handover. It was probably
-            # disconnected, so its end time may not show when the outage began.
+            # `unheard` means that the old owner's journal shows it still announcing after the new owner took over,
+            # without a handover. It was probably disconnected, so `end.at` may not be when clients lost the address.
             unheard = end.at > at and end.silent is None and not _handed_over(before, report, end.departure)
             if end.known and not (unheard and entry.reason):
                 vacant = min(at, end.at, end.silent or inf)
@@ -182,16 +183,17 @@ class History:
         entry, at, before = report.entry, self._tenures[index].start, self._tenures[index - 1]
         if entry.previous in (None, before.node):
             return False
-        # "toldTo" means that `entry.previous` handed the address over. Accept that as proof of its ownership only if
-        # the last known move is over TAKEOVER_S earlier: a leaving speaker also hands over an address that it just
-        # lost.
+        # The reason "toldTo" means that the node `entry.previous` handed the address over, which suggests that it was
+        # the owner. Do not conclude that within TAKEOVER_S of the last known move: a speaker that shuts down also hands
+        # over addresses that it has just lost.
         if entry.reason == "toldTo" and at - before.start > TAKEOVER_S:
             return True
         if at - before.start < REPEATED_S or entry.previous in (
             entry.node,
             self._tenures[max(0, index - 2)].node,
         ):
-            # Assume no unrecorded owner: the entry names an outdated one, because its speaker missed the last move.
+            # `entry.previous` is probably outdated, because the speaker that logged it missed the address's last move.
+            # So it is no evidence of an unrecorded owner.
             return False
         return any(before.confirmed < span.end and span.start < at for span in self._blind)
 
@@ -203,19 +205,23 @@ class History:
         entry, at = report.entry, report.at
         if entry.reason:
             return inf
-        # The move may have happened in a period that no speaker observed, if that period ends later than `after`. With
-        # an unknown cause, look back to the old owner's last confirmed announcement. Even a period that began before it
-        # counts, because a disconnected owner still records itself as announcing.
+        # The move may really have happened earlier, during a gap in all speakers' records. Consider the gaps that end
+        # later than `after`. If the move's cause is unknown, go back to the old owner's last confirmed announcement. A
+        # gap that spans that time is included, because a disconnected owner still records itself as announcing.
         after = min(at, before.confirmed) if entry.cause == Cause.UNKNOWN else at
-        # The old owner's start is a lower bound for the move, if it was recorded and is at least SAME_S earlier.
-        # Gratuitous ARPs that are closer together may have been seen out of order.
+        # The move cannot precede the time when the old owner began to announce. Rely on that time only if it was
+        # recorded and is at least SAME_S earlier: gratuitous ARPs closer together may have been seen out of order.
         ordered = before.report is not None and at - before.start >= SAME_S
         floor = before.start if ordered else min(before.start, at - REPEATED_S)
         starts = (span.start for span in self._blind if max(after, floor) < span.end and span.start < at)
         return max(min(starts, default=inf), floor)
 
     def _cause(self, report: TimedEntry, previous: str | None, phases: list[Phase]) -> str:
-        """Return a move's cause from `report`, or from an observer's entry if it is unknown or does not match `previous`."""
+        """Return the cause of an address move, preferably from its journal entry `report`.
+
+        If that entry has no known cause, or blames an old owner other than `previous`, other speakers' entries for the
+        same move are tried.
+        """
         node = report.entry.node
         same = (
             each.entry
@@ -316,8 +322,8 @@ def _silent(tenure: Tenure, report: TimedEntry | None, departure: Departure | No
 def _handed_over(tenure: Tenure, successor: TimedEntry, departure: Departure | None) -> bool:
     entry = successor.entry
     if entry.reason:
-        # An entry with a reason is from the new owner, and "toldTo" means that the old owner handed the address over. A
-        # graceful leave alone does not prove that: the old responder may have exited before it was probed.
+        # Only the new owner's own entries have a reason, and "toldTo" means that the old owner handed the address over.
+        # A graceful leave does not prove a handover: the old owner may have exited before the new one contacted it.
         return entry.reason == "toldTo"
     died = departure is not None and departure.event == "dead"
     # The entry is from an observing speaker. Trust its cause only if it names `tenure.node` as the previous owner.

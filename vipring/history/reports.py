@@ -115,9 +115,10 @@ def _on_our_clock(report: ReportStatus, pod: str, offset_s: float) -> DeathRepor
 
 
 def _overlap(earlier: DeathReport, later: DeathReport) -> bool:
-    """Return whether two reports of a node overlap in time, and so describe the same death.
+    """Return whether two reports of a node's death overlap in time, and so describe the same death.
 
-    Reports from the same replica get no tolerance, because a replica never reports one death twice.
+    Reports from different reporter replicas also match across a gap of up to APART_S. No gap is allowed within one
+    replica, which never reports a death twice.
     """
     slack_s = 0.0 if earlier.reporters == later.reporters else APART_S
     return earlier.ended_at is None or later.at < earlier.ended_at + slack_s

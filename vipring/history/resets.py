@@ -12,7 +12,10 @@ from vipring.history.model import DeathResets, MemberEvent, Move
 from vipring.history.sources import Source
 
 SAME_DEATH_S: Final = 120.0
-"""How long a speaker keeps resetting connections after a node is declared dead. Later resets mean a new death."""
+"""The longest time span of journal entries about connection resets that are summed for one death of a node.
+
+Speakers stop resetting a dead node's connections after this long, so a later entry is attributed to another death.
+"""
 _COUNT: Final = re.compile(r"([A-Za-z]+)=([0-9]{1,12})")
 _UNANSWERED: Final = re.compile(r"unanswered:([0-9]{1,12})")
 

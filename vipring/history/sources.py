@@ -36,9 +36,9 @@ class Span(NamedTuple):
 
 
 class Source(NamedTuple):
-    """The journal of one speaker process, aligned to the common clock.
+    """The event journal of one speaker process, with the process's start time on the collecting machine's clock.
 
-    Entry times are relative to `started`. `current` means that the process responded to the last request.
+    Entry times are seconds since `started`. `current` means that the last attempt to fetch this journal succeeded.
     """
 
     run: Run
@@ -136,10 +136,10 @@ def stalls(source: Source) -> list[Span]:
 
 
 def limited(source: Source) -> list[Span]:
-    """Return the periods between a speaker's own "limited" and "restored" events, as after a link failure.
+    """Return the periods in which a speaker reported itself as impaired ("limited"), as after a link failure.
 
-    A further link failure within such a period is not logged. The `members` log is fetched only from a few speakers.
-    For the rest `local` is used, which has these events from 0.6.0 on.
+    A second link failure within such a period is not logged. The events come from the speaker's membership log if that
+    was fetched. Otherwise they come from its `local` log, which has them from version 0.6.0 on.
     """
     run = source.run
     return _own_spans(source, run.members if run.members.until else run.local, "limited", "restored")

@@ -43,9 +43,10 @@ class TimedEntry(NamedTuple):
 class Tenure:
     """A period in which `node` announced an address.
 
-    `report` is the journal entry for `start`. If it is None, the period really began earlier. `confirmed` is the last
-    time at which the node is known to have announced, or infinity if it still does. If `reason` is set, it withdrew
-    the address then. `contested` means that the announcer changed again within CONTESTED_S of the start.
+    `report` is the journal entry that records the period's start. Without such an entry, the period really began
+    before `start`. `confirmed` is the last time at which the node is known to have announced, or infinity if it still
+    does. `reason`, if set, is why the node withdrew the address at that time. `contested` means that another node
+    announced the address within CONTESTED_S of `start`.
     """
 
     node: str
@@ -112,10 +113,11 @@ def tenures(
     gone: Mapping[str, Sequence[Departure]],
     blind: Sequence[Span],
 ) -> list[Tenure]:
-    """Return the ownership periods of one address in time order.
+    """Return the periods in which each node owned one address, in time order, from the journal entries in `known`.
 
-    `covered` has the periods that each node's own journal covers, and `blind` those that no speaker observed. A period
-    is split where its owner wins against a second owner, so that each begins with a gratuitous ARP.
+    `covered` has the times that each node's own journal covers, and `blind` those that no speaker observed. `gone` has
+    each node's deaths and graceful leaves. If an owner wins the address back from a rival, its gratuitous ARP starts a
+    new period.
     """
     contests = [each for each in _contests(known) if any(_repetitions(each))]
     ignored = {id(each) for contest in contests for each in _repetitions(contest)}
@@ -139,8 +141,8 @@ def tenures(
                 breaks += (span.start for span in blind)
             _add_sighted(found, step, breaks)
             if not _is_elected(step, known):
-                # The speaker that saw this announcement had not elected its sender. If that speaker owns the address
-                # and keeps it, it answers with gratuitous ARP, so record a move back to it.
+                # The speaker that logged this gratuitous ARP had not elected the sender as owner. A speaker that still
+                # owns the address defends it with its own gratuitous ARP, so in that case record a move back.
                 _reclaim(found, step.source.run.node, at + _ANSWER_S, step.source)
         elif kind == 0:
             _add_reported(found, step)
@@ -159,8 +161,8 @@ def tenures(
         if one.report is not None and other.start - one.start < CONTESTED_S:
             one.contested = other.contested = True
     for tenure in found:
-        # Mark an ownership period as contested if it begins while nodes compete for the address. The rival's
-        # announcements may have been filtered out as repetitions, leaving no second period to compare with.
+        # Also flag periods that begin while nodes announce the address in quick alternation (`contests`). Comparing
+        # neighbouring periods can miss these, because a rival's repeated announcements start no period.
         tenure.contested |= any(each[1].at <= tenure.start <= each[-1].at for each in contests)
     return found
 
@@ -182,9 +184,9 @@ def _contests(known: Evidence) -> Iterator[list[TimedEntry]]:
 
 
 def _repetitions(contest: Sequence[TimedEntry]) -> Iterator[TimedEntry]:
-    """Yield the announcements of competing nodes that do not count as moves.
+    """Yield the announcements to omit from the timeline when several nodes announce one address in alternation.
 
-    Only each node's first announcement, and the last one overall, count.
+    Each node's first announcement, and the last one overall, are kept.
     """
     nodes = {contest[0].entry.node}
     for each in contest[1:-1]:
@@ -194,9 +196,10 @@ def _repetitions(contest: Sequence[TimedEntry]) -> Iterator[TimedEntry]:
 
 
 def _is_elected(sighting: TimedEntry, known: Evidence) -> bool:
-    """Return whether the observing speaker had itself elected the node whose gratuitous ARP it recorded.
+    """Return whether the speaker that logged a gratuitous ARP (`sighting`) had itself elected the sender as owner.
 
-    Only the entry for the first frame records the election, so recent entries are searched too.
+    Gratuitous ARPs are repeated, and the election is logged only with the first. The speaker's entries from the
+    preceding CONTESTED_S are therefore searched too.
     """
     node, source = sighting.entry.node, sighting.source
     same = (each for each in known.sightings if each.source is source and each.entry.node == node)
@@ -237,9 +240,10 @@ def _add_sighted(found: list[Tenure], report: TimedEntry, breaks: Iterable[float
 def _reclaim(
     found: list[Tenure], node: str | None, at: float, source: Source, *, holds_s: float = SAME_S
 ) -> None:
-    """Record that the address returned to an earlier owner at `at`, if that owner kept it for `holds_s` longer.
+    """Append an ownership period to `found` for an earlier owner that won the address back at time `at`.
 
-    `node` selects the earlier owner. None accepts any.
+    Nothing is added unless that owner is known to have still announced `holds_s` later. `node` names the owner to look
+    for, and None accepts any.
     """
     if not found or found[-1].node == node:
         return

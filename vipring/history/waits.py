@@ -120,6 +120,6 @@ def _steps(move: Move) -> Iterator[tuple[str, Span]]:
         vacant = max(vacant, dead)
     if "elected" in at and move.cause in _OF_NODES:
         yield "election", Span(vacant, at["elected"])
-    # The claim step runs from the election to the announcement. Without an election time, it starts when the address
-    # lost its owner if the same node resumed, and otherwise its start is unknown (infinity).
+    # The "claim" step lasts from the new owner's election until it announces. If no election was recorded and the old
+    # owner resumed, the step starts when the address became unannounced. Infinity stands for an unknown start.
     yield "claim", Span(at.get("elected", vacant if move.previous == move.owner else inf), move.at)

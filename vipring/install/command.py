@@ -141,8 +141,8 @@ def _check_default(default: str, running: Sequence[RunningPod]) -> None:
 def _find_installed(where: Where, namespace: str | None) -> tuple[str, _Present]:
     """Return the namespace to install in, and the parts that are already installed there.
 
-    Exits if applying the manifests would do harm. Also exits if the cluster cannot be read, because kubectl might
-    still reach it.
+    Exits if the speakers are MetalLB's, or were installed by Helm or `vipring migrate`. Also exits if the cluster
+    cannot be read, because kubectl might then apply the manifests over such an installation.
     """
     blind = "--offline prints without a look at the cluster"
     if not where.flags and not any(file.exists() for file in kubeconfig_paths(None, os.environ)):

@@ -125,8 +125,9 @@ class _Peeked(io.BytesIO):
 
 def _memory(json: bytes) -> int:
     """An estimate of the bytes that this JSON takes when it is decoded."""
-    # Punctuation before a backslash is inside a string, such as a JSON log line, so it is not counted. One non-ASCII
-    # character can make Python store its whole string with up to four bytes per character.
+    # Estimate the memory for objects, arrays and values by counting "{", "[" and ",". Before a backslash, these are
+    # inside a string and create no object. The text itself costs more if it is not ASCII, because Python may then store
+    # a whole string with four bytes per character.
     marks = sum(cost * (json.count(mark) - json.count(mark + b"\\")) for mark, cost in _COST.items())
     return marks + len(json) * (2 if json.isascii() and not _WIDE.search(json) else 5)
 

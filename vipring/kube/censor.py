@@ -1,6 +1,7 @@
-"""What of a cluster's objects and logs may go into a bundle. Pure.
+"""Removes secrets from the Kubernetes objects and logs that go into a support bundle. Pure.
 
-Only fields that are known to be harmless are kept. The secrets found in the rest are then hidden wherever a text quotes them.
+Only fields known to be harmless are kept. Secrets found in the dropped fields are also hidden where a text quotes
+them.
 """
 
 from __future__ import annotations

@@ -185,7 +185,7 @@ def _from_url(where: Where, url: str, service: str | None, view: str = "") -> Sp
 
 
 def proxied(where: Where, pod: str, port: int | None, path: str = STATUS) -> str:
-    """The API server's path that leads to `path` of a Pod. `port` is the one that the Pod names, if any."""
+    """Return the API server's proxy path for `path` on a Pod. Without `port`, the default `where.port` is used."""
     return f"/api/v1/namespaces/{where.namespace}/pods/{pod}:{port or where.port}/proxy{path}"
 
 
@@ -239,7 +239,8 @@ async def ask(
             tell(f"{name} does not answer: nothing within {where.ask_s:g} s")
         except ApiError as error:
             if _by_speaker(error):
-                # Try the next speaker. The one on the API server's own node always accepts its requests.
+                # This speaker denied the proxied request, so try the next. A speaker that runs on the same node as the
+                # API server accepts requests from it.
                 refusal = f"{name}: {error.message}"
                 continue
             if error.status in FORBIDDEN:

@@ -69,6 +69,6 @@ def is_refused(config: speaker.ConfigStatus | controller.ConfigStatus) -> bool:
 
 
 def pending(status: controller.ControllerStatus, service: str) -> str:
-    """Why a Service in `pending` has no address: unknownPool, poolExhausted, notInPool or other."""
+    """Return why the controller has given `service` no address: unknownPool, poolExhausted, notInPool or other."""
     by_text = (code for pattern, code in _PENDING.items() if re.search(pattern, status.pending[service]))
     return status.pending_codes.get(service) or next(by_text, "other")

@@ -82,7 +82,7 @@ class Fanout:
     async def timed_get(
         self, path: str, model: type[T], wait_s: float, /, **params: str
     ) -> tuple[T | RequestFailure, float]:
-        """As `get`, with the monotonic time at which the request left the queue."""
+        """GET a Pod proxy path. Return the decoded response or the failure, and the monotonic time of sending."""
         answer: T | RequestFailure = RequestFailure(f"nothing within {wait_s:g} s")
         done = anyio.Event()
 
@@ -102,7 +102,8 @@ class Fanout:
                 sent = time.monotonic()
                 tasks.start_soon(ask)
                 waited_s = await self._hold_slot(done)
-            # Count wait steps instead of elapsed time, so that a busy event loop does not use up the Pod's timeout.
+            # Add up the nominal length of each short wait instead of reading the clock, so that delays in this
+            # process's event loop do not use up the request's timeout.
             while not done.is_set() and waited_s < self._patience_s(wait_s):
                 with anyio.move_on_after(_STEP_S):
                     await done.wait()
@@ -111,10 +112,10 @@ class Fanout:
         return answer, sent
 
     async def _hold_slot(self, done: anyio.Event) -> float:
-        """Keep a concurrency slot until the request is done or its Pod seems unreachable. Return the seconds waited.
+        """Wait until a request is `done` or its Pod seems unreachable, and return the seconds waited.
 
-        While equally slow responses keep arriving, the API server or this process is the bottleneck, and more
-        connections would make that worse.
+        The caller holds a concurrency slot meanwhile. The wait continues while other Pods respond about as slowly: the
+        API server or this process is then the bottleneck, and more connections would make that worse.
         """
         waited_s = 0.0
         while True:

@@ -18,7 +18,10 @@ _SERVICE_KINDS: Final = ("svc", "service", "services")
 
 
 class Meanings(NamedTuple):
-    """The Services (NAMESPACE/NAME) that an argument may refer to. The first existing key wins, or else `usual`."""
+    """The Services (NAMESPACE/NAME) that a command-line argument could refer to.
+
+    The first Service in `keys` that exists is chosen. `usual` is the fallback if none exists.
+    """
 
     keys: tuple[str, ...]
     usual: str
@@ -86,7 +89,10 @@ def locate_beside(where: Where, namespace: str | None, text: str) -> tuple[Where
 
 
 def locate_service(where: Where, namespace: str | None, text: str) -> tuple[Where, str]:
-    """The installation, and the Service that the user means. A speaker is asked if that is ambiguous. Raises SourceError."""
+    """Return the installation's location, and the NAMESPACE/NAME of the Service that `text` refers to.
+
+    If several Services could be meant, a speaker is queried for which of them exists. Raises SourceError.
+    """
     where, meant = locate_beside(where, namespace, text)
     for key in meant.keys[:-1] if meant.keys[-1] == meant.usual else meant.keys:
         try:
@@ -100,9 +106,9 @@ def locate_service(where: Where, namespace: str | None, text: str) -> tuple[Wher
 
 
 async def _namespaces(client: ApiClient) -> tuple[list[str], bool]:
-    """The namespaces with speakers, and whether the user's rights let the search finish.
+    """Return the namespaces that have speaker Pods, and whether the user's permissions let the search finish.
 
-    The default namespace wins over others. That also spares a large cluster the search through all of its Pods.
+    If metallb-system has speakers, no other namespace is searched, which avoids a slow cluster-wide Pod list.
     """
     if found := await _with_speakers(client, NAMESPACE):
         return found, True

@@ -54,7 +54,7 @@ class PodCondition(Object, frozen=True):
 
 
 class ContainerState(Object, frozen=True):
-    """Pod.status.containerStatuses[].state; both are null while the container runs."""
+    """Pod.status.containerStatuses[].state. `waiting` and `terminated` are null while the container runs."""
 
     waiting: dict[str, object] | None = None
     terminated: dict[str, object] | None = None
@@ -149,7 +149,7 @@ class RunningPod(Pod, frozen=True):
 
 
 def by_node(pods: Iterable[RunningPod]) -> dict[str, RunningPod]:
-    """One scheduled Pod for each node. Where an update has left two, the one that is more likely to answer counts."""
+    """Map each node to its Pod. If a rolling update has left two on a node, a running and ready Pod is preferred."""
     best_last = sorted(pods, key=lambda pod: (pod.status.phase == "Running", pod.ready))
     return {pod.spec.node_name: pod for pod in best_last if pod.spec.node_name}
 

@@ -102,7 +102,7 @@ class Placement(Object, frozen=True):
         )
 
     def obstacles(self, node: PlacedNode) -> list[Taint]:
-        """The taints that keep a DaemonSet from creating a Pod there. Those that an operator has set come first."""
+        """Return the taints that keep a DaemonSet's Pod off `node`, with user-set taints before Kubernetes' own."""
         found = [
             taint
             for taint in node.spec.taints or ()

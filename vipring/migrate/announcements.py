@@ -95,10 +95,12 @@ class Item(NamedTuple):
 class Baseline:
     """The BGP sessions, routes and layer 2 addresses that must be present after each node is migrated.
 
-    The items in `lacking` were missing at the start. They are expected only on nodes that an earlier run has migrated.
-    The items in `excused` may be missing. `services` maps each address to a Service that uses it. If only some of a
-    node's sessions with a router were up, `partial` has their number. `vrfs` counts the VRFs in which a node has a
-    session with a router's address.
+    `expected` has the required items. `lacking` has those that were already missing when the command started. They are
+    required only on nodes that an earlier `vipring migrate` has switched. `excused` has the items whose absence does
+    not block the migration. `services` maps each address to a Service that uses it.
+
+    A node can have several sessions with one router. `partial` has how many were up at the start, if only some were.
+    `vrfs` has the number of VRFs in which the node peers with the router's address.
     """
 
     expected: frozenset[Item] = frozenset()
@@ -122,7 +124,10 @@ class Baseline:
         return [item for item in self.expected if item.kind == LAYER2]
 
     def excuses(self, node: str, router: str, up: int = 0) -> bool:
-        """Whether a session with this router may be down while `up` others with it are established."""
+        """Return whether the migration can proceed although a BGP session between `node` and `router` is down.
+
+        `up` is the number of other sessions between the two that are established.
+        """
         item = Item(SESSION, node, router)
         return router in self.skipped_peers or item in self.excused or 0 < self.partial.get(item, 0) <= up
 
@@ -192,8 +197,9 @@ def baseline_of(
 ) -> Baseline:
     """Compute the BGP sessions, routes and layer 2 addresses that a migration must preserve.
 
-    `replaced` has the nodes that an earlier run has migrated. Items that are already missing there are still required.
-    So are the layer 2 addresses of all other nodes, because the earlier run may have caused their loss.
+    What is already missing is normally not required. The exception is a resumed migration, whose earlier attempt may
+    have caused the loss. `replaced` has the nodes that it has migrated. Missing items on those nodes are required, and
+    so are missing layer 2 addresses on other nodes.
     """
     wanted = {
         item
@@ -208,7 +214,8 @@ def baseline_of(
         for item in missing(wanted, reports)
         if item.kind != LAYER2 or not replaced or item.node in replaced
     )
-    # Take the sessions that are down from the reports too, because the plan omits nodes that announce nothing.
+    # Also collect the BGP sessions that the speakers report as down. `planned` alone would miss some, because it omits
+    # nodes that announce nothing.
     down = (
         Item(SESSION, node, router)
         for node, report in reports.items()
@@ -294,7 +301,8 @@ def unplanned(
                 f"Service {shown(each.service)}: {addresses[0]} is announced {how} today, and vipring would not announce it ({why}): "
                 f"see `vipring plan --live`, or say --skip-address {addresses[0]}"
             )
-    # Skip nodes that a plan with BGP peers omits because they announce nothing. Their sessions cannot be compared.
+    # `planned.routes` omits nodes that announce nothing, so skip them: their BGP sessions cannot be compared. If it is
+    # empty, as without BGP peers, check every node.
     for node in sorted(node for node in reports if node in planned.routes or not planned.routes):
         for router, up in reports[node].sessions.items():
             address = parse(router)
@@ -468,8 +476,8 @@ def _skip_peer(router: str) -> str:
 def _routes(planned: PlanResult) -> Iterator[tuple[Item, str]]:
     """Yield each route that will be advertised, with the router that receives it.
 
-    A route without a next hop is skipped. If no route to a peer has one, only the node knows the next hop, and all
-    count.
+    Routes without a next hop are skipped, unless all routes to that peer lack one. In that case the node determines
+    the next hop at run time, so all are yielded.
     """
     for node, peers in planned.routes.items():
         for name, routes in peers.items():
@@ -480,7 +488,8 @@ def _routes(planned: PlanResult) -> Iterator[tuple[Item, str]]:
 
 
 def _planned(planned: PlanResult) -> Iterator[Item]:
-    # Keep only Service addresses. Floating BGP next hops have owners too, but no Service, and so no metric.
+    # Keep only Service addresses. `planned.owners` also has virtual IPs that serve as BGP next hops, and these do not
+    # appear in the speakers' announcement metric.
     given = {address for each in planned.allocations.values() for address in each.ips}
     yield from (
         Item(LAYER2, each.node, one) for one, each in planned.owners.items() if each.node and one in given

@@ -44,7 +44,10 @@ from vipring.migrate.workloads import (
 
 _BY_HAND: Final = {"type": "OnDelete"}
 _UNKNOWN: Final = "unknown"
-"""The value of the REVISION label with which a rollback marks unlabelled Pods that it must replace."""
+"""A placeholder for the REVISION label, which a rollback puts on unlabelled Pods that it still has to replace.
+
+Without the label, a Pod would count as already restored.
+"""
 
 
 class Draft:
@@ -189,10 +192,10 @@ class Draft:
         return actions + self._strategy(wanted.ref, "strategy", strategy)
 
     def speakers_back(self, skipped: Collection[str], troubled: Collection[str]) -> None:
-        """Add the steps that restore MetalLB's speakers.
+        """Add the steps that restore MetalLB's speakers, passing `skipped` and `troubled` nodes on to `speakers`.
 
-        An frr-k8s from a rollback to a different manifest may hold BGP sessions. Each of its Pods therefore stays
-        until its node's speaker is replaced.
+        An earlier rollback with another --to manifest may have left frr-k8s Pods that hold BGP sessions. Each such Pod
+        is kept until the speaker on its node is replaced.
         """
         daemons = [*map(Workload, self._metallb.frr_daemons)] if self._from_file else []
         for daemon in filter(self._differs, daemons):
@@ -215,7 +218,9 @@ class Draft:
     def speakers(self, wanted: Workload, skipped: Collection[str], troubled: Collection[str]) -> None:
         """Add the steps that replace the speakers one node at a time.
 
-        Already replaced speakers are checked first. Then the faulty ones are replaced, and the healthy ones last.
+        Already replaced speakers are checked first. Next come unready speakers and those on `troubled` nodes, which
+        lack a BGP session or an address. Healthy ones are last. On `skipped` nodes, the old Pod is deleted without
+        waiting.
         """
         pods = {ref: pod for ref, pod in wanted.pods(self.cluster).items() if node_of(pod)}
         strategy = at(wanted.tree, "spec", "updateStrategy")
@@ -230,7 +235,7 @@ class Draft:
         ring = tuple(sorted(working)) if wanted.ours and wanted.has_ring else ()
         unfinished = not covers(at(self.cluster[wanted.ref], "spec", "updateStrategy"), strategy)
         if strategy.get("type") == _BY_HAND["type"]:
-            # A migration sets the strategy OnDelete while it runs, which normally reveals an interrupted one. This
+            # An interrupted migration is normally recognised by the OnDelete strategy that it leaves behind. This
             # DaemonSet uses OnDelete anyway, so look for old or broken Pods instead.
             broken = any(node_of(pod) in (up - working) | (up & set(troubled)) for pod in pods.values())
             unfinished |= any_old or (broken and wanted.ours)
@@ -267,7 +272,7 @@ class Draft:
         """
         live = Workload(self.cluster.get(wanted.ref, wanted.tree))
         actions = self._template(wanted, "updateStrategy", _BY_HAND)
-        # A rollback that deletes no Pod need not wait for the nodes that lack one.
+        # If a rollback has no Pod to replace, do not wait for the nodes that currently have no speaker Pod.
         observed = Observed(wanted.ref, spared if wanted.ours or any_old else live.lacking)
         if wanted.ours and not live.ours and (why := checks.without_pod(live, spared)):
             self.move.refusals.append(why)
@@ -284,10 +289,10 @@ class Draft:
         return [pod for daemon in daemons for pod in daemon.pods(self.cluster).values()]
 
     def _frr_is_right(self, node: str) -> bool:
-        """Return whether frr-k8s on `node` needs neither a restart nor removal.
+        """Return whether frr-k8s on `node` can be left as it is during a rollback.
 
-        It needs one if it comes from a different --to manifest, or if its BFD daemon started while vipring held the
-        ports.
+        It must be restarted or removed if an earlier rollback installed it from another manifest. It must also be
+        restarted if it is not ready, as when its BFD daemon started while vipring held the BFD ports.
         """
         pods = (pod for pod in self._frr_pods() if node_of(pod) == node)
         return all(is_ready(pod) and not revision_of(pod) for pod in pods) and not self._surplus_frr(node)

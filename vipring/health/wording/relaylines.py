@@ -32,8 +32,8 @@ def spread_lines(spread: Mapping[str, Sequence[SpreadStatus]]) -> Iterator[str]:
 def unknown_groups(status: SpeakerStatus | None, nodes: int) -> set[str]:
     """Return the addresses for which this speaker's list of relay nodes (relay group) may be incomplete.
 
-    In a large cluster, a speaker probes only the relay groups of addresses that it announces. All Nodes count
-    towards that size, including those without a live speaker. `nodes` is their number, or 0 if they were not listed.
+    In a large cluster, a speaker probes only the relay groups of addresses that it announces. `nodes` decides whether
+    the cluster is large: it counts all Nodes, even without a live speaker. If it is 0, the ring's size is used.
     """
     if status is None or not status.ring.enabled:
         return set()

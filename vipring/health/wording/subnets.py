@@ -32,7 +32,8 @@ def question(version: int) -> str:
 def without_layer2(what: str, subnet: Network, source: str, *, assumed: bool = False) -> tuple[str, str]:
     """Return cause and remedy for an address or pool (`what`) that is in the nodes' subnet but uses only BGP.
 
-    `source` is the kind of configuration, and `assumed` means that the prefix length is a guess.
+    The remedy is worded for custom resources if `source` is "resources", and otherwise for the ConfigMap. `assumed`
+    means that the prefix length of `subnet` is a guess.
     """
     cure = "add an L2Advertisement" if source == "resources" else "give the pool protocol: layer2"
     return (
