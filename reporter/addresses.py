@@ -41,7 +41,10 @@ class Entry(NamedTuple):
 
 
 def of_node(view: ClusterView, node: str) -> list[Entry]:
-    """Return the addresses to publish for a node's marked Pods. Namespaces share the limit round-robin."""
+    """Return the addresses to publish for the Pods of `node` that the reporter has marked as not ready.
+
+    At most MAX_ADDRESSES are returned, taken round-robin from the namespaces so that none crowds out the others.
+    """
     boot = view.nodes[node].boot_id if node in view.nodes else ""
     pods = [
         pod

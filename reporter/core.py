@@ -36,9 +36,9 @@ IDLE_S: Final = 1.0
 QUIET_S: Final = 1.0
 """One summary line is logged once no further Pod of a dead node has been marked as not ready for this long."""
 URGENT: Final = ("pods", "endpointslices")
-"""The kinds whose watches must be open before the reporter writes anything.
+"""The resource kinds whose watches must be open before the reporter sends any API write.
 
-A stale cache could hide that a Service's other Pods are already marked as not ready.
+With a stale cache, the reporter could mark a Service's last ready Pod as not ready.
 """
 CATCH_UP_S: Final = 0.02
 """How long writes wait after a watch has opened, so that it can deliver the events that it missed.
@@ -46,21 +46,26 @@ CATCH_UP_S: Final = 0.02
 With a lower value, a write may be based on a stale cache. A higher one delays the writes after each new watch.
 """
 REPLAN_S: Final = 0.2
-"""How soon a namespace without a sendable write is planned again, to notice expired retry delays.
+"""After a namespace had no API write to send, how long the reporter waits before it checks that namespace again.
 
-Planning at every input would take a whole CPU core after a rack's failure.
+The check finds writes whose retry delay has expired. Running it after every event would take a whole CPU core when a
+rack fails.
 """
 SURVEY_S: Final = 0.5
-"""How long the results of the failure detector's self-checks are cached.
+"""How long the reporter caches the results of checking whether it could detect a node's death.
 
-Running them at every input would delay the marking of Pods in a large cluster.
+Repeating those checks after every event would delay the API writes in a large cluster.
 """
 KEPT_REPORTS: Final = 100
 
 
 @dataclass(frozen=True, slots=True)
 class Reported:
-    """A node was declared dead. It has `endpoints` ready Pods behind Services, of which `pods` may be marked."""
+    """A notification that a node was declared dead.
+
+    `endpoints` counts its Pods that were serving a Service. `pods` counts those that are eligible to be marked as not
+    ready.
+    """
 
     report: NodeReport
     pods: int
@@ -138,16 +143,17 @@ class ReporterCore:
         self._removing: Counter[str] = Counter()
         """The number of in-flight writes that make a Pod ready again, by node.
 
-        The watch may deliver such a change before the write's response arrives.
+        The log line with a node's total of restored Pods waits for them, because the watch can show a Pod as ready
+        before the write's response has arrived.
         """
         self._surveyed: tuple[float, list[ObstacleStatus]] = -math.inf, []
         """When the failure detector's self-checks last ran, and which of them failed."""
         self._faults = obstacles.WriteFaults()
         self._refused_once: set[tuple[str, str]] = set()
         self._planned: dict[str, float] = {}
-        """When to plan again for each namespace that had no write to send.
+        """For each namespace that had no API write to send, the time at which to check it for writes again.
 
-        An entry is dropped early when the namespace's objects or the detector's results change.
+        An entry is dropped early when the namespace's objects or the failure detector's results change.
         """
         self._policy_fault: str | None = None
         self._news: list[News] = []
@@ -161,9 +167,9 @@ class ReporterCore:
         self._started, self._due = True, now
 
     def set_policy(self, fault: str, now: float) -> None:
-        """Record the result of the dry runs that test the admission policy.
+        """Record whether the admission policy rejected the forbidden dry-run patches with which the reporter tests it.
 
-        `fault` is empty if the policy rejected them, as it must, and otherwise describes the problem.
+        `fault` is empty if it did, and otherwise describes the problem.
         """
         self._policy_fault = fault
         self._wake(now)
@@ -225,8 +231,8 @@ class ReporterCore:
             if old is not None:
                 self._faults.succeeded("pod", new.metadata.namespace)
             self.detector.mark_seen(node, new.metadata.namespace, now)
-            # Run the failure detector again before the next write. Its results are older than this Pod's change to not
-            # ready.
+            # This Pod was just marked as not ready, perhaps by the other replica. Rerun the failure detector before the
+            # next write, so that older evidence that the node is alive does not make the Pod ready again.
             self._wake(now)
             if report is not None:
                 report.mark_seen(uid, now)
@@ -301,9 +307,10 @@ class ReporterCore:
         self.write_counts[write.kind, result] += 1
 
     def _refused(self, write: Write, error: str, now: float) -> None:
-        """Record a rejected write, and report it if the same version of the object was rejected before.
+        """Record that the API server rejected a write. Report it on the second rejection for one resourceVersion.
 
-        One rejection can be harmless: a stale patch of a shrunken EndpointSlice is rejected too, but is never retried.
+        A single rejection can be harmless: a patch may refer to an endpoint that has since left its EndpointSlice. The
+        next patch is then based on a newer resourceVersion.
         """
         repeated = (write.path, write.version) in self._refused_once
         if repeated and self._faults.add(Obstacle.WRITES_REFUSED, write.kind, write.namespace, error, now):
@@ -384,7 +391,7 @@ class ReporterCore:
 
     @property
     def confined(self) -> bool:
-        """Whether the admission policy is known to restrict the reporter: it rejected the last forbidden dry runs."""
+        """Whether the admission policy passed its last test, by rejecting dry runs of patches that it must forbid."""
         return self._policy_fault == ""
 
     def reports(self) -> tuple[ReportStatus, ...]:
@@ -444,8 +451,8 @@ class ReporterCore:
             del self._reports[node]
             self._throttle.forget(node)
         elif report.overruled_at is not None and now - report.overruled_at >= QUIET_S:
-            # The other replica disputes this node's death. End the report but keep it in `_reports`, so that the same
-            # failure declaration does not start a new one.
+            # The other reporter replica considers this node alive. Record the failure as ended, but leave it in
+            # `_reports`. Otherwise this replica, which may still find the node dead, would handle it as a new failure.
             ending = Ending.OVERRULED
         if ending is not None and report.ending is None:
             report.ending, report.ended_at = ending, now
@@ -468,16 +475,17 @@ class ReporterCore:
                 yield from planner.for_returned(self.view, self._shuffled(node, namespace), boot)
 
     def _covered(self, node: str, pods: list[Pod]) -> list[Pod]:
-        """Filter a dead node's Pods to those for which unanswered probes are evidence of failure.
+        """Return those of a dead node's `pods` whose failure the reporter's TCP probes can confirm.
 
-        If no probe is known to reach the node's Pod network, only hostNetwork Pods remain.
+        That is all of them if some Pod on the node's Pod network has answered probes before. Otherwise a firewall
+        might be dropping the probes to that network, so only the hostNetwork Pods are returned.
         """
         if self.detector.probes.knows_pod_network(node):
             return pods
         return [pod for pod in pods if pod.host_network]
 
     def _shuffled(self, node: str, namespace: str) -> list[Pod]:
-        """Return a node's Pods in one namespace, in a per-replica order, so that replicas do not duplicate writes."""
+        """Return a node's Pods in one namespace, shuffled so that two replicas rarely patch the same Pod at once."""
         pods = self.view.pods_on(node).get(namespace, {}).values()
         self.view.steps += len(pods)
         return sorted(pods, key=lambda pod: zlib.crc32(pod.metadata.uid.encode()) * (self._order | 1) % 2**32)

@@ -24,9 +24,10 @@ GROWTH: Final = 1.2
 """The growth factor of the retry delay. It fits four retries into an etcd leader election of up to 2 s."""
 MAX_REPEATS: Final = 8
 TIMEOUT_S: Final = 8.0
-"""The timeout for all attempts of one write. It must exceed the 4 s for which Gatekeeper's webhooks delay one.
+"""The total timeout of an API write, including its retries.
 
-With a higher value, slow writes keep the others waiting for longer.
+It must exceed the 4 s by which Gatekeeper's admission webhooks can delay a request. With a higher value, a slow write
+holds up the pending writes for longer.
 """
 
 
@@ -102,7 +103,8 @@ class Delivery:
             return
         self._open -= 1
         if status == NO_ANSWER:
-            # Retry at once: speakers reset connections to a dead API server, and another server is probably alive.
+            # The connection broke, perhaps because a speaker reset it when its API server died. Retry at once, since a
+            # new connection will probably reach a live server.
             if self._repeat_at != math.inf:
                 self._repeat_at = now
             return

@@ -23,7 +23,10 @@ from reporter.speakers import Ask, MemberList, Speakers
 from reporter.view import ClusterView
 
 FAST_S: Final = 0.1
-"""The probe interval for a node that has just become unreachable. Declaring it dead takes three rounds."""
+"""The interval between probes of a node that has just become unreachable.
+
+The node is probed at least three times before it is declared dead.
+"""
 SLOW_S: Final = 0.5
 """The probe interval for a suspected node that answers, or has been unreachable for longer than PROMPT_S.
 
@@ -65,11 +68,11 @@ Request: TypeAlias = Probe | Ask | Reconnect
 
 
 class DetectorResult(NamedTuple):
-    """The failure detector's current results: which nodes are dead, have returned, or are suspected.
+    """The failure detector's current results: which nodes are dead, have recovered, or are suspected.
 
-    `returned` maps each node that answers again to its boot ID. `suspected` are the nodes that some speaker declares
-    dead. `too_new` has each returned node and namespace in which a Pod was marked later than the evidence of the
-    return.
+    `returned` maps each recovered node to its boot ID. `suspected` are the nodes that some speaker declares dead.
+    `too_new` has the (node, namespace) pairs whose Pods must not be made ready yet: one of them was marked as not
+    ready after the node was last confirmed alive.
     """
 
     dead: frozenset[str]
@@ -98,10 +101,13 @@ class _Suspect:
     supported_since: float | None = None
     """Since when all conditions for declaring the node dead have held, or None if they do not hold."""
     confirming_since: float | None = None
-    """When the confirming probe round was sent: the node's last chance to answer, over a network known to work."""
+    """When the final probes before declaring this node dead were sent, or None if they have not been sent.
+
+    They follow replies from a majority of the nodes, which show that the reporter's own network works.
+    """
 
     def may_confirm(self, now: float) -> bool:
-        """Whether enough time has passed that a probe round sent now can confirm the node's death."""
+        """Whether it is time to send the final probes, after which the node is declared dead unless it answers."""
         if self.silent_since is None or self.supported_since is None or self.confirming_since is not None:
             return False
         prompt = self.supported_since - self.silent_since < PROMPT_S + self.patience_s
@@ -159,7 +165,11 @@ class Detector:
         suspect.silent_since = suspect.supported_since = None
 
     def mark_seen(self, node: str, namespace: str, now: float) -> None:
-        """Record when a Pod was marked as not ready, since the other replica may have newer evidence of a failure."""
+        """Record when a Pod on a suspected node was marked as not ready.
+
+        The other reporter replica may have seen the node fail again. So the node's Pods in `namespace` are made ready
+        only once the node is confirmed alive after this time.
+        """
         if (suspect := self._suspects.get(node)) is not None:
             suspect.marked_at[namespace], suspect.interval_s = now, SLOW_S
 
@@ -168,7 +178,10 @@ class Detector:
         return min([self.speakers.next_poll(), *(each.next_round for each in self._suspects.values())])
 
     def step(self, reported: Collection[str], now: float) -> DetectorResult:
-        """Queue due probes and requests, and evaluate the suspected nodes. `reported` nodes are checked for recovery."""
+        """Queue the probes and speaker requests that are due, and return which nodes are dead or have recovered.
+
+        `reported` are the nodes to check for recovery: those already declared dead or with Pods marked as not ready.
+        """
         if (addresses := self._view.speakers()) != self._addresses:
             self._addresses = addresses
             self.speakers.set_nodes(addresses)
@@ -237,7 +250,10 @@ class Detector:
         self.requests += self.speakers.ask(asked, now)
 
     def _call_all(self, since: float, now: float) -> None:
-        """Probe the nodes without a recent reply, unless a majority has replied recently and after the time `since`."""
+        """Test whether the reporter reaches a majority of the nodes, by probing those without a recent reply.
+
+        Replies from before the time `since` are ignored. Nothing is sent if a majority has already replied.
+        """
         since = max(since, now - HEARD_S + 2 * SLOW_S)
         if not self._hears_majority(since) and (self._called < since or now - self._called >= SLOW_S):
             self._called = now
@@ -246,7 +262,8 @@ class Detector:
     def _hears_majority(self, since: float) -> bool:
         """Whether a majority of all nodes has answered a probe after the time `since`.
 
-        In a two-node cluster one is enough, because a lone speaker's vote counts only while it reaches the gateway.
+        In a two-node cluster, one node's answer is enough. There, isolation is ruled out differently: the surviving
+        speaker is believed only while it reaches its gateway.
         """
         heard, nodes = self.probes.count_heard(since), len(self._addresses)
         return 2 * heard > nodes or (heard, nodes) == (1, 2)

@@ -62,7 +62,10 @@ SHOWN_OVERSIZED: Final = 100
 _KINDS: Final = ("nodes", "speakers", "services", "pods", "endpointslices")
 _DRY_RUN: Final = "dry run"
 _PUBLICATION: Final = ("configmap", "dry run on the configmap")
-"""The error sources that concern only the ConfigMap. They do not keep the reporter from marking Pods."""
+"""The names of the API operations on the ConfigMap that lists dead nodes' Pod addresses.
+
+An error in these operations does not keep the reporter from marking Pods as not ready.
+"""
 
 
 class Reporter:
@@ -190,7 +193,10 @@ class Reporter:
     async def _write(
         self, take: Callable[[float], Write | None], urgent: Connections, client: ApiClient
     ) -> None:
-        """Send the API writes that `take` returns. Return when one gets no response on the connection of `client`."""
+        """Keep sending the API writes that `take` returns, until the connection of `client` leaves a write unanswered.
+
+        `urgent` opens the additional connections for retries.
+        """
         answered = True
         while answered:
             now = time.monotonic()
@@ -222,10 +228,11 @@ class Reporter:
     def _start_watches(
         self, tasks: TaskGroup, client: ApiClient, urgent: Connections, namespace: str
     ) -> None:
-        """Start the watches of all kinds that the reporter needs.
+        """Start the watches of all resource kinds that the reporter needs.
 
-        An object's next write waits until the watch has delivered the previous one. So the kinds that are written are
-        watched over `urgent`, which reconnects when a node fails.
+        To patch an object a second time, the reporter needs its new resourceVersion from the watch. So the kinds that
+        it patches are watched over the connections of `urgent`, which are reopened when a node fails, in case their
+        API server ran there. The other kinds use `client`.
         """
         core = self.core
 

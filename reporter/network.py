@@ -26,7 +26,7 @@ PROBE_TIMEOUT_S: Final = 0.9
 MAX_PROBES: Final = 600
 """The most probe sockets that are open at once. More would exceed the usual limit of 1024 file descriptors."""
 NODES_SHARE: Final = 5 / 6
-"""The fraction of the MAX_PROBES sockets within which node probes take priority over Pod probes.
+"""The fraction of the MAX_PROBES sockets that probes of nodes can take at the expense of probes of Pods.
 
 It is large because declaring a node dead needs replies from most other nodes at once.
 """
@@ -77,9 +77,10 @@ class Prober:
                 self._close(queue, sock)
 
     def _loser(self, now: float) -> str | None:
-        """Choose the queue whose oldest probe is evicted when too many sockets are open.
+        """Choose which group of open probes must close its oldest socket, when too many sockets are open.
 
-        A probe older than one probe interval is evicted first, because a reply is unlikely by then.
+        Returns a key of `_open`: a namespace, or None for the probes of nodes. A probe that has waited longer than
+        FAST_S is closed first, because a reply is unlikely by then.
         """
         sent = {
             queue: next(iter(each.values())).when() - PROBE_TIMEOUT_S for queue, each in self._open.items()

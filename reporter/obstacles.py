@@ -98,7 +98,10 @@ class WriteFaults:
         self._series: dict[tuple[str, str], dict[Obstacle, _Series]] = {}
 
     def add(self, code: Obstacle, kind: str, namespace: str, message: str, now: float) -> bool:
-        """Record a write error, and return whether it is the first in a row. `code` is WRITES_REFUSED or WRITES_FAIL."""
+        """Record a failed API write. `code` is WRITES_REFUSED or WRITES_FAIL.
+
+        Returns True if no error with this code was on record for this resource kind and namespace.
+        """
         found = self._series.setdefault((kind, namespace), {})
         before = found.get(code)
         found[code] = _Series(before.began if before else now, now, message)

@@ -21,9 +21,9 @@ def for_dead(
 ) -> Iterator[Write]:
     """Yield the writes that mark a dead node's eligible `pods` as not ready, and then their endpoints.
 
-    With `two_nodes`, each node may consider the other dead, so the endpoints are written first. Both replicas then
-    patch the same EndpointSlice and only one succeeds. The other stops, because it would remove the last ready
-    endpoints.
+    In a two-node cluster (`two_nodes`), each node's reporter may consider the other node dead, so the endpoints are
+    written first. Both reporters then patch the same version of an EndpointSlice, and only one patch succeeds. The
+    losing reporter stops, because it would now remove the Service's last ready endpoints.
     """
     leaving = []
     for pod in pods:
@@ -41,10 +41,11 @@ def for_dead(
 
 
 def for_returned(view: ClusterView, pods: Iterable[Pod], boot: str) -> Iterator[Write]:
-    """Yield the writes that make a recovered node's endpoints and Pods ready again.
+    """Yield the writes that make a recovered node's endpoints and Pods ready again. `boot` is the node's boot ID.
 
-    The endpoints come first, because only the mark on the Pod shows another replica that work remains. The Pod must
-    follow within a second, or the EndpointSlice controller makes the endpoints unready again.
+    A Pod is patched after its endpoints: if this replica dies in between, the Pod's `Ready` condition still shows the
+    other replica that work remains. The Pod's patch must follow within a second, or the EndpointSlice controller makes
+    the endpoints unready again.
     """
     returning = [pod for pod in pods if removable(view, pod, boot)]
     for pod in returning:

@@ -40,9 +40,10 @@ async def policy_fault(client: ApiClient, namespace: str, pod: str) -> str:
 
 
 async def publication_fault(client: ApiClient, namespace: str) -> str:
-    """Test the admission policy for the ConfigMap of marked Pods. Returns "" if it works, else the problem.
+    """Test that the admission policy rejects a forbidden patch of the ConfigMap that lists dead nodes' Pod addresses.
 
-    Marking Pods does not depend on this test, because another release's manifests may lack the ConfigMap.
+    Returns "" if it does, and otherwise the problem. A failure does not keep the reporter from marking Pods as not
+    ready, because the installed manifests may be from a vipring version without this ConfigMap.
     """
     return await _fault(client, config_map_path(namespace))
 

@@ -1,9 +1,11 @@
-"""Which nodes and Pods answer the reporter's TCP probes, and which have ever done so. Sans-IO.
+"""Tracks which nodes and Pods answer the reporter's TCP probes, and which have answered before. Sans-IO.
 
-A firewall looks like a dead node. So each node and a few of its Pods are probed while they live, once a minute.
-Those Pods belong to several namespaces, so that no namespace can hide the node's life or death by silencing its own.
+A firewall that drops probes makes a node look dead. To tell the two apart, each healthy node and a few of its Pods are
+probed once a minute. The Pods are taken from several namespaces, so that one tenant cannot distort the result by
+blocking probes to its own Pods.
 
-A firewall that rejects the probes looks like a living node. So a target that refuses them is kept only where none accepts.
+A firewall that rejects probes makes a dead node look alive. So Pods that accept connections are preferred as probe
+targets to Pods that refuse them.
 """
 
 from __future__ import annotations
@@ -66,9 +68,10 @@ class Answer(Enum):
 
 
 class Probe(NamedTuple):
-    """Open a TCP connection, and close it at once. `pod` is a uid, and empty for the node itself.
+    """A request to test a node or Pod by opening a TCP connection, and closing it at once.
 
-    `listens` is false for a Pod whose Services have no TCP port.
+    `pod` is the Pod's UID, or empty for the node itself. `listens` is whether the port should be open. It is false for
+    a Pod whose Services have no TCP port, where a TCP RST is the expected reply.
     """
 
     node: str
@@ -92,14 +95,17 @@ class _Node:
     """The round-trip time of the node's last routine probe."""
     due: float = -math.inf
     attempts: int = 0
-    """The number of routine probe rounds since both the node and one of its Pods last accepted a probe."""
+    """How often the node's periodic probes were sent since both it and one of its Pods last accepted a connection."""
     tried: dict[Probe, int] = field(default_factory=dict)
-    """The candidate probe targets, each with the number of the search round that last tried it, or 0."""
+    """The Pod addresses that could become probe targets, each with the value of `searches` when it was last probed.
+
+    The value is 0 for an address that has not been probed yet.
+    """
     searches: int = 0
     failures: int = 0
-    """The number of unsuccessful routine probe rounds that left none of the node's candidate Pods untried.
+    """How often in a row the periodic probes failed to reach both the node and one of its Pods, for the backoff.
 
-    It determines the backoff before the next round.
+    The count does not rise while some of the node's Pods are still untried, so that those are tried soon.
     """
 
     def accepts(self) -> bool:
@@ -118,7 +124,7 @@ class Probes:
         self._controlled_at = self._intercepted_at = -math.inf
 
     def set_nodes(self, addresses: Mapping[str, str]) -> None:
-        """Probe these nodes from now on."""
+        """Replace the set of nodes to probe. `addresses` maps each node's name to its IP address."""
         before, self._nodes = self._nodes, {}
         for name, address in addresses.items():
             itself = Probe(name, address, self._port)
@@ -132,7 +138,7 @@ class Probes:
             entry.due, entry.attempts, entry.failures = entry.probed + RETRY_S, 0, 0
 
     def pods_changed(self, pods: Iterable[Pod]) -> None:
-        """Schedule an early search for probe targets where too few are known, after `pods` joined or left Services."""
+        """Handle `pods` joining or leaving Services: probe their nodes early if those need more Pods as probe targets."""
         for node, group in {(pod.node, _group(pod)) for pod in pods}:
             if (entry := self._nodes.get(node)) is not None and _has_room(self._accepting(entry), group):
                 entry.due = min(entry.due, entry.probed + RETRY_S)
@@ -189,7 +195,7 @@ class Probes:
         return found
 
     def of_suspect(self, node: str) -> list[Probe]:
-        """One round of probes for a node that may be dead."""
+        """Return the probes to send now to a node that may be dead, and to some of its Pods."""
         entry = self._nodes[node]
         return self._targets(entry, search=self._accepting(entry).keys() <= {HOST})
 
@@ -223,7 +229,8 @@ class Probes:
     def unreachable(self, suspects: Collection[str]) -> tuple[list[str], list[str]]:
         """Return the nodes that accept no probe, and the nodes whose Pods accept none.
 
-        A node is listed only after MISSES routine rounds, except for `suspects`, which have been probed separately.
+        A node is listed only after its periodic probes have failed MISSES times. That wait is skipped for `suspects`,
+        the nodes that may be dead, because the failure detector probes them itself.
         """
         nodes, pods = [], []
         for name, entry in self._nodes.items():
@@ -245,7 +252,10 @@ class Probes:
         return entry.attempts > 0 and now >= entry.probed + pause_s
 
     def _reaches_pods(self, entry: _Node) -> bool:
-        """Whether one of the node's Pods accepts probes. A hostNetwork Pod counts only if there are no others."""
+        """Whether one of the node's Pods accepts probes.
+
+        A hostNetwork Pod is enough only if the node has no Pod to probe on the Pod network.
+        """
         known = self._accepting(entry).keys()
         return bool(known - {HOST}) or (HOST in known and self._pods(entry.itself.node).keys() <= {HOST})
 
@@ -276,9 +286,10 @@ class Probes:
         return found
 
     def _known_pods(self, entry: _Node) -> dict[str, list[Probe]]:
-        """Return the node's responsive Pod targets, by namespace.
+        """Return the probes that the node's Pods have answered before, by namespace.
 
-        Targets that refuse connections count only while no Pod on the Pod network accepts one.
+        Refused probes are left out if some Pod without hostNetwork accepts probes, since a refusal may come from a
+        firewall.
         """
         found = self._accepting(entry)
         if found.keys() <= {HOST}:

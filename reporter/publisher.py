@@ -22,16 +22,19 @@ from reporter.view import ClusterView
 from reporter.writes import Write
 
 GATHER_S: Final = 0.2
-"""How long changes are batched for one ConfigMap write. With less, it competes with the writes to Pods."""
+"""How long changes are batched for one ConfigMap write.
+
+With a lower value, ConfigMap writes compete with the more urgent writes that mark Pods as not ready.
+"""
 APART_S: Final = 0.5
 """The minimum interval between ConfigMap updates by either replica, because every speaker receives each update."""
 BYTES_PER_S: Final = 250_000
 """The limit for the ConfigMap's watch traffic to each speaker. A large ConfigMap is updated less often."""
 OVERRULE_S: Final = 1.0, 30.0
-"""The first and the longest delay before a replica reverts another writer's update of the ConfigMap.
+"""The initial and maximum backoff before a reporter replica overwrites someone else's update of the ConfigMap.
 
-It applies only if the replica's own data is unchanged. With a lower value, a replica whose watch lags undoes the
-other's work.
+The backoff is skipped if this replica has new data to publish. With a lower value, a replica with a stale cache would
+undo the other replica's correct update.
 """
 RETRY_S: Final = 0.25, 4.0
 """The first and the longest retry delay after a failed ConfigMap write.
@@ -130,9 +133,9 @@ class Publisher:
     def retry_decision(self, write: Write, now: float) -> RetryDecision:
         """Decide whether an unanswered ConfigMap write may be retried.
 
-        It is withdrawn if it has an address that must no longer be published. Additional addresses do not withdraw it,
-        or a slow write would never finish. Two writes in a row are never withdrawn, because a tenant could outdate
-        every write by changing its own marked Pods.
+        The write is cancelled if it contains an address that must no longer be published. It is not cancelled for
+        lacking newer addresses, or a slow write might never finish. It is also not cancelled if the previous write
+        was, because a tenant could otherwise block all writes by continually changing its Pods.
         """
         if self._stored is None or self._stored.metadata.resource_version != write.version:
             return RetryDecision.REPLACED

@@ -10,9 +10,10 @@ from typing import Final
 from reporter.status import Ending, Spared
 
 PAUSE_S: Final = 1.0, 60.0
-"""The first and the longest delay before a Pod that was made ready again is marked as not ready once more.
+"""The initial and maximum backoff before the reporter marks a Pod as not ready again, after that was undone.
 
-If its kubelet restored it, the node still reaches the API server.
+A kubelet that still reaches the API server undoes the change each time, so the two would otherwise keep overwriting
+each other.
 """
 
 
@@ -29,15 +30,19 @@ class NodeReport:
     spared: Mapping[Spared, int]
     marked: set[str] = field(default_factory=set)
     inherited: set[str] = field(default_factory=set)
-    """The Pods that were marked as not ready before this failure was detected.
+    """The UIDs of the Pods that were already marked as not ready when this replica detected the node's failure.
 
-    Their restoration may already have been in flight, so it does not contradict the failure.
+    If a reporter makes one of them ready again, that is no evidence that the node is alive: the write may have been
+    sent before the failure.
     """
     first_mark_at: float | None = None
     last_mark_at: float | None = None
-    """When a Pod was last marked as not ready. It is reset to None once the summary has been logged."""
+    """When a Pod of this node was last marked as not ready. None once the number of such Pods has been logged."""
     overruled_at: float | None = None
-    """When the other replica contradicted this failure declaration. No Pod is marked for it from then on."""
+    """When the other reporter replica was seen to dispute this node's death, or None.
+
+    From then on, this replica marks no more of the node's Pods as not ready.
+    """
     ending: Ending | None = None
     ended_at: float | None = None
     _pauses: dict[str, tuple[float, float]] = field(default_factory=dict)
@@ -64,5 +69,5 @@ class NodeReport:
             self.overruled_at = now
 
     def may_mark(self, uid: str, now: float) -> bool:
-        """Whether a Pod may be marked as not ready, because no backoff after an earlier restoration is running."""
+        """Whether a Pod may be marked as not ready now. False during the backoff after it was last made ready again."""
         return now >= self._pauses.get(uid, (0.0, -math.inf))[1]

@@ -12,8 +12,8 @@ from reporter.view import ClusterView
 class Selection:
     """Decides which Pods of a dead `node` can be marked as not ready without leaving a Service empty.
 
-    Endpoints on the suspected nodes in `suspected` do not count. Results are cached, so an instance is valid only until
-    `view` changes.
+    Each Service must keep a ready endpoint outside `node` and the `suspected` nodes, which may be dead too. Results
+    are cached, so an instance is valid only until `view` changes.
     """
 
     def __init__(self, view: ClusterView, node: str, suspected: Collection[str]) -> None:
@@ -29,7 +29,10 @@ class Selection:
         return None if safe else Spared.LAST_ENDPOINT
 
     def has_other_endpoint(self, piece: Slice) -> bool:
-        """Whether a slice's Service has a ready endpoint on another node. Its Pod must be ready too, since slices lag."""
+        """Whether the Service of the EndpointSlice `piece` has a ready endpoint on a node that is not dead or suspected.
+
+        The endpoint's Pod must be ready too, because EndpointSlices lag behind Pods.
+        """
         key = piece.service, piece.address_type
         if key not in self._served:
             pods = self._view.ready_beside(piece)
@@ -38,10 +41,10 @@ class Selection:
 
 
 def removable(view: ClusterView, pod: Pod, boot: str) -> bool:
-    """Whether a marked Pod may be made ready again, now that its node answers with the boot ID `boot`.
+    """Whether a Pod that the reporter marked as not ready may be made ready again. `boot` is its node's boot ID now.
 
-    After a reboot, another Pod may have its address. If the Node has been NotReady meanwhile, the Pod would be unready
-    without the mark too. Both cases are left to the kubelet.
+    False if the node has rebooted, because the Pod's address may have been reassigned. Also false if the Node has been
+    NotReady meanwhile, because Kubernetes would then have made the Pod unready itself. The kubelet handles both cases.
     """
     mark = pod.mark
     return (

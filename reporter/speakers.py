@@ -46,7 +46,10 @@ class MemberList(msgspec.Struct, frozen=True):
 
 
 class Ask(NamedTuple):
-    """A request for a speaker's /members. With `after`, it is a long poll that waits for a different revision."""
+    """A request for a speaker's member list (`GET /members`).
+
+    If `after` is set, the request is a long poll: the speaker waits for its list's revision to differ from `after`.
+    """
 
     node: str
     address: str
@@ -55,7 +58,11 @@ class Ask(NamedTuple):
 
 
 class Voter(NamedTuple):
-    """A polled speaker that responds. If any node in `needs` died, this speaker would not see a majority alive."""
+    """A speaker that the reporter polls, with its latest member list.
+
+    If any node in `needs` died, this speaker would not see a majority of the nodes alive, and its vote on which nodes
+    are dead would be ignored.
+    """
 
     node: str
     member_list: MemberList
@@ -73,7 +80,10 @@ class _Speaker:
     boot: str = ""
     resets: bool = False
     credible: bool = False
-    """Whether the speaker's vote counts: it sees a majority alive, or reaches its gateway in a two-node cluster."""
+    """Whether the reporter trusts this speaker's view of which nodes are dead.
+
+    The speaker must see a majority of the nodes alive. In a two-node cluster, reaching its gateway is enough.
+    """
     failed_at: float = -math.inf
     error: str = ""
     poll_at: float = -math.inf
@@ -154,7 +164,11 @@ class Speakers:
         return asks
 
     def receive_member_list(self, ask: Ask, member_list: MemberList, now: float) -> MemberList | None:
-        """Store a speaker's member list, and return its previous one. Returns `member_list` itself if that is ignored."""
+        """Store a speaker's response to the request `ask`, and return that speaker's previous member list, if any.
+
+        An out-of-order response, or one from an unexpected node, is not stored. `member_list` itself is then returned,
+        so that the caller sees no change.
+        """
         if member_list.node != ask.node:
             self.failed(ask, f"the speaker of {member_list.node[:253]!r} answers there", now)
             return member_list
@@ -180,7 +194,7 @@ class Speakers:
         return before
 
     def failed(self, ask: Ask, error: str, now: float) -> None:
-        """Record a failed request to a speaker, and discard its member list unless that is newer."""
+        """Record a failed request to a speaker, and discard its member list unless a later request has succeeded."""
         if (speaker := self._speakers.get(ask.node)) is None:
             return
         if ask.after is not None:
@@ -189,7 +203,7 @@ class Speakers:
             speaker.member_list, speaker.credible, speaker.failed_at, speaker.error = None, False, now, error
 
     def accused(self) -> set[str]:
-        """Return the nodes that are declared dead by at least one polled speaker whose vote counts."""
+        """Return the nodes that some polled speaker declares dead, ignoring speakers in a minority partition."""
         return {
             dead
             for name, member_list in self._opinions(-math.inf).items()
@@ -236,8 +250,8 @@ class Speakers:
             if (member_list := self._speakers[name].member_list) is not None:
                 left = (member_list.alive & self._speakers.keys()).difference(unreachable)
                 spare = len(left) - (len(self) // 2 + 1)
-                # Find the nodes whose death would cost this speaker its majority. A two-node cluster is exempted below:
-                # its survivor needs only the gateway, which is assumed to be reachable.
+                # Find the nodes whose death would leave this speaker seeing no majority of the nodes alive. The result
+                # is unused in a two-node cluster, where the survivor only has to reach its gateway.
                 needs = self._speakers.keys() if spare < 0 else left if spare == 0 else ()
                 found.append(Voter(name, member_list, frozenset(needs if len(self) != 2 else ())))
         return found

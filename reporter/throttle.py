@@ -34,7 +34,10 @@ It must exceed NAMESPACE_WRITERS, or one namespace's slow writes could block all
 NAMESPACE_WRITERS: Final = 4
 """The most concurrent API writes for one namespace, whose writes may all be slow."""
 STEPS: Final = 300_000
-"""The CPU burst budget for planning one namespace's writes, in `ClusterView.steps` of about a microsecond."""
+"""How much CPU time the reporter may spend in one burst on computing a namespace's API writes.
+
+The unit is that of the work counter `ClusterView.steps`, about a microsecond.
+"""
 STEPS_PER_S: Final = 100_000
 """The rate at which a namespace's CPU budget for planning writes (STEPS) refills.
 
@@ -79,7 +82,7 @@ class Throttle:
         return not self.is_paused(now) and self._spent_until - now < BURST / WRITES_PER_S
 
     def by_priority(self, namespaces: Iterable[str], now: float) -> list[str]:
-        """Return the namespaces whose limits allow another write, the least served first."""
+        """Return the namespaces whose limits allow another API write, those with the fewest writes in flight first."""
         loads = (
             (self._under_way[name], self._written_until.get(name, now), name)
             for name in namespaces
@@ -101,7 +104,10 @@ class Throttle:
         )
 
     def allows(self, write: Write, now: float) -> bool:
-        """Whether a write is neither a duplicate nor in backoff. The caller checks `is_open` and `by_priority` first."""
+        """Whether an API write is neither a duplicate of an earlier write nor waiting for its retry delay.
+
+        Rate limits are not checked here. The caller does that first, with `is_open` and `by_priority`.
+        """
         repeat = self._repeats.get(write.node, {}).get((write.path, write.pods, write.ready))
         return self._used.get(write.path) != write.version and (repeat is None or now >= repeat.not_before)
 

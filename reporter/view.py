@@ -1,6 +1,7 @@
 """The reporter's indexed cache of Kubernetes objects. Pure.
 
-An endpoint counts only if its Pod is in the slice's namespace, so one namespace cannot affect the results for another.
+An endpoint is ignored if it refers to a Pod outside its EndpointSlice's namespace. So a forged slice cannot affect the
+Pods of another namespace.
 """
 
 from __future__ import annotations
@@ -19,9 +20,9 @@ V = TypeVar("V")
 MAX_ENDPOINTS: Final = 150_000
 """The most endpoints that are indexed for one namespace. Kubernetes supports that many Pods in a whole cluster."""
 MAX_SLICES: Final = 250
-"""The reporter skips a Pod that appears in more EndpointSlices than this.
+"""The reporter does not mark a Pod as not ready if it appears in more EndpointSlices than this.
 
-Each slice costs a write, so the limit is half of a namespace's write burst.
+Each slice needs one API write. The value is half of the burst that the rate limit allows a namespace.
 """
 _ENDPOINTS_PER_STEP: Final = 10
 
@@ -187,7 +188,7 @@ class ClusterView:
         return self._pod_addresses[address], set(self._node_addresses.get(address, {}).values())
 
     def slices_of(self, pod: Pod) -> list[Slice]:
-        """The indexed slices that list a Pod, whatever their Services are."""
+        """Return the indexed EndpointSlices that list a Pod, even those of Services with publishNotReadyAddresses."""
         endpoints = self._endpoints.get(pod.metadata.namespace)
         found = endpoints.by_pod.get(pod.metadata.uid, {}) if endpoints else {}
         return [each.slice for each in found.values()]
@@ -206,7 +207,10 @@ class ClusterView:
         return [each for each in found.values() if each.slice.service not in self._publishing]
 
     def ready_beside(self, piece: Slice) -> Iterator[Pod]:
-        """The Pods that are ready endpoints of an indexed slice's Service, in the same address family."""
+        """Yield the Pods that are ready endpoints of the Service of the EndpointSlice `piece`, in its address family.
+
+        `piece` must be in this cache's index.
+        """
         namespace = piece.metadata.namespace
         for each in self._endpoints[namespace].by_service[piece.service, piece.address_type].values():
             self.count_scan(each)

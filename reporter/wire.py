@@ -96,7 +96,7 @@ class Node(Object, frozen=True):
 
 
 class Source(Object, frozen=True):
-    """The source of a volume. Only its presence counts."""
+    """A volume's source, such as `hostPath`. It has no fields, because the reporter only checks whether it is set."""
 
 
 class Volume(Object, frozen=True):

@@ -80,7 +80,11 @@ def publish(stored: ConfigMap, data: Mapping[str, str]) -> Write:
 
 
 def mark(pod: Pod, *, boot: str, node_since: str, wall: str, boot_id: str = "") -> Write:
-    """Build the patch that sets a Pod's condition `Ready` to False. `wall` is the current time in RFC 3339."""
+    """Build the patch that sets a Pod's condition `Ready` to False. `wall` is the current time in RFC 3339.
+
+    The other keywords are stored in the condition's message: the node's boot ID from its speaker (`boot`) and from its
+    Node object (`boot_id`), and the time at which the Node became Ready (`node_since`).
+    """
     message = Mark(boot, pod.since, node_since, boot_id).message()
     return _pod(pod, {"status": "False", "reason": DEAD, "message": message, "lastTransitionTime": wall})
 

@@ -1,8 +1,9 @@
 """Tracks which Service addresses this node actually announces, as opposed to those that it should. Pure.
 
-It matches an announcer's reports with the decided `Offer`s, and is the only source of "announced" for logs, Events,
-metrics and status. A layer 2 address counts from its first gratuitous ARP or unsolicited neighbour advertisement until
-its withdrawal. It never counts while its claim's state forbids answering.
+It compares what an announcer reports as sent with what the speaker decided to announce (`Offer`). Logs, Events,
+metrics and status all use the result. A layer 2 address is shown as announced from its first gratuitous ARP or
+unsolicited neighbour advertisement until its withdrawal, but not while this node is barred from answering ARP or NDP
+for it.
 """
 
 from __future__ import annotations
@@ -18,7 +19,8 @@ from speaker.decide.changes import Decisions, Offer, ServiceAddress
 class ServiceAnnounced:
     """This node has started to announce a Service's address.
 
-    `resumed`: the responder's watchdog timer had interrupted the announcement, and no withdrawal was logged.
+    `resumed` is true if the announcement merely continues after a pause that was not logged as a withdrawal. The
+    ARP/NDP responder pauses when the speaker fails to reset its watchdog timer.
     """
 
     offer: Offer
@@ -27,7 +29,7 @@ class ServiceAnnounced:
 
 @dataclass(frozen=True, slots=True)
 class ServiceWithdrawn:
-    """This node has withdrawn a Service's address. `reason` is MetalLB's term."""
+    """This node has stopped announcing a Service's address. `reason` names the cause as MetalLB's logs do."""
 
     offer: Offer
     reason: str
@@ -39,8 +41,9 @@ Notice = ServiceAnnounced | ServiceWithdrawn
 class Announcements:
     """Tracks the addresses that one announcer currently announces, and on which interfaces (for BGP: peers).
 
-    Each mutating method returns the resulting `ServiceAnnounced` and `ServiceWithdrawn` notices. `silent` returns
-    whether an address's claim forbids answering. Call `claim_changed` whenever its result may have changed.
+    Each mutating method returns the resulting `ServiceAnnounced` and `ServiceWithdrawn` notices. `silent(address)`
+    returns whether this node is currently barred from answering ARP or NDP for the address. Call `claim_changed`
+    whenever the result of `silent` may have changed.
     """
 
     def __init__(self, silent: Callable[[Address], bool]) -> None:
@@ -73,8 +76,8 @@ class Announcements:
             if offer.ip in self._interfaces:
                 notices += self._announce(offer)
         for address in dict.fromkeys(offer.ip for offer in decisions.offered if offer.ip in self._shown):
-            # This node keeps the address, so no release will be reported. Mark the Services for which it is no longer
-            # announced as withdrawn now.
+            # Several Services can share this address. Mark those that no longer use it here as withdrawn now: the
+            # others keep the address on this node, so the announcer will not report it as released.
             stale = self._shown[address].keys() - self._offers[address].keys()
             notices += self._withdraw(ServiceAddress(service, address) for service in sorted(stale))
         return notices
@@ -101,7 +104,7 @@ class Announcements:
         return self._withdraw([ServiceAddress(service, address) for service in self._shown.get(address, ())])
 
     def claim_changed(self, address: Address) -> list[Notice]:
-        """Mark the address as withdrawn if its claim's new state forbids answering, and return the notices."""
+        """Mark the address as withdrawn if this node must no longer answer ARP or NDP for it, and return the notices."""
         return self.silenced(address) if self._silent(address) else []
 
     def interfaces_changed(self, names: Collection[str], reason: str = "interfaceDown") -> list[Notice]:

@@ -39,7 +39,7 @@ class AddressClaimed:
 
 @dataclass(frozen=True, slots=True)
 class JournalWrite:
-    """An observation that only the speaker's journal needs. The main loop calls `write` to record it."""
+    """An announcer's request to add an entry to the speaker's event journal. The main loop calls `write` to add it."""
 
     write: Callable[[Journal], None]
 
@@ -100,7 +100,7 @@ class Loop:
     """The callbacks through which an announcer uses the speaker's main loop."""
 
     put: Callable[[Callable[[], None]], None]
-    """Queues a call to run in the main loop. Code outside the loop must use only this callback."""
+    """Queues a call to run in the main loop. It is the only callback of `Loop` that other tasks may use."""
     emit: Callable[[Iterable[Output]], None]
     """Passes an announcer's outputs to the main loop, which applies them immediately and in order."""
     record: Callable[[str, str, str, str], bool]
@@ -161,9 +161,9 @@ class Advertiser(ABC):
         """The speaker is shutting down. Keep announcing, and let other speakers take over."""
 
     def reannounce(self) -> None:  # noqa: B027 - optional
-        """Announce all addresses again, because an unreachable speaker may have announced them too.
+        """Announce all addresses again, because an unreachable speaker may have attracted their traffic meanwhile.
 
-        speaker/ring/reminders.py decides when.
+        speaker/ring/reminders.py decides when this is called.
         """
 
 
@@ -191,7 +191,10 @@ class ReadinessCheck(ABC):
 
 
 class MissingRules(NamedTuple):
-    """The IP versions for which this node lacks kube-proxy's rules. `seen_here`: it had them while this speaker ran."""
+    """The IP versions for which this node lacks kube-proxy's rules.
+
+    `seen_here` is true if this speaker process had earlier found rules that are now missing and needed.
+    """
 
     versions: frozenset[int]
     seen_here: bool
@@ -212,10 +215,10 @@ class Prerequisite(ABC):
         """Whether announcing must wait for an external component, such as kube-proxy. `BootWait` limits the time."""
 
     def set_wait(self, *, held: bool, expired: bool) -> None:  # noqa: B027 - optional
-        """Receive the state of the startup wait for the service proxy and the Pod network (speaker/boot/wait.py).
+        """Inform the announcer whether the starting speaker still waits for the service proxy and the Pod network.
 
-        `held`: this node must attract no traffic that another node can serve. `expired`: the wait has timed out, so
-        `is_blocked` must return False from now on.
+        While `held` is true, this node must attract no traffic that another node can serve. `expired` means that
+        waiting has timed out, so `is_blocked` must return False from now on. See speaker/boot/wait.py.
         """
 
     def missing_rules(self) -> MissingRules | None:
@@ -240,7 +243,7 @@ class Listener(ABC):
         """A member joined, left or changed."""
 
     def eligibility_changed(self) -> None:  # noqa: B027 - optional
-        """Handle a change in which addresses this speaker advertises to the ring that it may own."""
+        """Handle a change in the set of addresses that this node is eligible to own, as published to other speakers."""
 
 
 class NodeMonitor(ABC):
@@ -268,9 +271,10 @@ class ConnectionResetter(ABC):
 
     @abstractmethod
     def on_api_server_dead(self, callback: Callable[[], None]) -> None:
-        """Register a callback for when the connections to a dead API server are reset.
+        """Register a callback for when this node resets the TCP connections that lead to a dead API server.
 
-        The speaker's own connections are reset only later, so the callback can reconnect urgent watches earlier.
+        The speaker's own API connections are reset later than the others. The callback lets it reopen its
+        time-critical watches without waiting for that.
         """
 
 
@@ -283,14 +287,14 @@ class Prober(ABC):
 
     @abstractmethod
     def node_seen(self, name: str) -> None:
-        """Record a Node's name, so that the name hash in its probes can be resolved."""
+        """Record a Node's name. Probes identify a node by a hash of its name, which can then be mapped back."""
 
     @abstractmethod
     def probe(self, view: MemberView) -> None:
         """Probe a member that has missed a heartbeat."""
 
     def refuted(self) -> None:  # noqa: B027 - optional, because released subclasses lack it
-        """Handle the event that this node had to refute a report that it was suspect or dead."""
+        """Called after another member has gossiped that this node is suspect or dead, and this node has refuted that."""
 
 
 class Links(NamedTuple):
@@ -328,15 +332,19 @@ class LinkMonitor(ABC):
 
 
 class GapFinder(Protocol):
-    """Finds the reasons why the relay could not preserve an address's connections in a move.
+    """Finds the reasons why the relay could not keep connections alive if their address moved to another node.
 
-    The results leave `addresses` empty. speaker/relay/diagnostics/gaps.py has the implementation.
+    The field `addresses` of each returned `UnprotectedStatus` is left empty. speaker/relay/diagnostics/gaps.py has the
+    implementation.
     """
 
     def of_owned(
         self, address: Address, interfaces: Collection[str], successor: str | None
     ) -> Iterable[UnprotectedStatus]:
-        """Return why the relay cannot protect the connections of a layer 2 address that this node owns."""
+        """Return why the relay could not keep connections alive if this node's layer 2 `address` moved away.
+
+        `successor` is the node that would take the address over, if any.
+        """
 
     def of_routes(self, versions: Iterable[int]) -> Iterable[UnprotectedStatus]:
         """Return why the relay cannot protect the connections of BGP addresses of these IP versions."""
@@ -351,10 +359,10 @@ class Spreader(ABC):
 
     @abstractmethod
     def shares(self, address: Address) -> tuple[Mapping[str, Mapping[str, float]], str]:
-        """Return each node's share of the address's new connections by interface, and any reason for not spreading.
+        """Return how new connections to `address` are distributed over the nodes, in the format of `RelayAddressStatus`.
 
-        The format is that of `RelayAddressStatus`. It must be fast, because /status calls it for thousands of
-        addresses.
+        The first item has each node's share, by interface. The second is the reason, if any, why connections are not
+        distributed. This method must be fast, because /status calls it for thousands of addresses.
         """
 
 

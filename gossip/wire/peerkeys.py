@@ -1,9 +1,10 @@
-"""Tracks which of this member's keys each peer can decrypt.
+"""Tracks which of this member's encryption keys each gossip peer holds.
 
-A vipring member holds several keys derived from the secret, and during a rotation those of two secrets. A plain
-memberlist member holds one. So a packet is encrypted with the key that its receiver used last. An unknown or silent
-receiver gets one copy for each key length, because another program may run at its address by now. A plain member also
-gets a copy for each `ForeignKey`.
+A vipring member derives several keys from the shared secret, or from two secrets during a rotation. Another memberlist
+program, such as MetalLB, holds one key. So a packet is encrypted with the key that its receiver used last. If the
+receiver is unknown or has stopped answering pings, any program may run at its address, so one copy is sent for each
+key length. If it is known not to be vipring, a copy is added for each key that is held only for other programs
+(`ForeignKey`).
 """
 
 from typing import Final
@@ -12,7 +13,10 @@ from gossip.wire.address import Endpoint
 from gossip.wire.keyring import Keyring
 
 _UNHEARD: Final = 3
-"""After this many consecutive unanswered pings, a peer gets each packet once for every key length."""
+"""After this many consecutive unanswered pings, a peer's encryption key is treated as unknown.
+
+Each packet to that peer is then sent in several copies, encrypted with different keys.
+"""
 
 
 class _Peer:
@@ -26,7 +30,7 @@ class _Peer:
 
 
 class PeerKeys:
-    """Remembers the keys of at most `most` peers. Where all members hold the same key there is nothing to remember."""
+    """Remembers which encryption key to use for each of up to `most` gossip peers."""
 
     def __init__(self, keyring: Keyring, most: int) -> None:
         self._keyring = keyring
@@ -44,7 +48,7 @@ class PeerKeys:
         return self._keyring
 
     def set_keyring(self, keyring: Keyring) -> None:
-        """Replace the keyring, and map each peer's key to a valid one."""
+        """Replace the keyring, and choose a key from the new keyring for each known peer."""
         self._keyring = keyring
         self._latest = self._latest[0], keyring.answering(self._latest[1])
         if not keyring.incoming:
@@ -71,21 +75,26 @@ class PeerKeys:
             known.keys = (self._keyring.answering(key),)
 
     def told(self, host: str, key: bytes) -> None:
-        """Record the sender and key of the current message, so that `met` can guess the keys of new members in it."""
+        """Record the sender and encryption key of the message that is being processed.
+
+        If the message introduces new members, `met` uses both to guess which key those members hold.
+        """
         self._latest = host, key
 
     def _remember(self, peer: Endpoint, key: bytes) -> None:
         if len(self._peers) >= self._most:
-            # Evict the silent peers, whose keys are no longer trusted anyway.
+            # Make room by evicting the peers that have stopped answering pings. Their stored keys may be outdated
+            # anyway.
             self._peers = {at: known for at, known in self._peers.items() if known.unheard < _UNHEARD}
         if len(self._peers) < self._most:
             self._peers[peer] = _Peer(self._keyring.answering(key))
 
     def met(self, peer: Endpoint, *, ours: bool) -> None:
-        """Guess the key of a member that has joined at this endpoint, or may run another program now.
+        """Guess the encryption key of a member that has just joined at `peer`, or whose program may have changed.
 
-        A vipring member (`ours`) can decrypt the key of the message that introduced it, unless that is a `ForeignKey`.
-        A plain member may hold a different key than the previous process at its address.
+        `ours` means that the member runs vipring. It then holds the key of the message that introduced it, unless that
+        key is meant only for other programs (`ForeignKey`). For any other member, the stored key may be that of an
+        earlier process, so it is dropped unless the message came from the member's own host.
         """
         ring, (told_by, key) = self._keyring, self._latest
         if ours:
@@ -111,9 +120,10 @@ class PeerKeys:
         return known.keys
 
     def stream_keys(self, peer: Endpoint) -> list[bytes]:
-        """Return the keys to try in order for a stream to `peer`, starting with the one that it used last.
+        """Return the encryption keys to try in order for a TCP stream to `peer`, starting with the one it used last.
 
-        They include the keys of a newer secret, because datagrams never reach a peer that holds only such a key.
+        During a secret rotation, the new secret's keys are included. A peer that holds only the new secret cannot
+        decrypt this member's UDP packets, so it can be reached only by a stream.
         """
         ring, last = self._keyring, self.last(peer)
         keys = dict.fromkeys((*ring.sizes, *(key for key in ring.keys if key in ring.incoming)))

@@ -93,9 +93,10 @@ def frame(
     key: bytes | None = None,
     label: bytes = b"",
 ) -> bytes:
-    """Return the message as one encrypted frame, or unchanged in a ring without keys.
+    """Return the message as one encrypted frame, or unchanged if `keyring` is None.
 
-    The label is only used as associated data here. The connecting side sends it before the frame.
+    `label` is memberlist's cluster label. It is authenticated as associated data, but is not part of the result: the
+    side that opens the connection sends it before the frame.
     """
     if keyring is None:
         return message
@@ -119,7 +120,7 @@ class StreamReader:
         self._keyring = keyring
         self._label = config.label.encode()
         self._wanted: bytes | None = b"" if reply else self._label
-        """The label that must come first; None once it was seen."""
+        """The memberlist cluster label that the stream must start with. None once that has been checked."""
         self._sealed = bytearray()
         self._reader: _MessageReader | None = None
         self._expansion: _Expansion | None = None
@@ -216,7 +217,7 @@ class StreamReader:
 
 
 class _MessageReader:
-    """Reads one plain message piece by piece, without going over any byte twice."""
+    """Parses one unencrypted stream message incrementally, without parsing any byte twice."""
 
     def __init__(self, config: SwimConfig, *, compressed: bool = False) -> None:
         self._config = config

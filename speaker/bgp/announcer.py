@@ -114,7 +114,8 @@ class Bgp(Announcer, Advertiser):
         changed |= self._withdraw(gone)
         for address in gone:
             notices += self.announced.silenced(address)
-        # An address inside an aggregate that is already advertised counts as announced at once.
+        # If an aggregate prefix that covers an address is already advertised, no new route is sent for the address. So
+        # record it as announced here.
         for address in here:
             notices += self._known(address)
         self._update(changed)
@@ -126,8 +127,8 @@ class Bgp(Announcer, Advertiser):
         """Withdraw the routes whose graceful shutdown is over."""
         if self._leaving_at:
             self._withdraw_left(now)
-        # Check here too: the speaker can finish starting without another call of `decided`, if a membership change is
-        # undone before it is processed.
+        # Open the BGP sessions if the speaker has just finished starting. `decided` normally does that, but it is not
+        # called if the last pending membership change was undone before it was processed.
         self._loop.emit(self._reconcile_peers())
 
     def _load_if_needed(self) -> None:

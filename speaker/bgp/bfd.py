@@ -1,7 +1,8 @@
-"""BFD sessions for the BGP peers that have a BFD profile. When one goes down, its BGP session is closed at once.
+"""BFD sessions for the BGP peers that have a BFD profile. When BFD goes down, the BGP session is closed at once.
 
-While BGP is up, FRR and BIRD treat the end of BFD as a failure, and BIRD then refuses the node for a minute. So a BFD
-session outlives its peer's TCP connection, and the next connection waits until it has ended (docs/decisions/025).
+If BFD stops while BGP is up, FRR and BIRD treat that as a failure, and BIRD then refuses the node for a minute. So BFD
+is stopped only after BGP's TCP connection has closed, and a new BGP connection to that router waits until the old BFD
+session has ended (docs/decisions/025).
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ _NO_ROUTE: Final = SessionReport(Key(""), problem="this node has no route to the
 
 
 class _Watched(NamedTuple):
-    """The BFD session of a router. Routers that differ only in their TCP port share one."""
+    """The key and settings of a BFD session. BGP peers that differ only in their TCP port share a BFD session."""
 
     key: Key
     config: SessionConfig
@@ -72,7 +73,7 @@ class BfdMonitor:
         self._want()
 
     def start(self, router: PeerSession) -> None:
-        """Start a BGP session, once the BFD session of its predecessor at that address has ended."""
+        """Start a BGP session, but first wait for the end of any BFD session left from an earlier one with that router."""
         self._retire()
         if any(_same_place(router.config, old.config) for old in self._retiring):
             self._starting.append(router)
@@ -104,10 +105,11 @@ class BfdMonitor:
         return str(report.path) if report is not None else ""
 
     def error(self, router: PeerSession) -> str:
-        """The last error for a router's status: BGP's, or why BFD is not up although BGP is."""
+        """Return the error to show for a peer: why BFD is down while BGP is up, or else the last BGP error."""
         if why := self._why_not_up(router):
             return f"BFD: {why}"
-        # If BGP is down while BFD is up, add a hint that the router may have locked this node out, as BIRD does.
+        # If BGP is down while BFD is up, add a hint that the router may be refusing this node's connections. BIRD does
+        # that for a minute or more after a BFD failure.
         refused = router.state is not State.ESTABLISHED and router.last_ending is not Ending.OTHER
         locked_out = refused and self.state(router) == Path.UP
         return f"{router.last_error}; {LOCKED_OUT}" if locked_out else router.last_error

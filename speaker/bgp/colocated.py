@@ -43,7 +43,8 @@ def explained(change: Changed, known: str, local: Address | None, peer: Address 
     if SEEN in reason or SUSPECTED in reason:
         return change
     seen = f"{reason}; {SEEN}"
-    # Keep the hint about the other daemon until a session comes up. A changing error would be logged at every attempt.
+    # If the previous error blamed another BGP daemon on this node, keep that hint until a session comes up. Otherwise
+    # the error text could alternate, and be logged anew at each connection attempt.
     still = known == seen and change.previous is not State.ESTABLISHED
     if still or _is_there(local, peer, port):
         return dataclasses.replace(change, reason=seen)

@@ -35,9 +35,10 @@ def key_of(peer: Peer) -> str:
 
 
 def sessions_of(peers: Iterable[Peer], running: Mapping[str, Peer] | None = None) -> dict[str, Peer]:
-    """The sessions that one node has with these peers, by name: one for each router and source address.
+    """Return the BGP sessions that a node needs for `peers`, by session name: one per router and source address.
 
-    A name has the source address only where a router has several sessions. A session among `running` keeps its name.
+    The source address is part of the name if the router has several sessions. `running` has the existing sessions,
+    which keep their names.
     """
     wanted: dict[tuple[str, Address | None], Peer] = {}
     for peer in peers:

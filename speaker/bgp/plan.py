@@ -158,7 +158,10 @@ class _Summary:
 
 
 class _Template(NamedTuple):
-    """A route shared by equivalent nodes. If `family` is set, each node uses its address of that family as next hop."""
+    """A route that is computed once for all nodes that advertise it with the same attributes.
+
+    If `family` is set, the next hop is still to be filled in with each node's own address of that family.
+    """
 
     route: RoutePlan
     family: Family | None
@@ -170,11 +173,19 @@ class _Block:
 
     table: Routes
     plans: dict[object, list[_Template]] = field(default_factory=dict)
-    """A cache of this block's route templates, by class of equivalent peers and floating next hop."""
+    """A cache of the routes computed from `table`, so that peers that get the same routes share the work.
+
+    The key has the peer's name if an advertisement lists it, its IP versions, and any next hop that replaces the
+    node's own address.
+    """
 
 
 class _Planner:
-    """Computes each route only once for equivalent nodes and peers, which most in a large cluster are."""
+    """Computes the routes from each node to each BGP peer.
+
+    In a large cluster, most nodes and peers are selected by the same advertisements, so results are shared between
+    them.
+    """
 
     def __init__(self, decider: DecisionState, config: Config) -> None:
         self._decider = decider
@@ -201,9 +212,10 @@ class _Planner:
             self._add(list(block), alike)
 
     def _add(self, addresses: Sequence[Address], alike: Mapping[str, str]) -> None:
-        """Build the route tables for the addresses of one aggregate prefix, sharing them between equivalent nodes.
+        """Build each node's route table for `addresses`, which lie in one aggregate prefix. Equal tables are shared.
 
-        `alike` maps each node to the first node that the same advertisements select.
+        Nodes that are selected by the same BGP advertisements form a group. `alike` maps each node to one
+        representative of its group.
         """
         decider = self._decider
         announced: dict[str, list[int]] = {}
@@ -229,9 +241,10 @@ class _Planner:
             self._blocks[node].append(blocks[key])
 
     def _alike_pools(self, address: Address) -> dict[str, Pool | None]:
-        """Return the per-node cache of `Decider.advertised` that all addresses with the same advertisements share.
+        """Return a cache, by node name, of the address's pool with the advertisements that apply to that node.
 
-        Sharing is safe, because routes depend on nothing in a pool but its advertisements.
+        The caller fills it from `Decider.advertised`. Addresses with the same advertisements get the same cache, even
+        across pools, because routes depend on nothing else in a pool.
         """
         decider = self._decider
         pool, services = decider.pool_of(address), map(decider.services.get, decider.users(address))

@@ -43,9 +43,9 @@ class OtherSession(NamedTuple):
 class Expectation:
     """Compares this speaker's BGP sessions (`own`) with other speakers' sessions, to decide whether it is ready.
 
-    `config_error` is set if part of the configuration is rejected. Running speakers then keep the last good peers and
-    advertisements, which a new speaker never saw. So the new one must also know every router that they use, and have a
-    route for every Service that they announce.
+    `config_error` is set if part of the configuration is invalid. Speakers that started earlier then keep their last
+    valid configuration, which this speaker never saw. To be ready in that case, this speaker's configuration must also
+    cover every router that the others advertise to, and every Service that they announce.
     """
 
     def __init__(self, decider: DecisionView, own: Iterable[OwnSession], config_error: str | None) -> None:
@@ -62,8 +62,9 @@ class Expectation:
         self._lacking = [peer for peer in self._peers if place_of(peer) in routers]
         """The configured peers whose routers this node still needs a BGP session with.
 
-        A router counts if it could get this node's routes of an IP version that no stable session carries yet. Peers
-        that select other nodes are included, so that those nodes' sessions with the router are recognised.
+        For each IP version that no stable session carries yet, it lists the routers to which this node could advertise
+        such routes. It includes other nodes' BGPPeers for the same routers, because other speakers may report their
+        sessions under those names.
         """
         self._routed: dict[str, bool] = {}
 
@@ -91,13 +92,18 @@ class Expectation:
         if self._config_error and (lost := sorted(key for key in other.services if not self._has_route(key))):
             return f"the speaker on {other.node} has a route for {few(lost)}"
         if self._config_error and self._unadvertised:
-            # Stay unready even though the other speaker lacks these routes too. Under externalTrafficPolicy Local, this
-            # node's previous speaker may have been the only one to advertise them.
+            # The configuration is partly invalid, and the valid part advertises some Services nowhere. Stay unready
+            # even if the other speaker does not announce them either: under externalTrafficPolicy Local, this node's
+            # previous speaker may have been the only one that did.
             return f"nobody announces {few(self._unadvertised)} by the valid objects"
         return None
 
     def lack(self, missed: str | None) -> str:
-        """Return the detail for /readyz on why BGP is not ready. `missed` is None until the other speakers have answered."""
+        """Return the explanation for /readyz of why BGP is not ready.
+
+        `missed` describes a session or route that this speaker lacks. It is None until the other speakers have
+        reported theirs.
+        """
         causes = [f"{each.peer}: {each.error}" for each in self._own if each.error]
         because = self._config_error or few(causes) or "connecting"
         if missed is None:
@@ -109,10 +115,12 @@ class Expectation:
         return self._decider.unadvertised()
 
     def _could_advertise_to(self, peer: Peer, version: int) -> bool:
-        """Whether the configuration could give this node a route of this IP version for the peer, with any Service.
+        """Whether the configuration would let this node advertise a route of this IP version to `peer`, for any Service.
 
-        Rejected configuration objects are assumed to give it one. The current Services are ignored. Otherwise speakers
-        without a route would pass during a rolling update, and leave the last one no session to compare with.
+        If part of the configuration is invalid, a matching advertisement is assumed to exist. The current Services are
+        ignored on purpose. Otherwise, in a rolling update that breaks BGP, speakers with nothing to advertise would
+        become ready without a session. The last speaker would then find no working session elsewhere, and become ready
+        too.
         """
         decider = self._decider
         labels = self._labels(decider.node)

@@ -23,21 +23,26 @@ from speaker.bgp.routes import Routes
 log = structlog.get_logger()
 
 SLICE: Final = 250
-"""The most prefixes that one call in the main loop handles: a few milliseconds."""
+"""The most prefixes whose routes are recomputed in one batch, which blocks the main loop for a few milliseconds."""
 
 
 class _RouteInputs(NamedTuple):
-    """The per-session inputs of the routes: the name of the BGPPeer, and the floating next hop."""
+    """The settings of a BGP session on which its routes depend.
+
+    `peer_name` is the BGPPeer's name. `next_hop` is a spare address that another node takes over if this node dies, or
+    None to use the node's own address.
+    """
 
     peer_name: str
     next_hop: Address | None
 
 
 class PeerSessions:
-    """This node's BGP sessions, by the names that `sessions_of` gives them.
+    """This node's BGP sessions, keyed by their names in logs and status.
 
-    `hop` returns the floating next hop for a peer, or None for the node's own address. `put` queues a call for the
-    main loop, which is where `on_news` gets the sessions' events.
+    `hop` returns the next hop to advertise to a peer: a spare address that another node can take over, or None for
+    this node's own address. `put` queues a call for the main loop. `on_news` is called in that loop with a session's
+    name and each of its events.
     """
 
     def __init__(
