@@ -29,9 +29,10 @@ def api_servers(slices: Iterable[EndpointSlice]) -> frozenset[tuple[str, int]]:
 
 
 def marked_nodes(published: Iterable[ConfigMap]) -> tuple[dict[str, MarkedNode], list[str]]:
-    """Parse the reporter's ConfigMap into each node's marked Pods, and an error message for each invalid entry.
+    """Parse the ConfigMap in which the reporter lists the Pods that it has marked as not ready.
 
-    A node with an invalid entry is treated as having no marked Pods.
+    Return those Pods by node, and an error message for each invalid entry. A node with an invalid entry is treated as
+    having no such Pods.
     """
     nodes, errors = {}, []
     for config_map in published:

@@ -122,8 +122,8 @@ class RingEventHandler:
         match event:
             case Refuted():
                 self._state.refutations += 1
-                # Every restart causes a refutation, since peers remember the previous incarnation. That needs no
-                # warning.
+                # A restarted speaker has to refute what peers still gossip about its previous process. That is normal,
+                # so it is not logged as a warning.
                 level = log.info if event.earlier_life else log.warning
                 level("refuted", incarnation=event.incarnation, by=event.accuser)
                 if not event.earlier_life:
@@ -132,7 +132,8 @@ class RingEventHandler:
             case PeerRejected():
                 self._rejected(event)
             case MemberDoubtful():
-                # A missed heartbeat is counted but not logged, because one lost packet is enough to cause it.
+                # A missed heartbeat starts probes of the member. It is not logged, because one lost packet can cause
+                # it.
                 if event.heard_at is not None:
                     self._state.journal.heard(event.view.name, event.heard_at, event.delays)
                 for prober in self._state.probers():
@@ -181,7 +182,8 @@ class RingEventHandler:
             complaints.count(peer, times)
             if self.ring is None or not self.ring.table.present.names(peer):
                 self._state.reach.another_secret(peer, time.monotonic())
-            # Use the hourly rate limit, so that a key rotation logs each peer once. /status keeps listing the peer.
+            # Log a peer with a different secret at most hourly, so that a key rotation causes one line for each peer.
+            # /status keeps listing the peer.
             complaints = self._secrets
         left_out = complaints.tell(peer, str(event.reason), times, time.monotonic())
         if left_out is not None:
@@ -191,8 +193,9 @@ class RingEventHandler:
     def tick(self, now: float) -> None:
         """Do the ring's periodic work.
 
-        Advertise this node's relay state and blocked addresses, and update the journal. When due, repeat the
-        gratuitous ARP after a partition, and log the unreachable speakers.
+        Advertise this node's relay state, and the addresses that its interfaces cannot serve. Record in the journal
+        which members answer heartbeats again. When due, repeat the gratuitous ARP during a partition, and log the
+        unreachable speakers.
         """
         self._report_relay(now)
         self._yield_blocked(now)
@@ -237,8 +240,8 @@ class RingEventHandler:
         journal = self._state.journal
         if self.ring is None or not (ended := journal.missing_heartbeats().difference(self.ring.doubts())):
             return
-        # A member also leaves the missed-heartbeat list when it is declared dead. So record a recovery only after all
-        # of the ring's events have been read.
+        # The members in `ended` are no longer listed as missing heartbeats: they have recovered or were declared dead.
+        # The member table shows which, but only after all of the ring's events have been read.
         for name in ended if self.ring.caught_up else ():
             if name in self.ring.table.present.values:
                 journal.recovered(name)

@@ -51,9 +51,9 @@ class ServiceEvents:
         self.record(service, "Normal", "nodeAssigned", f"announcing by {protocol.upper()} from {count}")
 
     def tick(self, state: SpeakerState, now: float) -> None:
-        """Post the conditions that have lasted long enough. `now` is monotonic seconds.
+        """Post Events about lasting conditions: unannounced addresses, pools that hold node addresses, and maintenance.
 
-        Only one speaker posts a condition that all speakers see.
+        If all speakers see a condition, just one of them posts its Event. `now` is monotonic seconds.
         """
         decider, source = state.decider, state.decider.configured_by
 

@@ -1,4 +1,4 @@
-"""Passes each batch of decisions to the announcers, and delays the first ones until every `Prerequisite` is ready. Pure."""
+"""Passes the decisions about addresses to the announcers, but delays announcing until the relay is set up. Pure."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ The timer restarts while a `Prerequisite` waits for an external component, such 
 
 
 class StartGate:
-    """Queues batches of decisions until every `Prerequisite` announcer is ready, and then delivers them in order.
+    """Delays the decisions for other announcers until each `Prerequisite` announcer, such as the relay, is ready.
 
-    The prerequisites themselves get every batch at once. The gate can close again: without a configuration there is
-    nothing to prepare, but there may be once it arrives.
+    A `Prerequisite` itself gets every batch of decisions without delay. Queueing can resume later: a `Prerequisite`
+    has nothing to set up without a configuration, and so can become unready when a configuration arrives.
     """
 
     def __init__(self) -> None:
@@ -33,16 +33,19 @@ class StartGate:
         return bool(self._held)
 
     def decided(self, announcers: Sequence[Announcer], decisions: Decisions) -> list[Output]:
-        """Deliver one batch, and return the announcers' outputs."""
+        """Pass a batch of decisions to the announcers, and return their outputs.
+
+        While `Prerequisite` announcers are being waited for, they alone get the batch. It is queued for the others.
+        """
         if self._held or not (self._gave_up or _prepared(announcers)):
             self._held.append(decisions)
         takers = (each for each in announcers if not self._held or isinstance(each, Prerequisite))
         return [output for each in takers for output in each.decided(decisions)]
 
     def try_open(self, announcers: Sequence[Announcer], now: float) -> list[Output]:
-        """Deliver the queued batches if all prerequisites are ready or the wait has timed out. Return the outputs.
+        """Deliver the queued decisions once all `Prerequisite` announcers are ready, or MAX_WAIT_S has run out.
 
-        After a timeout, the gate stays open permanently.
+        Return the announcers' outputs. After such a timeout, decisions are never queued again.
         """
         if not self._held:
             return []

@@ -72,7 +72,7 @@ LOOP_DEAD_AFTER_S = 5.0
 With a lower value, the kubelet may restart a speaker that only lacks CPU time."""
 
 MAX_LAST_EVENTS = 16_384
-"""The size of the table of each member's last event above which the entries of former members are dropped."""
+"""When the latest membership event is stored for more members than this, those of former members are dropped."""
 
 
 class LastEvent(NamedTuple):
@@ -175,7 +175,7 @@ class SpeakerState:
     def _conflict(self, config: Config) -> Refusal | None:
         """Return a refusal if a ConfigMap configuration has no pool for an address in use, else None.
 
-        Other nodes' addresses count too, since this node may take them over.
+        Addresses that other nodes announce are checked too, since this node might have to take them over.
         """
         if config.source == "resources":
             return None
@@ -183,10 +183,11 @@ class SpeakerState:
         return None if orphan is None else without_room(orphan, self.decider.users(orphan))
 
     def lacks_config(self) -> bool:
-        """Whether this speaker has no configuration, while others may still use an earlier one and expect it to announce.
+        """Whether this speaker lacks a complete configuration, although other speakers might still run on an older one.
 
-        That is so if the configuration is invalid, or if a Service has an address. Otherwise no speaker may have one
-        yet.
+        They could then elect this node for addresses that it cannot announce. An older configuration is assumed if the
+        current one was rejected, or if a Service already has an address. Without either sign, the cluster is probably
+        not configured yet, and the result is False.
         """
         if self.decider.config is not None:
             return self.partial_config
@@ -194,9 +195,11 @@ class SpeakerState:
         return self.gate.refusal is not None or (self.api_synced() and any(map(addresses_of, ours)))
 
     def update_fallback(self) -> None:
-        """Activate a partial configuration once no other node can own anything, as after a power cut of the whole cluster.
+        """Start using the valid part of a rejected configuration if no other node is eligible to own addresses.
 
-        It is only a fallback, because it may elect other owners than the last good configuration. It then stays active.
+        That happens after a power cut of the whole cluster, for example. It is a last resort, because speakers that
+        still have the last good configuration might elect different owners. It is not undone when other nodes become
+        eligible.
         """
         if (
             self.partial_config
@@ -206,7 +209,10 @@ class SpeakerState:
             self.fallback_active = True
 
     def may_own(self) -> bool:
-        """Whether this node may own addresses: it has a configuration or the fallback, and does not wait for kube-proxy."""
+        """Whether this node is allowed to own addresses: it is waiting neither for a configuration nor for kube-proxy.
+
+        The valid part of a rejected configuration is enough once `update_fallback` has activated it.
+        """
         return (self.fallback_active or not self.lacks_config()) and not is_blocked(self.announcers)
 
     def why_not_ready(self) -> str | None:
@@ -226,7 +232,7 @@ class SpeakerState:
         return [each for each in self.announcers if isinstance(each, NodeMonitor)]
 
     def probers(self) -> list[Prober]:
-        """The announcers that probe members on the segment."""
+        """Return the announcers that can check by ARP or NDP whether a ring member's machine is still alive."""
         return [each for each in self.announcers if isinstance(each, Prober)]
 
     def on_wire(self) -> set[Address]:

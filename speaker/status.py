@@ -20,7 +20,10 @@ BRIEF: Final = "brief"
 It has only the `vips` that this speaker owns or announces, and no `routes`. It omits other members that are alive.
 """
 TABLE: Final = "table"
-"""The view of /status that adds all members to BRIEF, and a row for each address and each unserved Service."""
+"""The view of /status with a row for each address and for each Service that has a problem.
+
+It also has all ring members, and everything in the `brief` view.
+"""
 ESTABLISHED: Final = "established"
 """The `state` of a BGP session that carries routes."""
 RANKED: Final = 3
@@ -165,7 +168,8 @@ class PeerRoute(msgspec.Struct, frozen=True):
 class RouteStatus(msgspec.Struct, frozen=True):
     """One address that is announced by BGP: `nodes` are those that announce it, `excluded` says why the others do not.
 
-    `backups` are the cordoned ones among `nodes`, whose routes routers use last. `announcing` and `routes` are of this speaker.
+    `backups` are the cordoned ones among `nodes`, whose routes routers use last. `announcing` is whether this speaker
+    announces the address, and `routes` is what it advertises to each peer.
     """
 
     address: str
@@ -268,8 +272,8 @@ class ApiStatus(msgspec.Struct, frozen=True):
 class SegmentStatus(msgspec.Struct, frozen=True, omit_defaults=True):
     """An interface on which a responder answers ARP or NDP.
 
-    `addresses` are the node's addresses of the responder's IP version, in CIDR notation. `heard` are the lowest few
-    source addresses of other speakers seen on the interface.
+    `addresses` are the node's addresses of the responder's IP version, in CIDR notation. `heard` are the IP addresses
+    of other speakers whose ARP or NDP frames arrived on the interface, cut to the lowest few.
     """
 
     interface: str
@@ -314,8 +318,10 @@ class RelayNeighbourStatus(msgspec.Struct, frozen=True):
     """The relay's probe result for one address of another Node.
 
     `state` is `probing`, `proven` (relaying works), `alive` (it replies, but relaying is unverified) or `silent`
-    (unreachable). `interface` is empty if the address is behind a router. `watched`: the node is outside the ring, and
-    its endpoints are avoided if it stops replying. It is null from earlier releases.
+    (unreachable). `interface` is empty if the address is behind a router.
+
+    `watched` is true for a node outside the ring whose Pods get no new connections if it stops replying. `watched` is
+    null if the speaker is too old to report it.
     """
 
     node: str
@@ -362,9 +368,10 @@ class RelayPartStatus(msgspec.Struct, frozen=True):
 
 
 class ClientListStatus(msgspec.Struct, frozen=True):
-    """The usage of one list in which this node records other nodes' clients, to reset them after a node failure.
+    """The fill level of an nftables set that records other nodes' clients, to reset them after a node failure.
 
-    `version` is the IP version. `full` is also true if the list has rejected a client that may still be connected.
+    `version` is the IP version. `full` means that the set has no room now, or had none for a client that may still be
+    connected.
     """
 
     namespaces: tuple[str, ...]
@@ -408,12 +415,15 @@ class RelayStatus(msgspec.Struct, frozen=True):
     Earlier releases do not report it.
     """
     resets: RelayPartStatus | None = None
-    """Whether connections to a dead node's API server and marked Pods are reset. Null without --reset-connections."""
+    """Whether connections are reset that lead to a dead node's API server, or to its Pods marked as not ready.
+
+    Null without --reset-connections.
+    """
     reset_limits: dict[str, str] = {}
     """Why some connections to a dead node get no reset, by `ResetLimit` (announcer/relay/messages.py)."""
     client_lists: tuple[ClientListStatus, ...] = ()
     client_list_budget: str = ""
-    """Why the size of `client_lists` is limited, as a `BudgetReason`. Empty if they have their full size."""
+    """Why the nftables sets that record other nodes' clients are kept small (a `BudgetReason`), or empty."""
     kube_proxy_version: str = ""
     """The version of this node's kube-proxy, or empty if unknown. It is read only in nftables mode."""
 
@@ -480,20 +490,21 @@ KUBE_PROXY_LOST: Final = "kubeProxyLost"
 BOOT_WAIT_S: Final = 120
 """How long a freshly booted node waits at most for its service proxy and the Pod network.
 
-It counts from the first configuration. A limit is needed because a node may never get a kube-proxy, and a
-NetworkPolicy may drop every probe. With a lower value, a node with a slow network plugin announces addresses that it
-cannot serve.
+The time starts when the speaker first gets a configuration. A limit is needed because a node may never get a
+kube-proxy, and a NetworkPolicy may drop every probe of other nodes' Pods. With a lower value, a node with a slow
+network plugin announces addresses that it cannot serve.
 """
 
 
 class WaitStatus(msgspec.Struct, frozen=True):
     """What a speaker is waiting for before it attracts traffic.
 
-    After a boot, `reason` is KUBE_PROXY, SERVICE_PROXY, or POD_NETWORK with the `nodes` whose Pods have not replied.
-    `keeps_addresses` then means that the speaker cannot advertise which layer 2 addresses to take over, so it keeps
-    all.
+    After a boot, `reason` is KUBE_PROXY, SERVICE_PROXY, or POD_NETWORK with the `nodes` whose Pods have not replied to
+    probes. The reason KUBE_PROXY_LOST can occur at any time, and has no timeout.
 
-    KUBE_PROXY_LOST can occur at any time, and has no timeout. `keeps_addresses` then means that no node can take over.
+    `keeps_addresses`: the speaker announces its layer 2 addresses although it is waiting. After a boot, the cause is
+    that the ring's metadata cannot express which addresses it gives up. With KUBE_PROXY_LOST, the cause is that no
+    other node can take them over.
     """
 
     reason: str
@@ -505,12 +516,12 @@ class SpeakerStatus(msgspec.Struct, frozen=True):
     """The top-level JSON document of a speaker's /status.
 
     `maintenance`: the node announces only what no other node can. `vips` are the layer 2 addresses, and `routes` the
-    BGP addresses. `responder` is the ARP responder, and `ndp` the NDP responder, which the first release lacks.
-    `not_ready` is the text of /readyz, and `now` the speaker's clock. `last_move` is when an address last appeared,
-    disappeared or changed its owner.
+    BGP addresses. `responder` is the ARP responder, and `ndp` the NDP responder (null from the oldest vipring
+    version). `not_ready` is the text of /readyz, and `now` the speaker's clock. `last_move` is when an address last
+    appeared, disappeared or changed its owner.
 
-    `view` is empty for the full document, else BRIEF or TABLE. Only TABLE fills `addresses`, and `unserved` with the
-    Services that have a problem.
+    `view` is empty for the full document, else `brief` or `table`. Two fields are filled only in the `table` view:
+    `addresses` has a row for each address, and `unserved` has the Services with a problem.
     """
 
     node: str
@@ -536,7 +547,7 @@ class SpeakerStatus(msgspec.Struct, frozen=True):
     unserved: tuple[ServiceDiagnosis, ...] = ()
     node_sets: tuple[tuple[str, ...], ...] = ()
     routed_versions: tuple[int, ...] | None = None
-    """The IP versions whose routes an established session carries."""
+    """The IP versions whose routes at least one of this speaker's established BGP sessions carries."""
     spread: tuple[SpreadStatus, ...] = ()
     wait: WaitStatus | None = None
     cordoned: bool = False
@@ -627,7 +638,10 @@ def address_status(
 def with_neighbours(
     spread: SpreadStatus, planned: Collection[str], node: str, relay: RelayStatus
 ) -> SpreadStatus:
-    """Return `spread` with the problems that the relay's probes found for the `planned` target nodes."""
+    """Return the spreading status `spread`, with the problems added that the relay's probes have found.
+
+    `planned` are the nodes that should get a share of the connections, and `node` is this node's name.
+    """
     others = [each for each in relay.neighbours if each.node in planned and each.node != node]
     if not others:
         return spread

@@ -35,9 +35,11 @@ _LABEL_LENGTH: Final = 63
 
 
 def layer2_report(decider: Decider, offer: Offer) -> dict[str, Report]:
-    """Build a Service's ServiceL2Status, keyed by object name. Empty unless `offer` is for its first address.
+    """Build a Service's ServiceL2Status, keyed by object name.
 
-    The name is the same on every node, so that a successor overwrites a dead owner's object.
+    `offer` names the Service and one of its addresses. A Service gets a single object, so the result is empty except
+    for its first announced address. The object's name is the same on every node, so that a successor overwrites a dead
+    owner's object.
     """
     if decider.announced_for(offer.service)[:1] != (offer.ip,):
         return {}
@@ -98,7 +100,10 @@ class StatusWriter:
         )
 
     async def run(self, resources_came: anyio.Event) -> Never:
-        """Run until cancelled."""
+        """Keep the status objects up to date until cancelled.
+
+        Writing starts when `resources_came` is set, which means that a configuration was found in CRDs.
+        """
         await resources_came.wait()
         state, batches = self._state, Batches(BATCH_S)
         state.on_config = batches.changed

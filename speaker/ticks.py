@@ -22,7 +22,10 @@ RENEW_MOVED_S: Final = 0.06
 It is just over half the heartbeat interval of 100 ms.
 """
 BUSY_S: Final = 16.0
-"""How long a speaker keeps ticking frequently after a change. It must exceed LAG_S, the wait for kube-proxy."""
+"""How long after a change the main loop keeps running its periodic work at short intervals.
+
+It must exceed LAG_S, the longest wait for kube-proxy to program a new endpoint, so that this wait ends on time.
+"""
 IDLE_TICK_S: Final = 1.5
 """The interval of an idle speaker's periodic work. Timers longer than BUSY_S may fire late by this much."""
 
@@ -37,11 +40,14 @@ class TickSchedule:
         self._busy_until = self._tick_at = float("-inf")
 
     def changed(self, now: float) -> None:
-        """Tick frequently for the next BUSY_S, because a timer may have started or the speaker is waiting."""
+        """Run the periodic work at short intervals for the next BUSY_S, so that timers started by a change fire on time."""
         self._busy_until = now + BUSY_S
 
     def passed(self, now: float, *, had_input: bool) -> None:
-        """Schedule the next tick after a loop iteration. After any input it is due at once, to detect changes."""
+        """Schedule the next run of the periodic work, after an iteration of the main loop.
+
+        If the iteration handled any input (`had_input`), the work is due at once, because the state may have changed.
+        """
         self._tick_at = now if had_input else now + IDLE_TICK_S - RENEW_S / 2
 
     def is_due(self, now: float) -> bool:

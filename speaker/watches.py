@@ -134,10 +134,10 @@ class KubernetesWatches:
         return made
 
     def _reset_watches(self, client: ApiClient) -> list[Callable[[], Coroutine[object, object, Never]]]:
-        """Return the watches that connection resets need: API server endpoints, and the reporter's marked Pods.
+        """Return the watches that connection resets need: API server endpoints, and the reporter's list of dead Pods.
 
-        Announcements do not wait for their initial lists. Pods are marked just after a node dies, so that watch
-        reconnects immediately when an API server dies.
+        The speaker starts announcing without waiting for these watches to sync. The reporter updates its list just
+        after a node dies, so the list's watch reconnects immediately when an API server dies.
         """
         (resetter,) = (each for each in self._state.announcers if isinstance(each, ConnectionResetter))
         slices = Reflector(
@@ -282,9 +282,10 @@ class KubernetesWatches:
         self._synced("configmaps")
 
     def retry_config(self) -> None:
-        """End the grace periods that are due, and retry a rejected configuration. Called at every tick.
+        """Do the configuration's periodic work: expire deleted pools and advertisements, and retry after a rejection.
 
-        A configuration that lacks a pool for an address is accepted once that address is no longer in use.
+        Addresses keep a deleted pool or advertisement for a grace period. A configuration that was rejected for having
+        no pool for an address is accepted once that address is no longer in use.
         """
         self._follow_grace()
         if (config := self._state.retry_config()) is not None:

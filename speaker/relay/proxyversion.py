@@ -28,9 +28,10 @@ _LONGEST_MATCH: Final = 512
 
 
 class ProxyVersion:
-    """Polls kube-proxy's version for a `ListBudget`, which decides whether the relay's nftables sets must stay small.
+    """Polls kube-proxy's version, which determines whether the relay's nftables sets of clients must stay small.
 
-    `decided` is called with that decision. Without `read`, the version is unknown.
+    `decided` is called with True if they must, and with False if not. `read` fetches the version. If `read` is None,
+    the version stays unknown.
     """
 
     def __init__(

@@ -25,7 +25,7 @@ class NodeAddresses(NamedTuple):
 
 
 class Place(NamedTuple):
-    """An address at which a Node is probed. `link` is None behind a router."""
+    """An address at which a Node is probed. `link` leads to it directly, or is None if it is behind a router."""
 
     node: str
     address: Address
@@ -33,7 +33,7 @@ class Place(NamedTuple):
 
 
 def link_of(segment: LocalSegment) -> Link:
-    """The link of one of this node's addresses."""
+    """Return the interface and IP version of one of this node's addresses, as a `Link`."""
     return Link(segment.interface, segment.address.version)
 
 
@@ -71,7 +71,8 @@ def places(
 ) -> list[Place]:
     """Return where to probe each other Node: at one address on each shared link, or else at its main address.
 
-    A replacement machine may have the address of a Node that is still listed. Such an address goes to the ring member.
+    Two Nodes can list the same address after a machine was replaced. The address is then attributed to the Node that
+    is in `members`, the names of the ring's members. `own` is this node's name.
     """
     mine = nodes[own].addresses if own in nodes else frozenset()
     local = mine | {segment.address.ip for segment in segments}

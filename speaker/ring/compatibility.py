@@ -135,16 +135,18 @@ class SpeakerGroup(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class CompatibilityMode:
-    """The election rules that apply, and why.
+    """The rules by which all speakers elect the owners of addresses, and why they apply.
 
-    `serving_alike`: terminating endpoints that still serve count as ready. `maintenance`: the maintenance label
-    applies. `by_segment`: a node that has lost one segment may own addresses on the others. `ignores_label`: the
-    exclude label does not apply (`--ignore-exclude-lb`). `heeds_cordon`: a cordon counts as maintenance. A label or
-    a cordon applies only while every speaker in the ring honours it.
+    `order` is the election algorithm. `given`: it was set by this speaker's `--order`. `against` are the speakers
+    whose algorithm contradicts that flag. `unread` are the MetalLB speakers of unknown version, grouped by image.
 
-    `given`: the order comes from this speaker's own flag. `label_inherited`: the exclude label applies in spite of
-    the flag, because it did for MetalLB. `unread` are the MetalLB speakers of unknown version, grouped by image.
-    `against` are the speakers whose order contradicts this speaker's flag.
+    `serving_alike`: terminating endpoints that still serve count as ready. `by_segment`: a node that has lost one
+    segment may own addresses on the others.
+
+    `maintenance`: the nodes' maintenance label applies. `heeds_cordon`: a cordon counts as maintenance.
+    `ignores_label`: the node label exclude-from-external-load-balancers does not apply. `label_inherited`: that label
+    applies even with `--ignore-exclude-lb`, because MetalLB honoured it in this cluster. A label or a cordon applies
+    only while every speaker in the ring honours it.
     """
 
     order: Order = Order.CURRENT
@@ -214,7 +216,7 @@ class SpeakerIndex:
         """The software and flags of each speaker Pod that has not terminated, by Pod name."""
         self._nodes = Index[str]()
         self._silent = Index[Program]()
-        """The Pods whose speaker advertises no election algorithm: MetalLB's, and those of vipring's first release."""
+        """The Pods whose speaker advertises no election algorithm, as it runs MetalLB or the oldest vipring version."""
         self._settings = Index[_Settings]()
         """The election settings that each vipring member advertises, by member name."""
         self._plain: set[str] = set()
@@ -254,8 +256,7 @@ class SpeakerIndex:
     ) -> CompatibilityMode:
         """Compute the election rules that all speakers can follow. `compatibility_mode` documents the arguments."""
         running, silent, findings = self._running.groups, self._silent.groups, self._settings.groups
-        # Detect members that run vipring's first release: they advertise metadata, unlike MetalLB, but it lacks
-        # `order`.
+        # Detect members that run the oldest vipring version: their ring metadata names no election algorithm.
         released = any(not meta.order for meta in findings)
         plain = any(not program.ours for program in silent) or bool(self._plain)
         order, because, against = _order(flag, running, findings, before)
@@ -287,10 +288,14 @@ class SpeakerIndex:
 def _inherited(
     silent: Collection[Program], metas: Collection[_Settings], *, released: bool, so_far: bool
 ) -> bool:
-    """Whether the node exclude label must be honoured because MetalLB does or did so in this cluster.
+    """Whether the node label exclude-from-external-load-balancers applies because MetalLB has honoured it here.
 
-    False if any speaker ignores the label unconditionally: one of MetalLB or of vipring's first release that ignores
-    it, or one with `--ignore-exclude-lb=always` (docs/decisions/034-the-exclude-label.md).
+    All speakers must elect alike, so the result is False if any of them ignores the label regardless.
+    `--ignore-exclude-lb=always` has that effect. So has a speaker of MetalLB or of the oldest vipring version that
+    ignores the label (docs/decisions/034-the-exclude-label.md).
+
+    `silent` are the speakers that advertise no election settings, and `metas` the advertised settings. `released`: a
+    member runs the oldest vipring version. `so_far` is the previous result.
     """
     if any(meta.always_ignores_label for meta in metas) or any(
         one.always_ignores or (one.ignores_label and (released or not one.ours)) for one in silent
@@ -343,10 +348,10 @@ def _order(
 def _flagged(
     order: Order, running: Mapping[Program, set[str]], metas: Mapping[_Settings, set[str]]
 ) -> list[_Finding]:
-    """Return the other speakers that were started with `--order` set to this algorithm.
+    """Return the speakers whose `--order` flag selects the election algorithm `order`.
 
-    Ring members advertise the flag. The first release does not, so Pod specs are read too. They are checked only for
-    v0.9, the one value that differs from that release's default.
+    The flag is read from the members' ring metadata (`metas`). The oldest vipring version does not advertise it, so
+    the Pod specs (`running`) are searched too, but just for `--order=v0.9`: the other value is that version's default.
     """
     what = f"was started with --order={order}"
     by_ring = [

@@ -10,18 +10,17 @@ from cluster.address import Network
 STABLE_S: Final = 60.0
 """A link that fails again within this time after its recovery is flapping."""
 LONGEST_S: Final = 60.0
-"""The longest hold-down time."""
+"""The longest time for which a flapping link must stay up before it is treated as usable again."""
 
 
 class FlapDamper:
-    """A lost link counts at once, but a recovered link only after a hold-down time, so that flapping moves no addresses.
+    """Damps a flapping link: a failure takes effect at once, but a recovery only after a hold-down time.
 
-    The hold-down starts at `again_s`, and doubles up to LONGEST_S while the link flaps. It is skipped if no other
-    node may own addresses. Times are monotonic seconds.
+    The hold-down starts at `again_s`, and doubles up to LONGEST_S while the link flaps. Times are monotonic seconds.
 
-    A node that has declared all others dead while its only link was down therefore gets no hold-down. A
-    flapping link then moves its addresses repeatedly. Waiting would leave them without an owner if the others
-    were really gone.
+    The hold-down is skipped if no other node is eligible, because addresses would have no owner meanwhile. That also
+    happens if this node declared all others dead while its only link was down. In that case, flapping does move the
+    addresses repeatedly.
     """
 
     def __init__(self, again_s: float) -> None:
@@ -34,9 +33,9 @@ class FlapDamper:
         self._again_s = again_s
 
     def update(self, able: bool, now: float, *, others: bool) -> bool:
-        """Take the link's current state, which may be unchanged. Returns whether the attribute `able` has changed.
+        """Record whether the link works now (`able`). Return whether its state after flap damping has changed.
 
-        `others`: whether another node may own addresses.
+        `others` is whether another node is eligible to own addresses. If none is, a recovery takes effect at once.
         """
         if not able:
             if self.able:
@@ -53,7 +52,10 @@ class FlapDamper:
         return self.able and now >= self._stable_at
 
     def tick(self, now: float, *, others: bool) -> bool:
-        """End the hold-down if it is due. Returns whether `able` has changed."""
+        """Mark a recovered link as usable if its hold-down time is over, and return whether this call did so.
+
+        The hold-down ends early if `others` is false, which means that no other node is eligible to own addresses.
+        """
         if self.again_at is None or (others and now < self.again_at):
             return False
         self.able, self.again_at = True, None
@@ -84,7 +86,10 @@ class Eligibility:
         return frozenset(prefix for prefix, ability in self._prefixes.items() if not ability.able)
 
     def update(self, able: bool, lost: Collection[Network], now: float) -> bool:
-        """Take the current state of the links. Returns whether `able` or `lost` has changed."""
+        """Record whether this node has any working link (`able`), and the prefixes whose links are down (`lost`).
+
+        Return whether, after flap damping, that changes which addresses this node is allowed to own.
+        """
         for prefix in lost:
             self._prefixes.setdefault(prefix, FlapDamper(self._again_s))
         changed = [self._whole.update(able, now, others=self._others(None))]
@@ -93,7 +98,7 @@ class Eligibility:
         return any(changed)
 
     def tick(self, now: float) -> bool:
-        """End the hold-downs that are due. Returns whether `able` or `lost` has changed."""
+        """Mark recovered links as usable once their hold-down time is over. Return whether any link became usable."""
         changed = [self._whole.again_at is not None and self._whole.tick(now, others=self._others(None))]
         for prefix, ability in list(self._prefixes.items()):
             if ability.again_at is not None:

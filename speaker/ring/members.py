@@ -19,10 +19,10 @@ _IPV6: Final = frozenset[Network]({ip_network("::/0")})
 
 
 def lost_by(meta: Meta | None) -> frozenset[Network] | None:
-    """Return the prefixes in which a member with this metadata may own no address, or None if it may own none.
+    """Return the prefixes whose addresses a member must not own, or None if it is ineligible for all addresses.
 
-    A member without vipring's metadata (MetalLB) may own every address. vipring's first release advertises no
-    prefixes, and announces no IPv6 address.
+    `meta` is its ring metadata. MetalLB sends none, and is eligible for every address. The oldest vipring version
+    cannot announce IPv6, so all of IPv6 is returned for it.
     """
     if meta is None:
         return frozenset()
@@ -148,10 +148,11 @@ class SpeakerPods:
 
 
 class PeerComplaints:
-    """Rate-limits log lines about rejected peers, and counts the rejections for a metric.
+    """Rate-limits log lines about peers whose traffic the ring rejects, and counts the rejections for a metric.
 
-    It allows one line per peer and reason in `interval_s`, for at most MAX_LOGGED such pairs. The next line reports how
-    many were suppressed. Both tables are bounded, because peers can forge their source addresses.
+    It allows one line per peer and reason in `interval_s`. The next line reports how many were suppressed. Source
+    addresses can be forged, so it tracks at most MAX_LOGGED such pairs for the log, and MAX_LABELS peers for the
+    metric.
     """
 
     MAX_LOGGED: Final = 256
@@ -163,7 +164,7 @@ class PeerComplaints:
         self.totals: Counter[str] = Counter()
 
     def count(self, peer: str, times: int) -> None:
-        """Add to a peer's total; beyond 64 peers they share the label `other`."""
+        """Add `times` rejections to a peer's metric. Peers beyond the first MAX_LABELS share the label `other`."""
         known = peer in self.totals or len(self.totals) < self.MAX_LABELS
         self.totals[peer if known else self.OTHER] += times
 

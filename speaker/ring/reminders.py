@@ -13,9 +13,10 @@ from speaker.ring.members import SpeakerPods
 from speaker.ring.table import MemberTable
 
 FIRST_S: Final = 6.0
-"""The time from a speaker's disappearance to the first repeated gratuitous ARP. Later intervals double.
+"""The time from another speaker's disappearance until this node repeats its gratuitous ARP. Later intervals double.
 
-It outlasts an isolated speaker's takeover, which begins within about a second and sends its last frame 4.4 s later.
+The missing speaker may be isolated and announce every address itself, so this node's frames must come last. Such a
+takeover begins within about a second, and sends its last frame 4.4 s later.
 """
 LONGEST_S: Final = 30.0
 """The longest interval between repeated gratuitous ARPs during a partition.
@@ -36,7 +37,10 @@ class Reminders:
         self._larger = False
         self._since = 0.0
         self.due_at: float | None = None
-        """When to call `set_members` again, and then `take`. None while no running speaker is missing."""
+        """When the next repeated gratuitous ARP is due. None while no running speaker is missing from the ring.
+
+        At that time, call `set_members` and then `take`.
+        """
 
     def set_members(self, members: MemberTable, pods: SpeakerPods, now: float) -> None:
         """Find the speakers that run as far as Kubernetes knows, but are neither in the ring nor have just left it."""

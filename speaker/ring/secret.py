@@ -25,14 +25,15 @@ class SecretKeeper:
     """Holds the ring's encryption keys, and rotates them when the secret file changes.
 
     Three keys are derived from each secret, because MetalLB changed its derivation in 0.14 and in 0.16.2. All three
-    are accepted, so that MetalLB speakers of any version can join. `options.key_size` chooses which of the first two
-    is tried first.
+    are accepted, so that MetalLB speakers of any version can join. The two older derivations give keys of 16 and 32
+    bytes, and `options.key_size` chooses which size is tried first.
     """
 
     def __init__(self, secret: bytes, options: RingOptions, *, poll_s: float = POLL_S) -> None:
         self._path = secret_file(Path(options.secret_path)) if options.secret_path is not None else None
         self._sizes: tuple[Literal[16, 32], ...] = (32, 16) if options.key_size == 32 else (16, 32)
-        # Poll often enough for the timed steps of a key rotation, halfway through the overlap and at its end.
+        # Each read of the secret file also advances a key rotation, whose steps are due after half and all of
+        # `key_overlap_s`. So read the file several times within that period.
         self._poll_s = min(poll_s, options.key_overlap_s / 8)
         self._complaint: str | None = None
         self.rotation = Rotation(self._keys(secret), overlap_s=options.key_overlap_s, now=time.monotonic())

@@ -1,4 +1,4 @@
-"""Keeps this speaker in the ring. It joins after the first lists from the API, and again whenever a known speaker is missing."""
+"""Keeps this speaker in the ring: joins after the initial API sync, and again when a known speaker is missing."""
 
 from __future__ import annotations
 
@@ -35,10 +35,10 @@ log = structlog.get_logger()
 LEAVE_S: Final = 1.0
 """The timeout for leaving the ring gracefully. MetalLB uses the same value."""
 FIRST_PEERS: Final = 5
-"""How many peers each round of the initial join contacts. One reply is enough to learn all members."""
+"""How many peers a starting speaker contacts at a time to join the ring. One reply is enough to learn all members."""
 _INSTANCE_BYTES: Final = 8
 REJOIN_PEERS: Final = 3
-"""How many missing speakers each rejoin round contacts, which bounds the dials when many nodes are dead."""
+"""How many missing speakers each periodic rejoin attempt contacts. It limits the cost when many nodes are dead."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,7 +48,7 @@ class JoinTiming:
     api_sync_timeout_s: float = 30.0
     """How long to wait for the API server before joining the ring as a member that may not own addresses."""
     first_join_s: float = 2.0
-    """How long to try to reach other members at startup, before this speaker decides with the members known so far."""
+    """How long a starting speaker tries to join the ring before it elects owners among the members known so far."""
     first_retry_s: float = 0.25
     """The interval between rounds of join attempts, until the first member is reached."""
     settle_s: float = 0.3
@@ -84,9 +84,9 @@ def meta(
 ) -> bytes:
     """Encode the metadata that this speaker advertises in the ring. `instance` differs for each process start.
 
-    If the `lost` prefixes do not fit, the speaker is advertised as ineligible for all addresses. A lost IPv4 prefix
-    also clears `eligible`, for older speakers that read only that flag. A lost IPv6 prefix does not, because those
-    speakers announce no IPv6 address.
+    `lost` are the prefixes whose addresses this node must not own. If they exceed the metadata's size limit, the
+    speaker is advertised as ineligible for all addresses. An IPv4 prefix in `lost` also clears `eligible`, for older
+    speakers that read only that flag. An IPv6 prefix does not, because those speakers announce no IPv6 address.
     """
     made = Meta(
         software="vipring",
@@ -235,13 +235,19 @@ class RingKeeper:
             self.ring.set_meta(self._meta())
 
     def set_relay(self, versions: Collection[int], unproven: Collection[int]) -> None:
-        """Advertise this node's relay state without delay, because the election of floating next hops depends on it."""
+        """Advertise this node's relay state at once, because it affects which nodes own the floating BGP next hops.
+
+        `versions` are the IP versions that it relays. `unproven` are the name hashes of members it cannot relay to.
+        """
         self._relays, self._unproven = versions, unproven
         if self.ring is not None:
             self.ring.set_meta(self._meta(), urgent=True)
 
     def set_kube_proxy(self, versions: frozenset[int]) -> None:
-        """Advertise the IP versions for which this node has kube-proxy, so that a booting node waits for its own."""
+        """Advertise the IP versions for which this node has kube-proxy's rules.
+
+        Booting nodes conclude from this that the cluster uses kube-proxy, and wait until they have the rules too.
+        """
         before, self._kube_proxy = self._kube_proxy, versions
         if versions != before and self.ring is not None:
             self.ring.set_meta(self._meta())
@@ -249,18 +255,20 @@ class RingKeeper:
     def set_waiting(
         self, waiting: bool, withheld: frozenset[Network] | None, *, gave_up: bool = False
     ) -> None:
-        """Advertise whether this node may be unable to forward traffic, and which addresses it yields meanwhile.
+        """Advertise whether this node is waiting for its service proxy or Pod network, and so might drop traffic.
 
-        `withheld` has their prefixes, or is None for all addresses. `gave_up`: the wait after a boot has timed out.
+        `withheld` are the prefixes that it leaves to other nodes meanwhile, or None for all addresses. `gave_up` means
+        that it has stopped waiting after a boot because of a timeout.
         """
         if (waiting, withheld, gave_up) != (self._waiting, self._withheld, self._gave_up):
             self._waiting, self._withheld, self._gave_up = waiting, withheld, gave_up
             self._advertise_meta(urgent=True)
 
     def set_blocked(self, segments: tuple[bytes, ...], yielded: frozenset[Network]) -> None:
-        """Advertise the pools that this node's interfaces cannot serve (`segments`), and the prefixes that it yields.
+        """Advertise the pools that this node's interfaces cannot serve, and the prefixes that it leaves to other nodes.
 
-        speaker/ring/yielding.py computes both. A prefix inside one that is already advertised as lost is omitted.
+        `segments` are the pools' hashes and `yielded` the prefixes, both from speaker/ring/yielding.py. A prefix is
+        omitted if the advertised prefix of a failed link already covers it.
         """
         lost = self._eligibility.lost
         yielded = frozenset(one for one in yielded if not any(one[0] in to and one[-1] in to for to in lost))
@@ -286,12 +294,12 @@ class RingKeeper:
 
     @property
     def api_synced(self) -> bool:
-        """Whether the speaker has its first lists from the API server, and has contacted the speakers in them."""
+        """Whether this speaker has finished its initial API sync, and has contacted the speaker Pods found by it."""
         return self._api_synced
 
     @property
     def caught_up(self) -> bool:
-        """Whether `table` reflects all membership events, which is the case while the listener task is waiting."""
+        """Whether the member table is up to date: the task that applies membership events has none left to read."""
         return self.ring is None or self.ring.events.statistics().tasks_waiting_receive > 0
 
     def watchers(self, name: str) -> tuple[str, ...]:
@@ -462,7 +470,8 @@ class RingKeeper:
                     await self._leave_gracefully(ring)
                     tasks.cancel_scope.cancel()
                     return
-            # The ring reports lost events only with its next event, which may take long.
+            # Check the counter for events dropped from a full queue. The ring itself would report the loss only along
+            # with its next event, which may take long.
             if lost := ring.counters.events_lost - known_lost:
                 known_lost += lost
                 self._heard(ring, EventsLost(lost))
@@ -504,9 +513,10 @@ class RingKeeper:
                     await self._contact.wait()
 
     def _rejoin(self, ring: Ring, tasks: TaskGroup) -> None:
-        """Try to join the missing speakers, and recheck the members that fail over either TCP or UDP.
+        """Try to join the missing speakers, and recheck the members for which either TCP or UDP has been failing.
 
-        The ring keeps working over the other protocol, so a blocked port would go unnoticed until the next restart.
+        The ring keeps working with just one of the two protocols. Without the recheck, a blocked port would go
+        unnoticed until the next restart.
         """
         now = anyio.current_time()
         self._missed = {

@@ -14,8 +14,8 @@ from speaker.ring.members import lost_by
 class MemberTable:
     """The ring's members, indexed by state and metadata. Callers must not modify the attributes.
 
-    `node` is this speaker's name. The ring emits no event for its own metadata, so `metas` and the indexes derived
-    from it cover only the other members.
+    `node` is this speaker's name. No membership event reports a change of this speaker's own metadata, so the
+    attributes that come from metadata cover only the other members.
     """
 
     def __init__(self, node: str, views: Iterable[MemberView] = ()) -> None:
@@ -29,7 +29,10 @@ class MemberTable:
         """The metadata of each other live member. None for a member that does not run vipring, such as MetalLB's."""
         self.plain: Final[set[str]] = set()
         self.without_prefixes: Final[set[str]] = set()
-        """The members that ignore advertised lost prefixes (`Meta.lost`): MetalLB, and vipring's first release."""
+        """The members that do not understand when a node gives up single prefixes (`Meta.lost`).
+
+        They run MetalLB or the oldest vipring version.
+        """
         self.eligible: Final[set[str]] = set()
         """The members that may own at least some addresses."""
         self.waiting: Final[set[str]] = set()

@@ -44,9 +44,10 @@ class Reachability:
         self._reported_at = float("-inf")
 
     def tried(self, address: str, *, tcp: str, udp: bool, since: float, now: float) -> None:
-        """Record an attempt that ran from `since` to `now`.
+        """Record an attempt to reach the speaker at `address`, which ran from `since` to `now`.
 
-        `tcp` is the error of the state exchange, empty on success. `udp` is whether a ping was answered.
+        `tcp` is the error from exchanging member lists over TCP, or empty on success. `udp` is whether a UDP ping was
+        answered.
         """
         if not tcp and udp:
             self.reached(address)
@@ -68,7 +69,7 @@ class Reachability:
         self._tried.pop(address, None)
 
     def another_secret(self, address: str, now: float) -> None:
-        """A speaker's packets cannot be decrypted."""
+        """Record that the packets of the speaker at `address` cannot be decrypted, which indicates a different secret."""
         self._note(address, ANOTHER_SECRET, now, now)
 
     def _note(self, address: str, problem: str, since: float, now: float, sure_s: float = SURE_S) -> None:
@@ -76,7 +77,7 @@ class Reachability:
         self._tried[address] = _Tried(since if before is None else before.since, now, problem, sure_s)
 
     def outsiders(self, running: Iterable[str]) -> list[UnreachableSpeaker]:
-        """Those of the `running` speakers that have been unreachable for long enough."""
+        """Return the speakers, among the addresses in `running`, that have been unreachable long enough to be reported."""
         found = []
         for address in running:
             tried = self._tried.get(address)
@@ -85,7 +86,7 @@ class Reachability:
         return found
 
     def failed(self) -> set[str]:
-        """The addresses whose last attempt failed. Only another attempt shows their recovery."""
+        """Return the addresses of the speakers that the last attempt failed to reach, so that they can be retried."""
         return set(self._tried)
 
     def is_due(self, now: float) -> bool:

@@ -1,7 +1,8 @@
 """Yields the addresses that this node's interfaces cannot serve to nodes that can. Sans-IO.
 
-A node first advertises the pools for which it is blocked. It gives up an address only while another candidate is not
-blocked, so that a misdiagnosis leaves no address without an owner (docs/decisions/092-interfaces-that-carry.md).
+A node first advertises in the ring which pools it cannot serve. It gives up an address only while another candidate
+reports no such problem. So a misdiagnosis on all nodes leaves no address without an owner
+(docs/decisions/092-interfaces-that-carry.md).
 """
 
 from __future__ import annotations
@@ -42,12 +43,15 @@ class _Pool:
     addresses: Collection[Address] = ()
     damper: FlapDamper = field(default_factory=lambda: FlapDamper(AGAIN_S))
     takers: set[str] = field(default_factory=set)
-    """The other members that may take over the pool's addresses, because they have been unblocked for SETTLE_S."""
+    """The other members that have been able to serve the pool for SETTLE_S, and so can take over its addresses."""
     able_since: dict[str, float] = field(default_factory=dict)
     """When each other member was first seen able to serve the pool. After SETTLE_S it moves to `takers`."""
 
     def set_able(self, able: set[str], now: float) -> None:
-        """Set the other members that can serve the pool. It rebinds `takers`, so callers may keep the old set."""
+        """Record the other members that can serve the pool (`able`). After SETTLE_S they qualify to take it over.
+
+        The set of qualified members, `takers`, is replaced and not mutated, so callers can compare old and new.
+        """
         self.able_since = {name: self.able_since.get(name, now) for name in able - self.takers}
         self.takers = able - {name for name, since in self.able_since.items() if now < since + SETTLE_S}
 
@@ -66,10 +70,16 @@ class Yielding:
         self._members = MemberTable("")
         self._pools: dict[bytes, _Pool] = {}
         self._takers: dict[bytes, set[str]] | None = None
-        """The nodes that could take over each pool when `lost` was last computed. None forces a recomputation."""
+        """The nodes that could take over each pool when the prefixes to give up were last computed.
+
+        None forces a recomputation.
+        """
 
     def set_blocked(self, blocked: Mapping[bytes, Collection[Address]]) -> None:
-        """Set the blocked addresses, by `pool_hash`. Call it also when their candidates may have changed."""
+        """Set the addresses that this node's interfaces cannot serve, keyed by `pool_hash`.
+
+        Call it also when the nodes that could own those addresses may have changed.
+        """
         self._blocked = dict(sorted(blocked.items())[:MAX_POOLS])
         self._takers = None
 
@@ -79,7 +89,10 @@ class Yielding:
         self._takers = None
 
     def _able(self, key: bytes, election: Election) -> set[str]:
-        """Return the other members that can serve a pool. Empty if any member would ignore yielded prefixes."""
+        """Return the other members that can serve the pool whose hash is `key`.
+
+        Empty if some member's software does not understand when a node gives up single prefixes.
+        """
         members = self._members
         if members.without_prefixes:
             return set()
@@ -87,7 +100,7 @@ class Yielding:
         return (members.metas.keys() & election.eligible).difference(members.waiting, *blocked)
 
     def tick(self, election: Election, now: float) -> None:
-        """Recompute the blocked pools (`segments`) and the yielded prefixes (`lost`)."""
+        """Recompute the pools that this node cannot serve (`segments`), and the prefixes that it gives up (`lost`)."""
         for key, addresses in self._blocked.items():
             self._pools.setdefault(key, _Pool()).addresses = addresses
         takers: dict[bytes, set[str]] = {}

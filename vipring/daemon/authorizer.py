@@ -12,8 +12,10 @@ from typing import Final
 from vipring.daemon.ratelimit import Rate, RateLimit
 
 ALLOWED_S: Final = 60.0
-"""How long a token is allowed without a new review.
-A revoked token works for this long. A lower value costs more requests to the API server."""
+"""How long a bearer token is accepted before the API server must review it again.
+
+A revoked token works for this long. A lower value costs more requests to the API server.
+"""
 REFUSED_S: Final = 10.0
 """How long a token's refusal, or a failed token review, is cached. A new permission takes this long to apply."""
 OUTAGE_S: Final = 900.0
@@ -90,7 +92,8 @@ class Authorizer:
             return self._refused[token][0]
         if token in self._in_flight:
             return Review.JOIN
-        # A known token is never throttled: a flood must neither lock Prometheus out nor put off a revocation.
+        # Do not rate-limit the review of a previously allowed token. Otherwise a flood of requests could lock
+        # Prometheus out, or delay noticing that the token was revoked.
         if known is None and not self._admit(client, now):
             return AuthResult.THROTTLED
         self._in_flight[token] = client

@@ -205,8 +205,8 @@ class Connection(H11Protocol):
         before, self._unsent = self._unsent, self.transport.get_write_buffer_size()
         if closing and not self._unsent:
             return
-        # A busy or closing connection counts as active, unless its unsent data has not changed in size since the last
-        # check. Closing waits until all data is sent, so a client that stops reading could block it for ever.
+        # A connection that is responding or closing is exempt from the idle timeout, unless its write buffer is stuck
+        # at the same nonzero size. Then the client has stopped reading, and could block the close for ever.
         moves = (self.busy or closing) and not 0 < self._unsent == before
         if moves or self.cycle is not self._seen:
             self._seen, self._used = self.cycle, now

@@ -34,7 +34,10 @@ if TYPE_CHECKING:
 
 EXIT_FAILED = 1
 TRIM_S = (4.0, 256.0)
-"""The first and the longest pause before freed memory is returned to the kernel. Most of it is freed during the start."""
+"""The first and the longest interval at which free heap memory is returned to the kernel.
+
+The interval starts short and doubles, because most memory is freed during startup.
+"""
 
 
 def tune_garbage_collector() -> None:
@@ -77,9 +80,10 @@ def fail(program: str, text: str, status: int) -> int:
 
 
 def _end_on_sigterm() -> None:
-    """Exit at once on SIGTERM, until `_live` installs its handler.
+    """Make SIGTERM exit the process at once, until `_live` installs the handler for a graceful shutdown.
 
-    A container's first process receives no signal that it has no handler for. It would be killed after the grace period.
+    PID 1 of a container ignores SIGTERM unless it has a handler. Without this one, a starting daemon would run on
+    until the kubelet kills it at the end of the Pod's termination grace period.
     """
     # Use the C module: the larger `signal` would stay in the forked responder's memory (announcer/child/start.py).
     import _signal  # type: ignore[import-not-found]  # it has no types

@@ -463,7 +463,8 @@ def parse_process(
     unused = (*_IDLE, *(TLS_FLAGS if secure is None else ()), *_IDLE_OF_SPEAKER, *_IDLE_OF_CONTROLLER)
     idle = [f"--{name}" for name in unused if name in given]
     if flags.log_level and flags.log_level not in LOG_LEVELS:
-        # An unknown log level is only a warning, because the first release accepted any value.
+        # Just warn about an unknown log level. The oldest vipring version accepted any value, and its manifests must
+        # keep working.
         idle.append(f"--log-level={flags.log_level} (allowed: {', '.join(LOG_LEVELS)})")
     probes = flags.health_probe_port not in (None, "0")
     plain = source.one_of("plain-metrics", "", ("true", "false"), "true")
@@ -477,7 +478,10 @@ def parse_process(
 
 
 def _http_port(source: Source) -> int:
-    """Return the HTTP port. With --port=0 (no metrics) it is the default, which probes and `vipring status` need."""
+    """Return the port of the daemon's HTTP server.
+
+    --port=0 turns off the metrics but yields the default port, which kubelet probes and `vipring status` still need.
+    """
     if source.text("port")[0] == METRICS_OFF:
         return DEFAULT_HTTP_PORT
     return source.port("port", "", DEFAULT_HTTP_PORT)

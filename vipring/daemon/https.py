@@ -44,16 +44,18 @@ from vipring.serve import METRICS
 log = structlog.get_logger()
 
 RETRY_S: Final = 5.0
-"""The time between two tries to open the port."""
+"""The interval between attempts to open the HTTPS port for /metrics."""
 HANDSHAKE_S: Final = 5.0
-"""How long a client may take for the handshake, and for the end of a connection.
-With a higher value, silent clients hold more of MAX_HANDSHAKES. A lower one cuts off a slow scraper."""
+"""The timeout for a client's TLS handshake, and for the TLS shutdown when its connection closes.
+
+With a higher value, stalled clients occupy the MAX_HANDSHAKES slots for longer. A lower one cuts off a slow scraper.
+"""
 MAX_HANDSHAKES: Final = 8
 HANDSHAKES_OF_CLIENT: Final = Rate(per_s=5.0, burst=20)
 HANDSHAKES: Final = Rate(per_s=20.0, burst=40)
-"""The rate limit on TLS handshakes of all clients, which share the event loop with the ring's heartbeats.
+"""The rate limit on TLS handshakes of all clients together. Too many would delay the ring's heartbeats.
 
-A refused request closes its connection, so this also limits refused requests.
+It also limits the rate of unauthorized requests, because the server closes the connection after each.
 """
 _REFUSALS: Final = {
     AuthResult.UNAUTHENTICATED: "Unauthorized: send a Kubernetes token in the header Authorization: Bearer",
@@ -230,7 +232,8 @@ class SecureMetrics(Collector):
                 del self._handshakes[ended]
                 ended.cancel()
             scope = anyio.CancelScope()
-            # `own=known` makes the handshake of a recently authorized client the last to be cancelled at the limit.
+            # With too many concurrent handshakes, those with `own` set are cancelled last. Give that protection to
+            # recently authorized clients (`known`).
             self._handshakes[scope] = Use(client, own=known, served=False, since=now)
             tasks.start_soon(self._handshake, scope, connection, certificates, protocol)
 

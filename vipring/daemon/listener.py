@@ -20,13 +20,13 @@ _DROPS_PER_ITERATION: Final = 256
 _REQUEST_BYTES: Final = 1024
 """How many bytes of a request are inspected to recognize a kubelet probe. Longer requests go to the HTTP server."""
 _DEFER_S: Final = 1
-"""How long the kernel holds a new connection back while its request has not arrived."""
+"""The value of TCP_DEFER_ACCEPT: how long the kernel hides a new connection from `accept` until data arrives."""
 
 
 class ProbeListener(socket.socket):
-    """A duplicate of `listener`, whose `accept` returns only the connections that need the HTTP server.
+    """A duplicate of the socket `listener`, whose `accept` answers successful kubelet probes by itself.
 
-    `checks` has the check of each probe's path, which returns None if it passes.
+    `checks` maps each probe's URL path to a function that returns an error message, or None on success.
     """
 
     def __init__(self, listener: socket.socket, checks: Mapping[str, Callable[[], str | None]]) -> None:
@@ -45,8 +45,9 @@ class ProbeListener(socket.socket):
         accepted, self._accepted = self._accepted, 0
         if accepted == ACCEPTS_PER_ITERATION:
             raise BlockingIOError
-        # The last accept allowed per loop iteration indicates a backlog, so it discards connections that their clients
-        # have closed. Earlier accepts keep them, because a half-closed client may still await its response.
+        # Reaching the limit of accepts per loop iteration indicates a backlog. To shrink it, the final accept skips
+        # connections that their clients have closed. Without a backlog these are served, because a half-closed client
+        # may still await its response.
         connection, peer = (
             self._accept_waiting() if accepted == ACCEPTS_PER_ITERATION - 1 else super().accept()
         )

@@ -58,7 +58,10 @@ def _caller(_logger: object, _method: str, line: EventDict) -> EventDict:
 
 
 def _operation(_logger: object, _method: str, line: EventDict) -> EventDict:
-    """Rename the key `event` to `msg` in log lines that have `op`, whose text is a message and not an event name."""
+    """Rename the key `event` to `msg` in log lines that have the key `op` (MetalLB's key for an operation).
+
+    structlog stores a log call's text under `event`, but in these lines the text is a message, not an event name.
+    """
     if "op" in line and "event" in line:
         line.setdefault("msg", line.pop("event"))
     return line
@@ -85,7 +88,10 @@ class Repeats:
         self._sorts: dict[object, tuple[float, int]] = {}
 
     def left_out(self, sort: object, now: float) -> int | None:
-        """Return None if this log line is to be suppressed, else how many of its kind were suppressed just before it."""
+        """Count a log line against the rate limit for the key `sort`, and return None if it must be suppressed.
+
+        Otherwise return how many lines with that key were suppressed since the last one written.
+        """
         began, count = self._sorts.get(sort, (now, 0))
         before = 0
         if now - began >= PERIOD_S:

@@ -31,7 +31,10 @@ class RateLimit:
         self._full_at = -math.inf
 
     def admit(self, client: str, now: float, *, known: bool = False) -> bool:
-        """Take a token for this client if the limits allow, and return whether they did. `known` skips the global limit."""
+        """Return whether the rate limits admit `client` now, and if so, take a token from the buckets.
+
+        `known` means that the client was recently authorized, which exempts it from the limit shared by all clients.
+        """
         own = self._each.taken(self._clients.get(client, now), now)
         total = self._full_at if known else self._total.taken(self._full_at, now)
         if own is None or total is None:

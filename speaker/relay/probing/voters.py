@@ -1,4 +1,7 @@
-"""Selects the nodes of which this node must reach a majority: all speakers' nodes, or a sample if many. Pure."""
+"""Selects the nodes whose ping replies show that this node is not cut off from the majority. Pure.
+
+They are the nodes that have a speaker or, in a large cluster, a sample of them.
+"""
 
 from __future__ import annotations
 
@@ -12,12 +15,15 @@ from speaker.relay.probing.targettable import TargetTable
 
 
 class Voters:
-    """Applies the rules of majority.py to the probed nodes. Times are monotonic seconds."""
+    """Decides from ping replies whether this node reaches most speakers' nodes. Times are monotonic seconds."""
 
     def __init__(self, table: TargetTable, members: Membership) -> None:
         self._table, self._selection, self._members = table, table.selection, members
         self._wide_since: float | None = None
-        """Since when the larger sample of nodes is in use, or None. Earlier replies may be stale or assumed."""
+        """When the majority check switched to its larger sample of nodes. None while that sample is not in use.
+
+        The larger sample's replies count from this time on, because its nodes may not have been pinged before.
+        """
 
     def names(self) -> Sequence[str]:
         """Return the nodes whose replies count towards the majority. All of them are being probed."""
@@ -37,7 +43,10 @@ class Voters:
         return majority.is_majority(self._answers(self.names(), since))
 
     def resize(self, now: float) -> bool:
-        """Use the wide sample while too many nodes of the narrow one miss their pings. Returns whether that has changed."""
+        """Choose the sample of nodes for the majority check, and return whether the choice has changed.
+
+        The larger sample is used while more than SAMPLE_ABSENT nodes of the normal sample fail to answer pings.
+        """
         narrow = self._selection.voters(SAMPLE) if self._selection.samples_majority else ()
         wide = self._answers(narrow, -math.inf).count(False) > SAMPLE_ABSENT
         if wide == (self._wide_since is not None):

@@ -10,9 +10,9 @@ from speaker.relay.resetting.resetcounts import ResetCounts, ResetKind
 
 
 class IdleClients:
-    """Starts and stops the TCP keepalive probes that get the idle clients of dead nodes a reset.
+    """Starts and stops TCP keepalive probes to a dead node's idle clients, whose replies then trigger a reset.
 
-    `number_of` returns the number that identifies a node in the recorded client connections.
+    `number_of` maps a node's name to the number under which its clients' connections are recorded.
     """
 
     def __init__(self, number_of: Callable[[str], int], counts: ResetCounts) -> None:
@@ -21,10 +21,12 @@ class IdleClients:
         self._probed: dict[str, ProbeClients] = {}
 
     def follow(self, results: ProbeResults, now: float, *, behind: bool) -> list[ProbeClients]:
-        """Return the commands that start or stop probing the clients of dead nodes, given the nodes' probe results.
+        """Return the commands that start or stop TCP keepalive probes to the clients of dead nodes.
 
-        While connections wait for any unreachable node, the clients' replies may be dropped, so no client is probed.
-        Nor does probing start while the rules are `behind` the probe results.
+        No client is probed while an unreachable node may still return, or while this node reaches no majority of
+        nodes. The relay may then drop the clients' replies instead of answering with a reset.
+
+        `behind` means that the relay's rules do not reflect `results` yet. No new probing starts then.
         """
         waits = results.awaited or not results.majority
         dead = frozenset() if waits else results.dead - results.in_grace

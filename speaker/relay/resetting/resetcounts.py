@@ -9,25 +9,31 @@ from typing import Final, TypeAlias
 from announcer.relay.messages import ConnectionsReset
 
 QUIET_S: Final = 7.0
-"""A dead node's summary is logged once no connection has been reset for this long."""
+"""The log line that sums up a dead node's connection resets is written after this long without another reset."""
 AFTER_GRACE_S: Final = 2.0
-"""A dead node's first summary waits at least this long beyond the grace period, so that it includes all resets."""
+"""The minimum time from the end of a dead node's grace period to the first log line that sums up its resets.
+
+Many resets begin only when the grace period ends, and the line should include them.
+"""
 EXPECTED_S: Final = 120.0
-"""How long after the latest reset command the relay process's replies are still counted."""
+"""How long after the latest reset command the relay process's reports still add to the reset statistics."""
 
 Order: TypeAlias = tuple[int, bytes, int]
 """The key that matches a `ConnectionsReset` event to its command: (ID of the node failure, packed endpoint IP, port)."""
 
 
 class ResetKind(StrEnum):
-    """What a connection had to do with the dead node."""
+    """How a reset connection depended on a dead node. Resets are counted separately for each kind."""
 
     API_SERVER = "apiServer"
     MARKED_POD = "markedPod"
     LOAD_BALANCER = "loadBalancer"
-    """The connection led to a Pod behind a LoadBalancer address, whether or not the reporter marked that Pod."""
+    """The connection led through a LoadBalancer address to a dead node's Pod, whether marked as not ready or not."""
     THROUGH_NODE = "throughNode"
-    """The dead node forwarded the connection to a LoadBalancer. Includes closed ones whose end was not recorded."""
+    """The connection led to a LoadBalancer address, and the dead node was forwarding it.
+
+    The count can include connections that were already closed, if their closing was not recorded.
+    """
 
 
 class Withheld(StrEnum):
@@ -72,11 +78,11 @@ class ResetCounts:
         self._outputs: list[DeathSummary] = []
 
     def begin(self, node: str, now: float) -> None:
-        """Open a dead node's summary, so that it is logged after the grace period even if nothing is reset."""
+        """Start counting a dead node's reset connections, so that a summary is logged even if the count stays zero."""
         self._summary(node, now + self._first_summary_s)
 
     def withhold(self, node: str, reason: Withheld) -> None:
-        """Add a reason for not resetting connections to a node's summary, unless the summary is already logged."""
+        """Record why some connections to a dead node were not reset. Ignored if the node has no log summary pending."""
         if node in self._open:
             self._open[node].withheld.add(reason)
 
@@ -85,9 +91,10 @@ class ResetCounts:
         self._expected[order], self._expected_until = (node, kind), now + EXPECTED_S
 
     def receive(self, event: ConnectionsReset, now: float) -> None:
-        """Count the connections that the relay process reports as reset.
+        """Add the connections that the relay process reports as reset to the totals and to the dead node's summary.
 
-        A connection whose client never replied counts too, because its conntrack entry was deleted.
+        Connections that got no TCP reset (`event.unanswered`) are added too, because their conntrack entries were
+        deleted.
         """
         if (expected := self._expected.get((event.death, event.endpoint, event.port))) is None:
             return
@@ -112,7 +119,7 @@ class ResetCounts:
         return min((summary.due for summary in self._open.values()), default=self._expected_until)
 
     def take_outputs(self) -> list[DeathSummary]:
-        """The summaries to log."""
+        """Return and clear the summaries of dead nodes' reset connections that are ready to be logged."""
         outputs, self._outputs = self._outputs, []
         return outputs
 

@@ -37,30 +37,52 @@ from speaker.relay.resetting.resetcounts import ResetCounts, ResetKind, Withheld
 
 SYN_GAP_S: Final = 0.05
 MISSES: Final = 3
-"""The SYN probes that a destination must miss before a reset, counted once a majority of nodes has answered pings.
+"""How many SYN probes an API server or Pod must leave unanswered before its connections are reset.
 
-With fewer, packet loss could cause a reset.
+With fewer, packet loss could cause a reset. Probes sent before a majority of nodes has answered pings do not add to
+this number, because this node itself might have been cut off.
 """
 MAX_SYNS: Final = 12
-"""The most SYN probes that a round sends while waiting for a majority of nodes. After that, this node counts as isolated."""
-TARGETS_A_ROUND: Final = 32
-"""The most API servers and Pods in one round of SYN probes. Each SYN holds one of MAX_OPEN_SYNS sockets.
+"""How many SYN probes in a row an API server or Pod gets while no majority of nodes answers pings.
 
-Rounds run back to back, so over 150 targets are probed in a second.
+This node then assumes that it is cut off itself, and postpones the connection resets.
+"""
+TARGETS_A_ROUND: Final = 32
+"""The most API servers and Pods that are probed with SYNs in one batch. Each SYN holds one of MAX_OPEN_SYNS sockets.
+
+Batches run back to back, so over 150 destinations are probed in a second.
 """
 PING_VALID_S: Final = 1.0
-"""How long a ping reply counts towards the majority that a reset requires. A lower value pings all nodes more often."""
+"""The maximum age of the ping replies that show, before a connection reset, that this node reaches most nodes.
+
+With a lower value, the nodes are pinged more often.
+"""
 OWN_DELAY_S: Final = 1.0, 2.5
-"""The speaker's own connections to an API server are reset this much later, so that other clients reconnect first.
-With higher values, its view of Services and endpoints stays stale for longer."""
+"""The range of the random delay before the speaker's own connections to a dead API server are reset.
+
+The delay lets other clients reconnect first. With higher values, the speaker's view of Services and endpoints stays
+stale for longer.
+"""
 DISTRUST_S: Final = 600.0
-"""For this long after a node was wrongly found dead, resets for its API server also wait for the grace period."""
+"""How long a node is remembered after it was found dead, but returned without a reboot.
+
+If it is found dead again in this time, connections to its API server are reset after the grace period, not at once.
+"""
 SWEEP_GAP_S: Final = 0.5
-"""The interval for deleting unreplied conntrack entries to a dead target. It must be below the 1 s of a SYN retry."""
+"""The interval for deleting unreplied conntrack entries that lead to a dead API server or Pod.
+
+It must be below the 1 s after which a client repeats its SYN, so that the retry can reach another endpoint.
+"""
 SWEEP_S: Final = 45.0
-"""How long unreplied conntrack entries keep being deleted. kube-proxy picks a dead API server for up to 30 s."""
+"""How long the periodic deletion of unreplied conntrack entries to a dead API server or Pod goes on.
+
+It must outlast the up to 30 s for which kube-proxy still sends new connections to a dead API server.
+"""
 ACTIVE_S: Final = 120.0
-"""How long after a node is found dead its connections may be reset. The snapshot of connections is then freed."""
+"""How long after a node is found dead its connections can still be reset.
+
+After this time, the list of connections that were open at its failure is freed.
+"""
 
 
 class ResetOptions(NamedTuple):
@@ -90,7 +112,7 @@ class _Death:
     at: float
     grace_until: float
     patient: bool
-    """Whether resets for the node's API server wait for the grace period too, instead of happening at once."""
+    """Whether connections to the dead node's API server are reset after the grace period, instead of at once."""
     targets: dict[_Key, _Target] = field(default_factory=dict)
     active: bool = True
 
@@ -121,14 +143,14 @@ class _Round:
     due: float = 0.0
     sent: int = 0
     in_majority: int = 0
-    """How many of the round's SYNs to each target were sent after a majority of nodes had answered pings."""
+    """How many SYN probes each destination in this batch was sent after a majority of nodes had answered pings."""
 
 
 class Resets:
-    """Probes the API server and marked Pods of each node that `neighbours` finds dead, and resets their connections.
+    """Resets connections to a dead node's API server, and to its Pods that the reporter has marked as not ready.
 
-    Without `options` it does nothing. `node_object` returns an empty Node for an unknown name. Times are monotonic
-    seconds.
+    SYN probes first confirm that each destination is unreachable. If `options` is None, resets are off. `node_object`
+    looks up a Node by name, and returns an empty Node for an unknown name. Times are monotonic seconds.
     """
 
     def __init__(
@@ -159,7 +181,7 @@ class Resets:
     # Inputs: changes of API servers, Pods and dead nodes, probe replies and timer events
 
     def set_versions(self, versions: Collection[int], now: float) -> None:
-        """Set the IP versions in which the rules can reset connections."""
+        """Set the IP versions for which the relay's nftables rules can reset connections."""
         self._versions = versions
         self._update_targets(self._deaths, now)
 
@@ -190,8 +212,8 @@ class Resets:
         new = sorted(dead - self._deaths.keys())
         for node in new:
             boot = self._boot(node)
-            # An unchanged boot ID means that the node's previous failure was a false positive, so its API server gets the grace period this
-            # time.
+            # If the node was recently found dead but has not rebooted since, that was a false positive. This time, wait
+            # for the grace period before resetting the connections to its API server.
             patient = node in self._returned and self._returned[node][0] == boot
             grace_until = now + self._node_probes.spared_s
             death = self._deaths[node] = _Death(node, next(self._numbers), boot, now, grace_until, patient)
@@ -230,9 +252,9 @@ class Resets:
         return None if self._due == math.inf else self._due
 
     def has_targets_on(self, node: str) -> bool:
-        """Whether a node has an API server or marked Pods, or had them at a death that is still being handled.
+        """Whether a node has destinations for connection resets: an API server, or Pods marked as not ready.
 
-        False if resets are off.
+        Destinations that are still tracked from the node's current failure are included. False if resets are off.
         """
         if self._options is None:
             return False
@@ -277,9 +299,10 @@ class Resets:
         self._plan()
 
     def _wanted(self, death: _Death) -> Iterator[tuple[_Key, ResetKind, int]]:
-        """Yield a dead node's API server and marked Pods, each as (key, kind, port to probe).
+        """Yield a dead node's API server and its Pods marked as not ready, each as (key, kind, port to probe).
 
-        On the node's own addresses, only specific ports are targets, never the whole address.
+        A normal Pod's key covers all ports of its address. The API server and hostNetwork Pods share the node's
+        address with other processes, so they get one key for each of their ports.
         """
         own = self._addresses_of(death.node)
         marked = self._marked.get(death.node)
@@ -326,9 +349,10 @@ class Resets:
             self._send(self._round, now)
 
     def _has_majority(self, probing: _Round) -> bool:
-        """Whether a majority of nodes has answered pings recently, and since the round's nodes were found dead.
+        """Whether a majority of nodes has answered pings recently, which shows that this node is not cut off.
 
-        Earlier replies do not count, because this node may have been cut off since.
+        The replies must be newer than the node failures that `probing` checks, because losing its own network would
+        make this node see the same failures.
         """
         declared_at = (target.death.at for target in probing.targets)
         return self._node_probes.has_majority(max(probing.started - PING_VALID_S, *declared_at))
@@ -342,8 +366,8 @@ class Resets:
     def _count_miss(self, probing: _Round, now: float) -> None:
         probing.targets = [target for target in probing.targets if target.due < math.inf]
         self._round = None
-        # The node may have returned while this process was stalled. So send another SYN after a short stall, and start
-        # a new round after a long one.
+        # A late timer means that this process was stalled, and the dead node may have returned meanwhile. So send
+        # another SYN probe after a short stall, and start the probing afresh after a long stall.
         late_s = now - probing.due
         if not probing.targets or late_s > PING_VALID_S:
             return
