@@ -15,13 +15,14 @@ from speaker.ring.table import MemberTable
 WAIT_S: Final = 5.0
 """How long a long poll of /members waits for a change. Reporters time out 2 s later, so do not raise it."""
 PROBE_GAP_S: Final = 0.1
-"""The least time between two probes of the gateway, however many requests come."""
+"""The minimum interval between the ARP or NDP probes of the gateway that requests for /members trigger."""
 PROBE_AGAIN_S: Final = 0.5
 """The interval of gateway probes during a long poll of /members, while this speaker is the only live member."""
 _UNPROVEN: Final = 2
 """The number of unanswered probes after which the gateway counts as unreachable.
 
-With 1, a single slow reply would pause the reporter.
+In a two-node cluster, the reporter acts on a node's death only while the survivor reaches its gateway. A single slow
+reply must not interrupt that.
 """
 _MAX_DEAD: Final = 256
 """The most dead members that are remembered. The oldest are dropped first."""
@@ -30,9 +31,10 @@ _MAX_DEAD: Final = 256
 class Members(msgspec.Struct, frozen=True):
     """The response of /members: the live and dead ring members, as seen by the speaker on `node`.
 
-    A member that has left gracefully is in neither list. `boot` differs after each boot of the node. `gateway`: this
-    speaker is the only live member, and its gateway replies. `resets`: it is configured to reset connections to Pods
-    that the reporter has marked. `revision` changes with any other field.
+    A member that has left gracefully is in neither list. `boot` is an ID that changes when the node reboots.
+    `gateway` is true if this speaker is the only live member and its gateway answers probes.
+    `resets` is true if this speaker is configured to reset connections to a dead node's Pods.
+    `revision` is a checksum of the other fields, by which a long poll detects a change.
     """
 
     node: str
@@ -65,16 +67,16 @@ class Liveness:
                 del self._dead[next(iter(self._dead))]
 
     def probed(self, *, link_proven: bool) -> None:
-        """Record whether any host replied during an ARP or NDP probe of a member.
+        """Record the result of a link check: `link_proven` is true if another host answered this node's ARP or NDP.
 
-        When no other member is alive, such a reply can only be the gateway's.
+        While no other member is alive, the result is taken to show whether the gateway is reachable.
         """
         self._unproven = 0 if link_proven else self._unproven + 1
 
     def to_probe(self, members: MemberTable, now: float) -> MemberView | None:
-        """Return a dead member to probe, because probing a member also checks that the gateway is reachable.
+        """Return a dead member to probe by ARP or NDP. The aim is to test the gateway, which is probed along with it.
 
-        Return None if another member is alive, or if the last probe was too recent.
+        Return None if no member is dead, if another member is alive, or if the last probe was too recent.
         """
         if not self._is_alone(members) or now - self._probed_at < PROBE_GAP_S:
             return None
@@ -82,7 +84,7 @@ class Liveness:
         return next(reversed(self._dead.values()), None)
 
     def document(self, members: MemberTable) -> Members:
-        """Build the response of /members. `members` may already reflect events not yet passed to `heard`."""
+        """Build the response of /members from the ring's current member table and the deaths remembered here."""
         dead = {*self._dead, *members.dead}.difference(members.present.values, members.left)
         found = Members(
             node=self._node,

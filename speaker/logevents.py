@@ -134,10 +134,10 @@ def peer_name(event: PeerRejected, node: str | None) -> str:
 
 
 def rejected_line(event: PeerRejected, node: str | None, *, key_size: int = 32, left_out: int) -> Line:  # noqa: ARG001
-    """Build the log line for rejected input from a peer.
+    """Build the log line for a ring message that this speaker has rejected.
 
-    `node` is the peer's node, if known from the speaker Pods. `left_out` counts the suppressed rejections. `key_size`
-    is ignored, because keys of both sizes are accepted.
+    `node` is the sender's node, if known. `left_out` counts earlier rejections that were not logged, to limit the log
+    rate. `key_size` is ignored, because the ring accepts both of MetalLB's encryption key sizes.
     """
     fields: Fields = {"peer": event.source.host, "reason": str(event.reason), "detail": event.detail}
     if node:

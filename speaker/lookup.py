@@ -40,9 +40,10 @@ class ServiceLookup:
         self._next_at = 0.0
 
     async def diagnose(self, key: str, config: Config | None) -> Diagnosis | None:
-        """Fetch an unwatched Service from the API server, and explain why it is not announced.
+        """Fetch a Service that is not in the speaker's cache from the API server, and explain why it is not announced.
 
-        Return None if it does not exist, if the watch is about to deliver it, or if the API server does not answer.
+        Return None if the Service does not exist, or the request fails. Also return None if the Service qualifies for
+        announcement, because the speaker's cache is then merely lagging.
         """
         if self.client is None or not _KEY.fullmatch(key):
             return None

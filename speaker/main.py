@@ -97,20 +97,28 @@ log = structlog.get_logger()
 
 HANDOVER_S: Final = 1.0
 """After leaving the ring, how long to keep answering for addresses that no other node has taken over.
-A lower value leaves addresses unanswered until a slow successor has probed. A higher one can delay the exit."""
+
+With a lower value, nobody may answer while the next owner still checks by ARP or NDP that an address is free. A higher
+value can delay the exit.
+"""
 INPUTS_PER_ITERATION: Final = 500
 """The maximum number of queued inputs that one iteration of the main loop handles.
 
 With many more, a burst would delay the heartbeats and the renewal of the responders' watchdog timers.
 """
 VIPS_PER_ITERATION: Final = 20
-"""The most rankings that /status computes before it yields to other tasks.
-With many more, a request would delay the heartbeats."""
+"""The number of Service addresses that a /status request processes before it yields to other tasks.
+
+With many more, a request would delay the heartbeats.
+"""
 DATA_PATH_S: Final = 2.0
 """How long kube-proxy may need to start using an endpoint that has become ready.
-With a lower value, a node may attract traffic that its kube-proxy still drops. A higher one delays such moves."""
+
+With a lower value, a node may attract traffic that its kube-proxy still drops. A higher value delays moving an address
+to the new endpoint's node.
+"""
 CLOCK_STEP_S: Final = 0.5
-"""The threshold above which a wall clock offset counts as a clock step, not as jitter from reading two clocks."""
+"""If the offset between wall clock and monotonic clock changes by more than this, the wall clock was set."""
 
 
 class ResponderLostError(Exception):
@@ -321,9 +329,10 @@ class Speaker:
             raise ResponderLostError(self._failure)
 
     async def _recall(self, client: ApiClient) -> None:
-        """Recover from Events the addresses of Services whose status another controller has overwritten.
+        """Find out which addresses Services had before another load balancer controller overwrote their status.
 
-        If that fails, the speaker learns them when vipring's controller next writes the status.
+        They are read from Kubernetes Events. If that fails, the speaker learns the addresses when vipring's controller
+        next writes the status.
         """
         await self._watches.api_synced.wait()
         decider = self.state.decider
@@ -334,8 +343,8 @@ class Speaker:
         try:
             found = await contested_addresses(client, decider.services.values())
         except ClusterError as error:
-            # 403 is expected: only earlier releases' RBAC roles allow listing Events. The Services' annotations record
-            # the addresses too.
+            # Do not warn of a 403: only the RBAC roles of earlier vipring releases allow listing Events. It is
+            # harmless, because the Services' annotations also record the overwritten addresses.
             if not (isinstance(error, ApiError) and error.status == HTTPStatus.FORBIDDEN):
                 log.warning("contested addresses unknown", op="listEvents", error=str(error))
         else:
@@ -405,7 +414,7 @@ class Speaker:
             prober.probe(view)
 
     def _apply(self, outputs: Iterable[Output]) -> None:
-        """Apply what announcers report. They change the Decider and the ring in no other way."""
+        """Act on the announcers' outputs, which are their only way to change the election's inputs or the ring."""
         arrival: Arrival | None = None
         for output in outputs:
             self._ticker.schedule.changed(time.monotonic())
@@ -537,7 +546,8 @@ class Speaker:
             self._write_line(owner_line(change, self.state.decider.node))
         self._apply(outputs)
         if self._ring is not None:
-            # Recheck link flap damping: its hold-down ends at once if this batch left no other node eligible.
+            # A node whose link has flapped stays ineligible for a while, unless no other node is eligible. These
+            # decisions may have left no other node, so check that now.
             self._ring.tick()
 
     def _settled(self) -> bool:

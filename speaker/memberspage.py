@@ -56,9 +56,10 @@ class MembersPage:
         return self._document()[1]
 
     def _document(self) -> tuple[Members, bytes]:
-        """Return the /members document and its JSON, cached until the next event.
+        """Return the /members document and its JSON, cached until a membership event or a probe result arrives.
 
-        The cache also expires after PROBE_GAP_S, because rebuilding it triggers the gateway probe.
+        The cache also expires after PROBE_GAP_S. On a cache miss, a speaker that is the last live member probes its
+        gateway, to keep the document's field `gateway` current.
         """
         now = time.monotonic()
         if self._kept is None or now >= self._kept_until:

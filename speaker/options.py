@@ -16,9 +16,10 @@ METRICS_OFF = "0"
 DEFAULT_KEY_OVERLAP_S = 600.0
 DEFAULT_RING_CONFIG = "/etc/metallb/memberlist/config.json"
 ALWAYS = "always"
-"""The value of `--ignore-exclude-lb` that ignores the exclude label even if the replaced MetalLB honoured it.
+"""The value of `--ignore-exclude-lb` that unconditionally ignores `exclude-from-external-load-balancers`.
 
-See speaker/ring/compatibility.py.
+That Node label is then ignored even if the MetalLB installation that vipring replaced honoured it. See
+speaker/ring/compatibility.py.
 """
 CORDON_FLAG = "cordon-is-maintenance"
 CORDON_VARIABLE = "VIPRING_CORDON_IS_MAINTENANCE"
@@ -29,8 +30,8 @@ GRACE_VARIABLE = "VIPRING_CONNECTION_GRACE_PERIOD"
 DEFAULT_GRACE_S = 5.0
 """The default time for which open connections wait for an unreachable node before they are reset.
 
-With a lower value, a node's brief pause resets connections that would have survived it. With a much higher one, the
-reset misses TCP's fifth retransmission, which comes after 6.2 s.
+With a lower value, a node's brief pause resets connections that would have survived it. The value is below 6.2 s, so
+that a client's fifth TCP retransmission, which comes then, is answered with the reset.
 """
 GRACE_ALLOWED_S = (3.0, 30.0)
 IDLE_CLIENTS_FLAG = "reset-idle-clients"
@@ -127,5 +128,5 @@ class SpeakerOptions:
 
     @property
     def resets(self) -> bool:
-        """Whether connections to a dead node's API server and marked Pods are reset. This requires the relay."""
+        """Whether to reset connections to a dead node's API server, and to its Pods once they are marked not ready."""
         return self.reset_connections and self.relay != "off"

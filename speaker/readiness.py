@@ -74,15 +74,16 @@ def first_reason(
             yield NotReady(Unready.NO_RING_PODS, state.ring_selector)
         if not state.joined:
             yield NotReady(Unready.RING)
-        # Ignore the wait reasons KUBE_PROXY and KUBE_PROXY_LOST here. The relay's own readiness check reports the
-        # first. The second has no timeout, so failing readiness for it would block every rollout.
+        # Waiting for kube-proxy's rules is deliberately not listed here. At boot (KUBE_PROXY), the relay's readiness
+        # check reports it. If the rules vanish later (KUBE_PROXY_LOST), the wait has no timeout, and failing readiness
+        # would block rollouts.
         if state.wait is not None and state.wait.reason in (SERVICE_PROXY, POD_NETWORK):
             yield NotReady(Unready(state.wait.reason))
         # The announcers are checked in order: ARP, NDP, and then the relay.
         yield from (each.why_not_ready() for each in state.announcers if isinstance(each, ReadinessCheck))
         if held_back:
             yield NotReady(Unready.RELAY)
-        # The BGP startup check comes last, because once it has passed it never fails again.
+        # The check for BGP sessions never fails again once it has passed, so run it only after all others pass.
         if startup is not None:
             yield startup.why_not_ready()
 

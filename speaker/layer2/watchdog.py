@@ -8,14 +8,14 @@ import termios
 from typing import Final
 
 STALLED_CHECKS: Final = 4
-"""The number of checks without progress after which the responder counts as stalled.
+"""The responder process counts as stalled after this many checks in a row find that it reads no commands.
 
-Each renewal of its watchdog timer makes one check. So the tolerance is 1.2 s, or 0.9 s if the renewals come early.
+The speaker checks whenever it sends the responder a keepalive, so this takes 0.9 to 1.2 s.
 """
 STARTUP_CHECKS: Final = 60
-"""The number of checks without progress allowed before the responder's first event.
+"""How many checks in a row may find its commands unread before a starting responder process counts as stalled.
 
-It is generous, because loading the responder's code takes seconds on a busy node.
+This high limit applies until the responder sends an event, because loading its code takes seconds on a busy node.
 """
 
 
@@ -51,5 +51,5 @@ class Watchdog:
         self._limit = STALLED_CHECKS
 
     def record_sent(self, waiting: int) -> None:
-        """Record the number of unread bytes after sending."""
+        """Record the socket's unread bytes after a send, so that the next `check` can tell whether any were read."""
         self._unread = waiting

@@ -66,9 +66,12 @@ if TYPE_CHECKING:
 CHECK_S: Final = 5.0
 """The interval at which the relay process's liveness, the routes and `rp_filter` are checked."""
 QUIET_CHECKS: Final = 6
-"""After this many checks without an event from the relay process, its counters are requested as a liveness test."""
+"""After this many CHECK_S intervals without a message from the relay process, it is queried as a liveness test."""
 MAX_QUIET_CHECKS: Final = 12
-"""After this many checks without an event, the relay process counts as hung. Its rules would soon expire."""
+"""After this many CHECK_S intervals without a message from the relay process, it counts as hung.
+
+Its nftables rules would soon expire, because it no longer renews them.
+"""
 _POLL_S: Final = 0.005
 """The polling interval while the channel to the relay process is full, or while that process is exiting."""
 
@@ -179,14 +182,18 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeMonitor, Spre
 
     @override
     def tick(self, now: float) -> None:
-        """Log changes of availability, count connections in maintenance, and check routes and the child process."""
+        """Do the periodic work: log whether the relay works, and check the routes and the child process.
+
+        While this node is in maintenance, also count its remaining connections.
+        """
         if self._addresses_changed:
             self._addresses_changed = False
             self._availability.needed = {address.version for address in self._decider.in_use()}
         if (line := self._availability.take_line()) is not None:
             self._loop.emit([line])
         if self._child is None or not self._availability.working:
-            # Discard the last connection count: it cannot include connections that bypass kube-proxy.
+            # Report this node's number of open connections as unknown. The relay may be unavailable because traffic
+            # bypasses kube-proxy, and a count would miss that traffic.
             self._draining.reset()
             return
         if self._draining.count_is_due(now, in_maintenance=self._decider.in_maintenance()):
@@ -207,11 +214,11 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeMonitor, Spre
                 watch.subscribe(SEGMENTS, self._segments_changed, at_once=True)
             self._read_filters()
 
-    # The relay's state for the startup wait, /readyz, /status and the metrics
+    # Queries about the relay's state: whether announcements may begin, and data for /readyz, /status and metrics
 
     @override
     def is_prepared(self) -> bool:
-        """Whether the rules are in the kernel, or none are to be expected."""
+        """Whether announcements can stop waiting for the relay: its rules are written, or cannot be written for now."""
         expected = self._availability.state == "starting" or bool(self._availability.working)
         return self._rules_written or not expected or self._held or self._decider.config is None
 
@@ -290,7 +297,10 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeMonitor, Spre
 
     @override
     async def run(self) -> None:
-        """Handle the relay process's events. Its exit stops the speaker. With --relay=off, only have it remove the rules."""
+        """Handle the events of the relay's child process. If that process exits, make the speaker exit too.
+
+        With --relay=off, just have the child process delete any leftover nftables rules, and return.
+        """
         if (child := self._child) is None:
             return
         if not self._runs:
@@ -381,7 +391,10 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeMonitor, Spre
             self._input(receive)
 
     def _input(self, call: Callable[[float], None]) -> None:
-        """Call the core with the time, perform its outputs, and bring the timer forward if needed."""
+        """Run `call`, an input to `RelayCore`, with the current time, and send the resulting probes and commands.
+
+        The timer is rescheduled if the core's next deadline is now earlier.
+        """
         if self._child is None or not self._runs:
             return
         call(time.monotonic())

@@ -33,9 +33,10 @@ _ON: Final = RelayPartStatus(on=True)
 
 
 class Availability:
-    """What the relay's process has reported for each IP version. `mode` is the value of --relay.
+    """Derives whether the relay works from its process's reports on IPv4 and IPv6. `mode` is the value of --relay.
 
-    An IP version counts only if a Service has such an address. While no Service has any, one working version is enough.
+    The relay is active if it works for each IP version that Service addresses use. While there are no Service
+    addresses, one working version is enough.
     """
 
     def __init__(self, mode: str) -> None:
@@ -47,7 +48,7 @@ class Availability:
         """The IP versions that are relayed, each with kube-proxy's mode."""
         self._logged: Line | None = None
         self._logged_for: Collection[int] | None = None
-        """The value of `needed` when `take_line` last ran. A new report sets it to None, which forces a re-evaluation."""
+        """The IP versions that were in use when `take_line` last checked for a change to log. None forces a new check."""
 
     def report(self, event: Available | Unavailable) -> None:
         """Store the relay process's report on whether one IP version works."""
@@ -100,9 +101,9 @@ class Availability:
         return {part.value: next((one for one in each if not one.on), _ON) for part, each in found.items()}
 
     def resets(self, *, ring: bool) -> RelayPartStatus:
-        """Whether connections to a dead node's API server and marked Pods can be reset.
+        """Return whether this node can reset connections to a dead node's API server and Pods, and if not, why.
 
-        This has the same requirements as Pod avoidance.
+        That requires an enabled ring (`ring`), conntrack, a working relay, and a kube-proxy that is not in IPVS mode.
         """
         if self.mode == "off" or not ring:
             reason = Reason.RELAY_OFF if self.mode == "off" else Reason.NO_RING
@@ -115,8 +116,8 @@ class Availability:
     def reset_limits(self, *, ring: bool, marked_pods: bool) -> dict[str, str]:
         """Return the conditions (`ResetLimit`) that keep some connections from being reset, each with an explanation.
 
-        `marked_pods` is --reset-connections. Cilium is reported only with that flag, because connections to a
-        LoadBalancer still pass through kube-proxy.
+        `ring` is whether the ring is enabled, and `marked_pods` is the value of --reset-connections. Cilium is listed
+        only with that flag: it can hide the Pods' own connections from conntrack, but not those to a LoadBalancer.
         """
         limits = self._limits() if ring else ()
         return {each.value: _LIMITS[each] for each in limits if marked_pods or each is not ResetLimit.CILIUM}
@@ -126,7 +127,7 @@ class Availability:
         return self._part(RelayPart.SPREADING, version).reason
 
     def take_line(self) -> Line | None:
-        """The log line of the current state, once for each change."""
+        """Return a log line on whether the relay works, or None if that is unchanged since the last call."""
         if self._logged_for == self.needed:
             return None
         self._logged_for = self.needed
@@ -157,7 +158,10 @@ class Availability:
         return _ON
 
     def _limits(self) -> list[ResetLimit]:
-        """Return the reported limits on connection resets, except for IP versions in IPVS mode, which has no such resets."""
+        """Return the conditions that, according to the relay process, keep connections to dead nodes from being reset.
+
+        IP versions for which kube-proxy uses IPVS are skipped, because these resets are not supported there at all.
+        """
         reports = (
             self._reports.get(each) for each in self._versions() if each not in self.connection_relaying_only
         )

@@ -52,9 +52,10 @@ class SecondaryNetwork(NamedTuple):
 class RelayCore:
     """Decides which probes to send, and which commands to give to the relay process. Times are monotonic seconds.
 
-    The previous speaker's rules stay in the kernel until the first Commit. That Commit waits for the complete state,
-    because an incomplete relay group would reset connections. Without `resets`, only LoadBalancer traffic is touched.
-    `grace_s` and `idle_clients` are the values of --connection-grace-period and --reset-idle-clients.
+    After a restart, the old nftables rules stay in place until the new ones are fully planned, because a relay group
+    with missing nodes would reset connections. `resets`, `grace_s` and `idle_clients` are the values of
+    --reset-connections, --connection-grace-period and --reset-idle-clients. Without `resets`, only LoadBalancer
+    traffic is touched.
     """
 
     def __init__(
@@ -153,14 +154,15 @@ class RelayCore:
         self._schedule(now)
 
     def set_list_budget(self, now: float, *, limited: bool) -> None:
-        """Set whether the client lists (nftables sets of other nodes' connections) must stay small for kube-proxy's sake."""
+        """Set whether to cap the nftables sets that record other nodes' connections. Large sets can slow kube-proxy."""
         self._planner.set_list_budget(limited=limited)
         self._schedule(now)
 
     def set_wait(self, now: float, *, held: bool, expired: bool) -> None:
-        """Set the state of the startup wait: `held` delays the first Commit, and `expired` ends the wait for kube-proxy.
+        """Set whether the speaker's startup checks delay the writing of the relay's initial rules.
 
-        Until the first Commit, this node answers no relay probes, so no neighbour hands it a connection.
+        While `held` is true the rules are not committed, so this node answers no relay probes and no neighbour hands
+        it a connection. `expired` means that waiting for kube-proxy's own rules has timed out.
         """
         self._held = held
         if expired:
@@ -293,7 +295,7 @@ class RelayCore:
 
     @property
     def complete(self) -> bool:
-        """Whether the first Commit with the complete state has been issued to the relay process."""
+        """Whether the relay process has been told to commit the first full set of rules since this speaker started."""
         return self._planner.committed
 
     def groups(self, address: Address) -> list[Group]:
@@ -327,7 +329,7 @@ class RelayCore:
         return self._planner.shares(address)
 
     def lacks_map(self, address: Address) -> bool:
-        """Whether the address should be spread, but cannot get a bucket map because all MAX_MAPS are in use."""
+        """Whether the address cannot be spread as configured, because all MAX_MAPS client-to-node hash maps are taken."""
         return self._planner.lacks_map(address)
 
     @property
@@ -388,7 +390,10 @@ class RelayCore:
                 self.reset_counts.expect((0, command.endpoint, 0), node, ResetKind.LOAD_BALANCER, now)
 
     def _service_on(self, link: Link) -> bytes | None:
-        """The lowest address of a Service on this link, or else the lowest of its IP version."""
+        """Return the Service address to put in a link's relay probes: the lowest one in the link's subnets.
+
+        If there is none, return the lowest Service address of the same IP version, or else None.
+        """
         if link not in self._services:
             networks = [each.address.network for each in self._segments or () if link_of(each) == link]
             found = sorted((each for each in self._view.in_use() if each.version == link.version), key=int)
@@ -451,8 +456,8 @@ class RelayCore:
         )
 
     def _has_work(self) -> bool:
-        # Postpone computing bucket maps while a node's failure is being confirmed. The work would delay the probes, and
-        # their result would outdate the maps.
+        # While probes are confirming a node's failure, postpone computing the hash maps that spread clients over nodes.
+        # Computing would delay the probes, and the maps must be redone if the node is dead.
         self._planner.maps_wait = self._node_probes.failure_is_imminent
         if self._planner.pending or self._node_probes.results() is not self._planner.results:
             return True

@@ -47,7 +47,8 @@ class Draining:
         if self._count_at is None:
             return
         self.connections = connections if connections >= 0 else None
-        # One empty count is not enough: connections still arrive while the addresses are handed over.
+        # The node is reported as drained only after two counts of zero in a row, because new connections can still
+        # arrive while its addresses move to other nodes.
         self._empty_counts = self._empty_counts + 1 if connections == 0 and not announcing else 0
         if connections > 0 and self._posted != "open":
             count = "1 open TCP connection" if connections == 1 else f"{connections} open TCP connections"

@@ -76,9 +76,10 @@ def _filtered(second: SecondaryNetwork | None) -> UnprotectedStatus | None:
 def _gap(
     neighbours: list[ProbedNeighbour], interface: str, version: int, successor: str | None
 ) -> UnprotectedStatus | None:
-    """Return why relaying cannot work: there is no neighbour, or relay probes fail on the successor or on all. Else None.
+    """Return why connections cannot be relayed on an interface, or None if no obstacle is known.
 
-    Neighbours that are unreachable, or have no probe result yet, show nothing about the network and are not blamed.
+    One reason is that there are no `neighbours`. The other is that a reachable neighbour fails its relay probes. If
+    some neighbour passes them, only a failure of `successor`, the address's next owner, is reported.
     """
     if not neighbours:
         return UnprotectedStatus(Gap.NO_NEIGHBOUR, version, interface)

@@ -21,7 +21,10 @@ def restored_line(event: Restored) -> Line:
 
 
 def resets_line(summary: DeathSummary) -> Line:
-    """Build the log line that counts a dead node's ended connections. The counts by target include the `unanswered`."""
+    """Build the log line that counts the connections ended after a node's death, by kind of destination.
+
+    Its field `unanswered` is how many of them got no TCP reset, and only had their conntrack entry deleted.
+    """
     withheld = {"withheld": " ".join(sorted(summary.withheld))} if summary.withheld else {}
     fields: dict[str, str | int | None] = {
         "member": summary.node,

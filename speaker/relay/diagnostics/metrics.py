@@ -13,7 +13,7 @@ from speaker.status import ClientListStatus, RelayStatus
 
 
 def relay_metrics(status: RelayStatus, counters: Counters, resets: Mapping[str, int]) -> Iterator[Metric]:
-    """The metrics of one speaker's relay. `resets` counts connections by their kind of target."""
+    """Yield the relay's metrics. `resets` counts the connections reset after node failures, by kind of destination."""
     yield GaugeMetricFamily(
         "vipring_relay_active", "1 while the relay works on this node.", value=int(status.state == "active")
     )

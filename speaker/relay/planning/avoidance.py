@@ -20,11 +20,18 @@ PROXY_LAG_S: Final = 5.0
 kube-proxy applies the change up to a second after this process, and later on a busy node. If it lags behind for
 longer than this, it may pick the dead Pod again."""
 MAX_A_NAMESPACE: Final = 20_000
-"""The most avoided endpoints of one namespace's addresses. Each takes memory in two processes, and in the kernel."""
+"""The limit, per namespace, on the endpoints that the rules avoid because their node is unreachable.
+
+It bounds the memory used in the speaker, the relay process and the kernel.
+"""
 
 
 class AvoidedEndpoint(NamedTuple):
-    """An endpoint on a node that counts as dead. `dropped`: a first packet that cannot be relayed is dropped."""
+    """An endpoint that should get no new connections, because its node is unreachable.
+
+    If kube-proxy picks it, the flow's first packet is relayed to another node. `dropped` is whether that packet is
+    dropped when it cannot be relayed.
+    """
 
     address: Address
     node: str
@@ -41,7 +48,11 @@ class User(msgspec.Struct, frozen=True, gc=False):
 
 
 Found: TypeAlias = Mapping[bytes, tuple[str, bool, bool]]
-"""Maps each avoided endpoint's packed address to (node, drop first packets, reset unknown TCP connections)."""
+"""The endpoints on unreachable nodes, by packed IP.
+
+Each value holds the endpoint's node, whether to drop a new flow's first packet if it cannot be relayed elsewhere, and
+whether TCP connections to the endpoint may be reset.
+"""
 
 _NOTHING: Final[tuple[str, Found]] = "", {}
 _NEW: Final = "", False, False
@@ -53,9 +64,10 @@ _FAMILIES: Final = {4: AF_INET, 16: AF_INET6}
 def avoided_endpoints(
     users: Sequence[User], results: ResultsByNamespace, family: int
 ) -> tuple[Found, set[str]]:
-    """The endpoints to avoid for one address, and the addresses of its serving endpoints on other nodes.
+    """Return a Service address's endpoints on unreachable nodes, and the IPs of its serving endpoints elsewhere.
 
-    Endpoints that are not ready count too, since kube-proxy may learn of that later than this process.
+    `users` are the Services that share the address. The first result includes endpoints that are no longer ready,
+    because kube-proxy may lag behind and still pick them.
     """
     found: dict[bytes, tuple[str, bool, bool]] = {}
     texts: list[str] = []
@@ -79,8 +91,8 @@ def avoided_endpoints(
             texts += each.addresses
             for text in each.addresses:
                 if packed := _packed(text, family):
-                    # The rules cannot tell apart Services that share an address, so drop or reset only if all of them
-                    # allow it.
+                    # The rules cannot tell apart Services that share an address. So drop packets to this endpoint, or
+                    # reset its connections, only if that is right for each Service that lists it.
                     _, may_drop, may_reject = found.get(packed, _ANY)
                     found[packed] = node, dropped and may_drop, may_reject and node not in in_grace
     # Do not avoid an IP that a live Pod on another node has reused while the dead endpoint is still in its slice.
@@ -108,7 +120,7 @@ class Avoidance:
 
     def __init__(self) -> None:
         self._by_address: dict[bytes, tuple[str, Found]] = {}
-        """For each Service address: the namespace whose quota it uses, and its avoided endpoints."""
+        """For each Service address: the namespace charged for it under MAX_A_NAMESPACE, and the endpoints to avoid."""
         self._counts: dict[str, int] = {}
         self._flows: dict[bytes, DeleteFlows] = {}
         """The pending conntrack deletions, keyed by the packed Service address followed by the packed endpoint."""
@@ -118,7 +130,7 @@ class Avoidance:
         """By Service address, the earliest time at which a removed endpoint stops being avoided."""
 
     def __len__(self) -> int:
-        """The number of avoided endpoints. One that several addresses have counts once."""
+        """Return the number of distinct endpoint IPs that are avoided, over all Service addresses."""
         return len(set[bytes]().union(*(found for _, found in self._by_address.values())))
 
     def __contains__(self, address: bytes) -> bool:
@@ -131,7 +143,7 @@ class Avoidance:
         return [AvoidedEndpoint(ip_address(endpoint), *found[endpoint][:2]) for endpoint in sorted(found)]
 
     def node_of(self, address: bytes, endpoint: bytes) -> str:
-        """The node of an avoided endpoint of a Service's address. Empty for another endpoint."""
+        """Return the node that hosts `endpoint`, or an empty string if the Service address does not avoid `endpoint`."""
         return self._by_address.get(address, _NOTHING)[1].get(endpoint, _NEW)[0]
 
     def update(
@@ -152,7 +164,8 @@ class Avoidance:
         """
         former, before = self._by_address.pop(address, _NOTHING)
         after: Found = {}
-        # Skip the scan if the default probe results avoid no node: no namespace's own results avoid more than they do.
+        # `results.default.avoided` includes the nodes that any namespace avoids. If it is empty, there is no need to
+        # scan the endpoints.
         if results.default.avoided:
             after, living = avoided_endpoints(users, results, _FAMILIES[len(address)])
             if before:
@@ -226,8 +239,9 @@ class Avoidance:
     ) -> Found:
         """Return the endpoints that have left their EndpointSlice, but stay avoided for PROXY_LAG_S.
 
-        Their node must still be avoided, and no live Pod may have their address. Their packets are not dropped. This
-        covers a quick reboot, after which the kubelet withdraws Pods that kube-proxy still considers ready.
+        A lagging kube-proxy may still pick them, as when the kubelet withdraws its Pods after a quick reboot. An
+        endpoint is left out if its node is no longer avoided, or if a live Pod (`living`) has reused its IP. Packets
+        for the returned endpoints are steered away if possible, but not dropped.
         """
         so_far = self._removed.pop(address, {})
         self._expires.pop(address, None)

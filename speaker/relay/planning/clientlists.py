@@ -15,7 +15,10 @@ from announcer.relay.messages import CLIENT_LISTS, FULL_LIST_SIZE, ClientList, C
 from announcer.relay.probes import version_of
 
 BUDGET: Final = 2000
-"""The total capacity of a node's client lists if kube-proxy reads them at each sync, which then takes 0.1 s longer."""
+"""The total capacity of the nftables sets that record other nodes' connections, where it must be limited.
+
+Some kube-proxy versions read all set elements at each sync. This many elements slow a sync by 0.1 s.
+"""
 
 
 class ClientLists:
@@ -56,7 +59,10 @@ class ClientLists:
         return changes
 
     def take_size(self) -> list[ClientListSize]:
-        """Return the command that resizes the client lists, if their size has changed. A budget is split equally."""
+        """Return a command that resizes the nftables sets of recorded connections, if their capacity must change.
+
+        While their total capacity is limited to BUDGET, each set gets an equal part.
+        """
         if self.has_budget is None or not self._lists:
             return []
         before, self._size = self._size, BUDGET // len(self._lists) if self.has_budget else FULL_LIST_SIZE

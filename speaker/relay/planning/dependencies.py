@@ -1,7 +1,7 @@
 """Tracks the nodes that this node's packet handling depends on, to limit probing in a large cluster. Pure.
 
-Every node has a next hop for every address. But an address's packets arrive only at the nodes that announce it, at the
-members of its relay group, and at the targets of spreading. Only on those nodes does it create dependencies.
+Every node has relay rules for every Service address. But an address is tracked here only if its packets can arrive at
+this node: because the node announces it, is in its relay group, or gets a share of its spread connections.
 """
 
 from __future__ import annotations
@@ -49,9 +49,10 @@ class Dependencies:
         next_hops: Mapping[Shortlist, str | None],
         spread: SpreadRule | None,
     ) -> None:
-        """Recompute the nodes that an address depends on.
+        """Recompute which other nodes this node needs to handle a Service address's packets.
 
-        `next_hops` maps each link's shortlist, the top candidates for the relay group, to this node's next hop.
+        `rule` selects the address's relay group, and None removes the address. `next_hops` has one item per link: the
+        key lists the top candidates for the group, and the value is the node to which this node relays.
         """
         old, had_all = self._entries.pop(address, None), bool(self._spread_to_all)
         self._routed.discard(address)

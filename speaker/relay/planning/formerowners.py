@@ -13,7 +13,7 @@ from speaker.relay.planning.spreading import LINGER_S
 class FormerOwners:
     """The former owners of each address, which may still carry open connections. Times are monotonic seconds.
 
-    Each node is remembered for LINGER_S, and each address has at most LARGE of them.
+    A node is remembered for LINGER_S. An address keeps no more former owners than fit in the largest relay group.
     """
 
     def __init__(self) -> None:

@@ -20,7 +20,10 @@ from speaker.relay.probing.endpoints import endpoints_to_try, trusted_slices
 from speaker.relay.probing.podprobes import ResultsByNamespace
 
 MAX_AN_ADDRESS: Final = 10_000
-"""If one address's Services have more endpoints than this, none is avoided, because they are planned in one step."""
+"""A Service address with more endpoints than this gets no rules that avoid the Pods on unreachable nodes.
+
+An address is planned without yielding, so a larger one would block the event loop for too long.
+"""
 _AVOID_WORK: Final = 5
 _COPIES_A_UNIT: Final = 20
 
@@ -59,7 +62,10 @@ class Namespaces:
     def set_address(
         self, packed: bytes, views: Sequence[ServiceView], commands: list[Command], now: float
     ) -> int:
-        """Set an address's Services with policy Cluster. Adds the changes of the rules to `commands`, and returns the work done."""
+        """Set the Services with externalTrafficPolicy Cluster that use an address, and replan which Pods it avoids.
+
+        Append the rule changes to `commands`. Return the estimated CPU cost, in units of about a microsecond.
+        """
         old = self._addresses.pop(packed, None)
         planned = old is not None and not any(
             old in self._queued.get(each.namespace, ()) for each in old.users
@@ -98,9 +104,9 @@ class Namespaces:
                     self._queued.setdefault(namespace, {}).update(queued)
 
     def step(self, limit: int, commands: list[Command], now: float) -> int:
-        """Replan queued addresses for about `limit` work units, and return the units used.
+        """Replan queued addresses until their estimated CPU cost reaches `limit`, and return that cost.
 
-        The rule changes are appended to `commands`.
+        The unit is about a microsecond. The rule changes are appended to `commands`.
         """
         work = 0
         while self._queued and work < limit:

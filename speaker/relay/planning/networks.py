@@ -28,14 +28,15 @@ class Networks:
         """The links that cannot serve clients. Call `set_segments` after a change."""
         self._ports: dict[int, list[Port]] = {}
         self._addressed: Collection[str] = ()
-        """The interfaces that have an IPv4 or IPv6 subnet.
+        """The names of the interfaces that have an IPv4 or IPv6 subnet.
 
-        They never count as spare (unconfigured) interfaces, even for the IP version that they lack.
+        Clients may be expected on an interface just because it has no subnet. That does not apply to these interfaces,
+        even for the IP version that they lack.
         """
         self._twins: Collection[Link] = ()
-        """All links in a subnet of the Nodes, including additional interfaces in the same subnet.
+        """This node's links that are in a subnet with Node addresses, including second interfaces in such a subnet.
 
-        The kernel answers ARP on all of them, so relayed packets may arrive on any.
+        The kernel answers ARP for this node's IP on all of them, so relayed packets may arrive on any.
         """
         self._used: Collection[LocalSegment] = ()
         self._node_links: list[Link] = []
@@ -89,8 +90,9 @@ class Networks:
         secondary = self._secondary_networks(address, routed=routed, spread=spread)
         self._set_users(address, secondary)
         own = [link for link in self._node_links if link.version == address.version]
-        # An address that is routed and spread keeps all links: a floating next hop may bring its packets to any link of
-        # a node without an endpoint.
+        # Prefer the links whose subnet contains the address, unless it is both advertised by BGP and spread. Routers
+        # may then send its packets to a next-hop IP that moves between nodes, so they can arrive on any link, even at a
+        # node without an endpoint.
         if not (routed and spread) and not inside.isdisjoint(own):
             inside.update(link_of(self._transit_segments[link]) for link in secondary)
             own = [link for link in own if link in inside]
@@ -142,10 +144,10 @@ class Networks:
         )
 
     def _secondary_networks(self, address: Address, *, routed: bool, spread: bool) -> list[Link]:
-        """Return the secondary networks on which the address's packets may arrive.
+        """Return the secondary networks on which the address's packets may arrive. `routed`: BGP advertises it.
 
-        For a spread address, spare interfaces without a subnet are left out, because each link uses one of the few
-        bucket maps.
+        If the address is `spread` over nodes, interfaces that qualify only by having no subnet are left out. Each link
+        would need its own client-to-node hash map, and the rules have room for few.
         """
         possible = [link for link in self._transit_segments if link.version == address.version]
         names: list[str] = []

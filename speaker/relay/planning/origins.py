@@ -1,8 +1,8 @@
-"""Numbers the nodes, so that a relayed packet whose connection no node has can return to its first node. Pure.
+"""Numbers the nodes, so that a relayed packet can be sent back to the node that first received it. Pure.
 
-The packet stays on the last node that it visits if that node cannot relay to the first. That happens with a speaker
-older than 0.3.0, or if only some switch ports filter source addresses. A connection whose conntrack entry was lost is
-then reset, and a stale one may hang.
+A packet is sent back if no node of the relay group knows its connection. That can fail with a speaker older than
+0.3.0, or if only some switch ports filter source addresses. The last node visited then handles the packet itself,
+which resets a connection whose conntrack entry was lost, and may leave a stale connection hanging.
 """
 
 from __future__ import annotations
@@ -35,7 +35,8 @@ def node_numbers(nodes: Iterable[str]) -> dict[str, int]:
 class Origins:
     """Maintains the rule entries that map node numbers to addresses, by which relayed packets return to their origin.
 
-    Each setter returns the rule changes. Initially, this node has the number that it would get as the only node.
+    Each setter returns the rule changes. Until `set_names` is called, this node's number is the hash of its name,
+    without a check for collisions.
     """
 
     def __init__(self, node: str) -> None:
@@ -57,7 +58,10 @@ class Origins:
         return self._numbers.get(node) or node_numbers([node])[node]
 
     def set_proven(self, proven: Mapping[Link, Mapping[str, bytes]]) -> list[Origin]:
-        """Set the verified neighbours' addresses, and return the rule changes. A node on several links uses the first."""
+        """Set the verified neighbours' IPs, by link and node, and return the rule changes.
+
+        Packets return to a neighbour on several links through its IP on the first of those links.
+        """
         before, self._proven = self._proven, proven
         pairs = ((before.get(link, {}), proven.get(link, {})) for link in before.keys() | proven.keys())
         return self._write(

@@ -52,7 +52,10 @@ WORK_PER_SLICE: Final = 10_000
 With a much higher value, planning would delay the heartbeats.
 """
 START_SLICES: Final = 40
-"""The first Commit waits at most this many planning steps for spreading's bucket maps. The rest follow later."""
+"""At startup, the most planning steps spent on spreading's hash maps before the rules are first committed.
+
+Maps that are unfinished by then are committed later.
+"""
 _READ_WORK: Final = 40
 _VISIT_WORK: Final = 3
 _NOBODY: Final = frozenset[str]()
@@ -73,7 +76,7 @@ class Group(NamedTuple):
 
 
 class _Hop(msgspec.Struct, gc=False):
-    """An address on one link, and the NextHop entry that the rules have for it."""
+    """The relay state of one Service address on one link: its group's candidates, and the next hop in the rules."""
 
     link: Link
     shortlist: Shortlist
@@ -81,13 +84,14 @@ class _Hop(msgspec.Struct, gc=False):
     via: bytes | None = None
     large: bool = False
     before_loss: tuple[str, ...] = ()
-    """The relay group from before a member became unreachable. It is kept while connections wait for that member."""
+    """The relay group as it was before a member became unreachable. It is kept during that member's grace period."""
 
     def group(self) -> tuple[str, ...]:
         """Return the current relay group, without replacements for unreachable members that may still return.
 
-        A replacement's connections would be lost at that return. Replacements are used only if fewer than two members
-        remain, because Pod avoidance needs a second node.
+        A returning member would push its replacement out of the group, and the replacement's connections would be
+        lost. Replacements are used only if fewer than two members remain, because steering new connections away from
+        dead Pods needs a second node.
         """
         members = self.shortlist.group()
         return _without_stand_ins(members, self.before_loss) if self.before_loss else members
@@ -101,9 +105,9 @@ class _Planned(msgspec.Struct, eq=False, gc=False):
     rule: GroupRule | None = None
     owner: str | None = None
     ending: frozenset[str] = _NOBODY
-    """The nodes that have endpoints under policy Local, but no ready one.
+    """With externalTrafficPolicy Local, the nodes that have endpoints of this address, none of them ready.
 
-    Their connections end with their Pods, so they are not remembered as former owners.
+    Their connections end with their Pods, so these nodes need not stay in the relay group after the address moves.
     """
     former_owners: tuple[str, ...] = ()
     hops: tuple[_Hop, ...] = ()
@@ -132,7 +136,7 @@ class Planner:
         self._view = view
         self.results = ProbeResults()
         self.maps_wait = False
-        """Whether to postpone computing spreading's bucket maps. It does not apply before the first Commit."""
+        """Whether to postpone computing the hash maps that spread clients over nodes. Ignored for the initial rules."""
         self.networks: Final = Networks(view)
         self._written_segments: set[Segment] = set()
         self._links: dict[Link, _Members] = {}
@@ -196,7 +200,7 @@ class Planner:
             self.touch(self._planned)
 
     def set_list_budget(self, *, limited: bool) -> None:
-        """Set whether the client lists (nftables sets of other nodes' connections) must stay small for kube-proxy's sake."""
+        """Set whether to cap the nftables sets that record other nodes' connections. Large sets can slow kube-proxy."""
         self.client_lists.has_budget = limited
         self._commands += self.client_lists.take_size()
 
@@ -254,7 +258,11 @@ class Planner:
 
     @property
     def pending(self) -> bool:
-        """Whether `step` has work to do. Bucket maps do not count before the first Commit, or while they are postponed."""
+        """Whether `step` has work to do.
+
+        Uncomputed hash maps for spreading are ignored until the initial rules are committed, and while `maps_wait` is
+        set.
+        """
         return self._pending(maps=self.committed and not self.maps_wait)
 
     @property
@@ -272,12 +280,16 @@ class Planner:
         return self._avoidance.next_deadline()
 
     def step(self, *, may_commit: bool) -> list[Command]:
-        """Do one time slice of planning, and return its commands, followed by a Commit if no work is left.
+        """Do one time slice of planning, and return the commands for the relay process.
 
-        New probe results have priority over changed Services. All relay groups that they affect change in one Commit.
-        The avoided endpoints follow with one Commit per step, so that the kernel applies them while planning
-        continues. Spreading's bucket maps have a separate work budget, and a Commit follows each finished map. Only
-        the first Commit waits for them.
+        If `may_commit` is true, they can include a Commit, which applies the changes so far. The order of work is:
+
+        1. Relay groups affected by new probe results. They all change in one Commit.
+        2. Endpoints to avoid. Each step commits its part, so that the kernel applies it while planning continues.
+        3. Changed Services, which are committed at the latest when no work is left.
+
+        The hash maps that spread clients over nodes have a separate time budget, and each is committed when finished.
+        Only the first Commit after startup waits for these maps.
         """
         work, paths = 0, self.networks.paths
         # Check once whether any address is spread, to spare the loop a slow dict lookup per address. After a node's
@@ -345,7 +357,7 @@ class Planner:
         return {names[link.interface]: shares for link, shares in found.items() if link in self._links}
 
     def lacks_map(self, address: Address) -> bool:
-        """Whether the address should be spread, but cannot get a bucket map because all MAX_MAPS are in use."""
+        """Whether the address cannot be spread as configured, because all MAX_MAPS client-to-node hash maps are taken."""
         return self._spreading.lacks_map(address)
 
     def avoided(self, address: Address) -> list[AvoidedEndpoint]:
@@ -391,7 +403,7 @@ class Planner:
         return links
 
     def _read(self, address: Address) -> int:
-        """Replan one address from its current Services and owner. Returns the work units used."""
+        """Replan one address from its current Services and owner. Return the estimated CPU cost in microseconds."""
         rule = self._view.group_rule(address)
         if any(address == each.address.ip for each in self.networks.segments):
             rule = None
@@ -435,8 +447,9 @@ class Planner:
     def _set_rule(self, planned: _Planned, rule: GroupRule | None) -> None:
         """Store the rule that selects an address's relay group, and remember former owners with connections.
 
-        A changed rule means that a Service or the configuration was edited. Under policy Local the address moves later
-        than the edit, once the new endpoints are ready and warmed up.
+        Former owners are recorded when the rule changes, that is, after an edit of a Service or the configuration.
+        With externalTrafficPolicy Local they are also recorded when only the owner changes, because the address moves
+        some time after the edit, once the new endpoints are usable.
         """
         address, before = planned.address, planned.rule
         if rule is None:
@@ -462,7 +475,10 @@ class Planner:
                 hop.shortlist = Shortlist(rule, former)
 
     def _left_behind(self, planned: _Planned, before: GroupRule, after: GroupRule) -> frozenset[str]:
-        """Return the nodes that got connections by BGP or spreading, and that the new rule's relay group may not include."""
+        """Return the nodes that could drop out of the relay group with open connections when its rule changes.
+
+        Only nodes that received connections from BGP routers or by spreading are considered.
+        """
         groups = (hop.shortlist.group() for hop in planned.hops if before.size == LARGE)
         routed = before.candidates_among(_NOBODY.union(*groups))
         serving = routed | self._spreading.targets(planned.address)

@@ -1,7 +1,8 @@
 """Maintains the bucket maps, which assign a spread address's clients to nodes by hash, as rule entries. Pure.
 
-A map refers to neighbours by number. So a neighbour that is no longer verified gets no packet from the next Commit on,
-even while the maps are still being recomputed. Namespaces have equal quotas of maps, and are served round-robin.
+A map holds node numbers, which a separate table translates to IPs. Deleting a failed node from that table stops
+traffic to it without waiting for the maps to be recomputed. Each namespace has an equal quota of maps, and the
+namespaces' maps are computed round-robin.
 """
 
 from __future__ import annotations
@@ -34,11 +35,15 @@ LINGER_S: Final = 3600.0
 Connections that last longer can be reset.
 """
 _BUCKET_WORK: Final = 3
-"""The cost of computing one hash bucket, in the planner's work units. Each node adds a quarter of a unit."""
+"""The estimated microseconds needed to assign one hash bucket to a node. Each candidate node adds 0.25."""
 
 
 class _Inputs(NamedTuple):
-    """All inputs from which a bucket map is computed. `numbers` has the neighbours' numbers, and omits this node."""
+    """The inputs of a bucket map, which assigns clients to nodes by hash. Each is keyed by node name.
+
+    `weights` divides the new connections. `holders` has the weights of the nodes that may have open connections.
+    `numbers` has the IDs by which the map refers to the other nodes.
+    """
 
     weights: Mapping[str, int]
     holders: Mapping[str, int]
@@ -50,9 +55,9 @@ class _Claim(IntEnum):
 
     LINGERING = auto()
     SURPLUS = auto()
-    """The map exceeds the quota of every namespace that wants it."""
+    """Each namespace that needs this bucket map has already used up its share of the MAX_MAPS slots."""
     OUTDATED = auto()
-    """An address still uses the map until its replacement, which is within the namespace's quota, is ready."""
+    """The bucket map is obsolete, but an address uses it until a replacement that is entitled to a slot is ready."""
     SHARE = auto()
 
 
@@ -148,10 +153,10 @@ class SpreadPlanner:
         how: Spread | None,
         other_ports: frozenset[OtherPort] = frozenset(),
     ) -> None:
-        """Set how an address is spread on its links.
+        """Set how an address's connections are spread over nodes. Empty `links` remove the address at once.
 
-        If `how` becomes None while it has links, the address lingers: its maps stay for LINGER_S, for open
-        connections.
+        If `how` is None, spreading ends, but the address's bucket maps stay for LINGER_S so that open connections
+        still reach their nodes. `other_ports` belong to Services that share the address and are not spread.
         """
         known = self._addresses.get(address)
         if known is None:
@@ -199,7 +204,7 @@ class SpreadPlanner:
         return bool(self._new or self._stale or self._contested or self._commands)
 
     def step(self, allowed: int) -> bool:
-        """Compute bucket maps for about `allowed` work units. Returns whether a map was finished."""
+        """Compute bucket maps for an estimated `allowed` microseconds. Return whether a map was finished."""
         work, finished = 0, False
         while self._contested:
             self._share_out(self._contested.pop())
@@ -287,7 +292,7 @@ class SpreadPlanner:
         self._numbered[waiting] = self._new[waiting] = None
 
     def _admit_waiting(self) -> None:
-        """Give slots to the waiting bucket maps if there are enough for all. Otherwise leave the choice to `step`."""
+        """Give each waiting bucket map one of the MAX_MAPS slots in the rules. If too few are free, `step` chooses."""
         if not any(self._waiting.values()):
             return
         for outdated in [each for each in self._numbered if not each.wanted_by]:
@@ -323,10 +328,10 @@ class SpreadPlanner:
             self._admit(waiting)
 
     def _claims(self, version: int) -> Mapping[_Map, _Claim]:
-        """Return each bucket map's priority for a slot.
+        """Return each bucket map's priority for one of the MAX_MAPS slots in the rules.
 
-        A namespace's quota goes first to maps that have a slot, then to waiting maps, and last to the maps of
-        addresses that are no longer spread.
+        Each namespace is entitled to an equal share of the slots. Its share goes first to maps that already have a
+        slot, then to those without, and last to the maps of addresses that are no longer spread.
         """
         wishes = [
             (address in self._lingering, wanted, known)
@@ -363,9 +368,9 @@ class SpreadPlanner:
         return self._current
 
     def _rewrite_in_place(self, outdated: _Map) -> None:
-        """Hand an outdated map's slot to its replacement, if all its addresses wait for the same one.
+        """Let a new bucket map take over the slot of `outdated`, if all addresses using `outdated` need that new map.
 
-        Only the differences between the two maps are then written.
+        Only the differences between the two maps then have to be written to nftables.
         """
         link = outdated.link
         successor = self._addresses[next(iter(outdated.used_by))].wanted[link]
@@ -440,7 +445,7 @@ class SpreadPlanner:
         return _Inputs(weights, holders, numbers)
 
     def _compute_part(self, wanted: _Map, inputs: _Inputs) -> int:
-        """Compute the next batch of a map's buckets, and return the work units used."""
+        """Assign the next batch of a map's hash buckets to nodes. Return the estimated CPU cost in microseconds."""
         size = spread.BUCKETS // spread.PARTS
         if not inputs.numbers:
             wanted.hops.extend([0] * size)

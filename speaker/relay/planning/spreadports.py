@@ -15,7 +15,7 @@ _PROTOCOLS: Final = {"TCP": 6, "UDP": 17}
 
 
 class SpreadPorts:
-    """Holds the ServicePort entries that the rules have."""
+    """Tracks the Service ports that the nftables rules list for each address that is spread over several nodes."""
 
     def __init__(self, view: DecisionView) -> None:
         self._view = view

@@ -12,7 +12,10 @@ from speaker.ring.members import seen
 
 
 class SpreadTargets:
-    """Tracks which nodes may get spread connections. Remembers the members that last declared themselves ineligible."""
+    """Tracks which nodes may get spread connections.
+
+    A node whose speaker declared itself unable to own addresses stays excluded after that speaker leaves the ring.
+    """
 
     def __init__(self, view: DecisionView) -> None:
         self._view = view
@@ -28,9 +31,9 @@ class SpreadTargets:
         return True
 
     def nodes(self) -> frozenset[str]:
-        """Return the nodes that may get spread connections: those that are eligible or lack only a speaker.
+        """Return the nodes that may get spread connections: those that can own addresses, or could if their speaker ran.
 
-        A cordoned node needs its speaker, because the speaker's exit may be the start of a reboot.
+        A cordoned node is left out while its speaker is absent, because the node may be about to reboot.
         """
         view = self._view
         return (view.absent_nodes() - self._ineligible - {view.node}).union(view.eligible_nodes())

@@ -15,7 +15,7 @@ MAX_ENDPOINTS: Final = 16
 MAX_READ: Final = 5000
 """The most endpoints of a namespace that are scanned when selecting the ones to probe."""
 CONTROLLER: Final = (MANAGED_BY, "endpointslice-controller.k8s.io")
-"""The label of the slices that Kubernetes derives from Pods. Others may name any address, and a wrong node."""
+"""The label of EndpointSlices that Kubernetes derives from Pods. Slices without it can list false IPs or nodes."""
 
 
 class _Objects(Protocol):
@@ -27,7 +27,8 @@ class _Objects(Protocol):
 def trusted_slices(view: _Objects, keys: Iterable[str]) -> Iterator[EndpointSlice]:
     """Yield the EndpointSlices of the Services in `keys` that have a selector, up to about MAX_READ endpoints.
 
-    Without a selector, Kubernetes does not correct a slice, even one that bears its controller's label.
+    The slices of a Service without a selector could be forged, because Kubernetes does not reconcile them, whatever
+    their labels.
     """
     read = 0
     for key in keys:
@@ -39,10 +40,10 @@ def trusted_slices(view: _Objects, keys: Iterable[str]) -> Iterator[EndpointSlic
 
 
 def endpoints_to_try(node: str, slices: Iterable[EndpointSlice]) -> list[EndpointAddress]:
-    """Select a few serving Pods on a node to probe, each on a port that clients use, so that NetworkPolicies admit it.
+    """Select a few Pods on a node to probe with TCP SYNs, each on a Service's port, which NetworkPolicies should admit.
 
-    A TCP port is preferred. Another protocol's port number works too, because a TCP reset counts as a reply. For the
-    same reason, Pods that are not serving are probed if there is no other. They may still have connections.
+    TCP ports and serving Pods are preferred. Failing that, another protocol's port number or a Pod that is not serving
+    will do, because even a TCP reset shows that the Pod is reachable and may still have connections.
     """
     found: dict[str, int] = {}
     others: dict[str, int] = {}

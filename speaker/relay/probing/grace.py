@@ -23,9 +23,9 @@ LAST_MISSES: Final = 4
 With fewer, packet loss would hide a node that has just returned.
 """
 LAST_PINGS_S: Final = 0.5
-"""The final pings of a grace period restart if they take longer than this.
+"""The time limit for the rapid pings that confirm, at the end of a grace period, that a node is still down.
 
-This process has then stalled, and the node may have returned meanwhile.
+If they take longer, this process has stalled and the node may have returned meanwhile, so they start over.
 """
 
 
@@ -38,7 +38,7 @@ class NodeGrace:
     awaited: bool
     """Whether the node may have open connections and may return. False if it never answered, or has shut down."""
     overdue: bool = False
-    """The grace period ran out while this node reached no majority of nodes, so it may itself be the one that is cut off."""
+    """Whether the grace period ran out while the local node reached no majority, and so may itself be isolated."""
     last_pings_at: float = -math.inf
     last_misses: int = 0
 
@@ -51,7 +51,10 @@ class NodeGrace:
         self.until = min(self.until, now + RETURN_S)
 
     def count_last_miss(self, now: float) -> bool:
-        """Count a missed ping after the grace period has run out. Returns whether the final pings start now."""
+        """Count a miss among the rapid pings that confirm, at the end of the grace period, that the node is down.
+
+        Return True if this call starts or restarts that series of pings.
+        """
         begins = now > self.last_pings_at + LAST_PINGS_S
         if begins:
             self.last_pings_at = now

@@ -11,14 +11,17 @@ from collections.abc import Collection
 from typing import Final, Protocol
 
 MISSES: Final = 3
-"""After this many missed pings, an address no longer counts towards the majority.
+"""After this many missed pings, an address is treated as absent when checking that this node reaches a majority.
 
-It is fewer than the missed pings after which a node is declared unreachable.
+Declaring a node unreachable takes more misses, so an isolated node notices its own isolation first.
 """
 SAMPLE: Final = 20
 SAMPLE_ABSENT: Final = 3
-"""In a large cluster, a node has a majority if at most SAMPLE_ABSENT nodes of its sample do not answer.
-For a node in an isolated quarter of the cluster, the probability of that is 3 in 100 million."""
+"""The most nodes of a pinged sample that may fail to answer for this node to conclude that it reaches a majority.
+
+Only large clusters use a sample. A node in an isolated quarter of the cluster wrongly passes this test with a
+probability of 3 in 100 million.
+"""
 WIDE_SAMPLE: Final = 128
 """The size of the larger sample that is used if over SAMPLE_ABSENT sampled nodes do not answer. Half of it must answer."""
 
@@ -32,15 +35,18 @@ class Pinged(Protocol):
 
 
 def answers(addresses: Collection[Pinged], *, in_ring: bool, since: float = -math.inf) -> bool:
-    """Whether a node answers pings, most recently at or after `since`. True for a ring member that never answered any."""
+    """Whether one of a node's addresses currently answers pings, and last did so at or after `since`.
+
+    A ring member (`in_ring`) that has never answered a ping also passes, because a firewall may drop its pings.
+    """
     if in_ring and all(each.answered_at == -math.inf for each in addresses):
         return True
     return any(each.misses < MISSES and each.answered_at >= since for each in addresses)
 
 
 def is_majority(others: Collection[bool]) -> bool:
-    """Whether at least half of the nodes answer. `others` has each other node that should run a speaker, also a dead one.
+    """Whether at least half of the nodes answer pings, counting this node as one that does.
 
-    This node counts as an answer.
+    `others` holds, for each other node that should run a speaker, whether it answers. Dead nodes are included.
     """
     return 2 * (1 + sum(others)) >= 1 + len(others)

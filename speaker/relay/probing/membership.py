@@ -32,5 +32,5 @@ class Membership:
         return self.ring and name not in self.present and (name in self.lost or name in self.speakers)
 
     def without_speaker(self, name: str) -> bool:
-        """Whether the ring is enabled, but this node is no current or former member and has no speaker Pod."""
+        """Whether the node `name` has no speaker: it is neither in the ring nor expected there. False without a ring."""
         return self.ring and name not in self.present and not self.missing_from_ring(name)

@@ -27,7 +27,7 @@ class NodeList:
         self.places: dict[str, list[Place]] = {}
         """The addresses at which each node is probed, as computed by the last `locate`."""
         self.shared_addresses = False
-        """Whether two Nodes list the same address. `locate` then depends on the ring's members."""
+        """Whether two Nodes list the same IP. If so, `locate` uses ring membership to decide which of them has it."""
 
     def __contains__(self, name: str) -> bool:
         return name in self.current or name in self._deleted

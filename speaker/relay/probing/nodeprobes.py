@@ -35,21 +35,25 @@ A higher value delays failure detection. A lower one mistakes a shorter burst of
 QUICK_MISSES: Final = 5
 """A node that has dropped out of the ring, and has not answered since, is unreachable after this many missed pings."""
 PATIENT_MISSES: Final = 12
-"""The missed pings after which a node is unreachable, if the ring does not corroborate the failure.
+"""The number of missed pings after which a node is unreachable, if the ring does not corroborate the failure.
 
-The later pings are WATCH_S apart. The number is high, because a false positive resets the node's connections.
+It is high, because a false positive resets the node's connections. After the first QUICK_MISSES, the pings are WATCH_S
+apart.
 """
 WATCH_S: Final = 0.1
 """The ping interval for a node that answers but is not in the ring: nothing else would notice its death."""
 WATCHED_AT_FULL_RATE: Final = 10
 HOST_S: Final = 1.0
-"""The ping interval for a node with endpoints but no speaker. Beyond BURST such addresses, it grows in proportion."""
+"""The ping interval for a node with endpoints but no speaker.
+
+If such nodes have more than BURST addresses in total, the interval is lengthened to bound the ping rate.
+"""
 SILENT_S: Final = 0.5
 """The initial ping interval for an unreachable node. It backs off to STEADY_S."""
 SLOW_REPLY_S: Final = 0.4
 """How long this node may fail to reach a majority of nodes without concluding that it was isolated.
 
-A shorter gap may just mean that the replies took longer than three rapid pings.
+Slow replies alone can cause a brief loss of the majority, because three pings time out within about 60 ms.
 """
 STEADY_S: Final = 10.0
 """The steady-state interval for pinging ring members, and for relay probes.
@@ -79,7 +83,10 @@ REBOOT_S: Final = 10.0
 Its endpoints then stay avoided for all of BOOT_S, because it has no speaker to end that wait early.
 """
 LATE_S: Final = 0.05
-"""If a probe's timer fires later than this, the process has stalled. The timeout is extended for unread replies."""
+"""If a probe's timer fires more than this late, this process is assumed to have stalled.
+
+The probe's timeout is then extended once, because its reply may be waiting unread in the socket.
+"""
 BURST: Final = 32
 BURST_GAP_S: Final = 0.002
 """The pause between bursts of probes. A burst covers at most BURST addresses, so that replies fit the socket buffer."""
@@ -88,11 +95,13 @@ _REPLY_WINDOW: Final = 64
 
 
 class NodeProbes:
-    """Probes the other Nodes. Until `set_members` is called the ring counts as off, and no node is avoided.
+    """Probes the other Nodes, to find out which are reachable and which accept relayed packets.
 
-    `service_on` returns a Service address for the relay probes of a link. `client_of` returns the source address for a
-    secondary network's path probe. `grace_s` is the grace period, measured from a node's last reply. `needs` selects
-    the nodes to probe in a large cluster.
+    Until `set_members` is called, the ring counts as disabled, and no node's Pods are avoided.
+    `service_on` returns a Service address to put in a link's relay probes.
+    `client_of` returns the source IP with which probes imitate a client on a secondary network.
+    `grace_s` is how long after a node's last reply its connections may be reset.
+    `needs` selects the nodes to probe in a large cluster.
     """
 
     def __init__(
@@ -219,7 +228,8 @@ class NodeProbes:
     def clients_arrive(self, now: float) -> None:
         """Record that client packets still arrive while this node reaches no majority of nodes.
 
-        If no majority returns within a grace period, this node considers itself the last survivor.
+        If it still has no majority a grace period later, this node concludes that it is not isolated. The unreachable
+        nodes then count as dead, and their connections may be reset.
         """
         if not self._majority:
             self._clients_since = min(self._clients_since, now)
@@ -364,7 +374,7 @@ class NodeProbes:
     def watches(self, name: str) -> bool:
         """Whether a node is outside the ring, so that failed pings alone make the relay avoid its endpoints.
 
-        A node without a speaker must have answered before, because it may simply drop all pings.
+        False for a node without a speaker that has never answered, because its firewall may simply drop all pings.
         """
         if self._members.without_speaker(name):
             return any(each.answered for each in self.table.by_node.get(name, ()))
@@ -425,8 +435,8 @@ class NodeProbes:
     def _may_have_rebooted(self, target: Target, now: float) -> bool:
         if not self._members.without_speaker(target.place.node):
             return self.missing_from_ring(target.place.node)
-        # Count the outage only since this node regained its majority. Before that, this node may have been the isolated
-        # one.
+        # Only a long outage suggests a reboot. Leave out the time before this node last regained contact with a
+        # majority of nodes, when the fault may have been its own.
         since = max(target.down_since, self._majority_at)
         return self.watches(target.place.node) and self._majority and now >= since + REBOOT_S
 
@@ -458,7 +468,10 @@ class NodeProbes:
         target.grace = NodeGrace(now + self.spared_s - LAST_MISSES * RETRY_S, awaited)
 
     def _follow_grace(self, target: Target, grace: NodeGrace, now: float) -> None:
-        """Decide whether a grace period that has run out may end now. Call it before each probe from then on."""
+        """End an expired grace period, unless more pings must first show whether the target or this node is cut off.
+
+        Call it before each probe of the target once `grace.until` has passed.
+        """
         if target.state is not State.SILENT:
             ends = not target.misses
         elif grace.overdue:
@@ -495,8 +508,8 @@ class NodeProbes:
             target.misses += 1
             if target.misses == 1:
                 self._unpinged = None
-            # Ping all nodes now. If this node is the isolated one, it will have lost its majority by the time that the
-            # target is declared unreachable.
+            # The target is a few missed pings from being declared unreachable. Ping the other nodes now, so that this
+            # node knows by then whether it is itself cut off from the majority.
             if target.misses == QUICK_MISSES - majority.MISSES and not self._members.without_speaker(
                 target.place.node
             ):

@@ -12,7 +12,10 @@ from typing import Final
 from speaker.relay.topology import Link
 
 MISSES: Final = 5
-"""A secondary network fails after a neighbour answers the relay probe, but not its path probe, this often in a row."""
+"""After this many lost probes in a row, a neighbour is taken to drop packets relayed from a secondary network.
+
+A loss is counted only if the neighbour answered the ordinary relay probe that was sent at the same time.
+"""
 
 
 class PathProbes:

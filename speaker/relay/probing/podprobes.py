@@ -32,12 +32,15 @@ from speaker.relay.probing.verdicts import ProbeResults
 ENDPOINT_MISSES: Final = 3
 """The number of SYN probes that must go unanswered before packets to a node's endpoints are dropped.
 
-It is below QUICK_MISSES, because the SYNs begin only with the second ping.
+It is lower than the limit for pings (QUICK_MISSES), because SYN probes start only after a ping has been missed.
 """
 SYNS_A_ROUND: Final = 32
 """The most SYN probes per RETRY_S, to all nodes together. Further probes are queued, which delays their results."""
 AT_FULL_RATE: Final = 16
-"""If more namespaces than this are probed on one node, SYN intervals of SILENT_S and above grow in proportion."""
+"""The number of namespaces whose Pods on one node can be probed at the normal rate.
+
+With more, the intervals between SYN probes grow in proportion, except for the rapid retries after a miss.
+"""
 
 
 class NamespaceResults(NamedTuple):
@@ -156,8 +159,8 @@ class PodProbes:
         )
         for node in self._missing_from_ring - before:
             for check in self._by_node[node].values():
-                # Forget a long run of unanswered SYNs: probes are infrequent by then, so the Pods may have recovered
-                # since the last one.
+                # The node has just dropped out of the ring, so test long-failing Pods afresh. Their probes have backed
+                # off, and they may have recovered since the last SYN.
                 if check.misses >= PATIENT_MISSES:
                     self._start_over(check, now)
             self.probe_now(node, now)
@@ -178,7 +181,7 @@ class PodProbes:
                 self._set_due(check, min(check.due, max(now, check.sent + SILENT_S)))
 
     def probe_now(self, node: str, now: float) -> None:
-        """A member has missed a heartbeat, or has changed. Its endpoints are probed at once."""
+        """Bring forward the SYN probes of a node's Pods, after it has missed a heartbeat or changed state in the ring."""
         for check in self._by_node.get(node, {}).values():
             if not self._node_probes.missing_from_ring(node):
                 check.outlives_speaker, check.booting_until = False, -math.inf
@@ -329,9 +332,10 @@ class PodProbes:
             self._set_answers(check, now, answers=False)
 
     def _start_over(self, check: _NamespaceProbe, now: float) -> None:
-        """Discard the history of unanswered SYN probes, which says nothing about the current Pods.
+        """Reset the count of unanswered SYN probes, because it is stale or the probed Pods have been replaced.
 
-        If their node's grace period is already over, the Pods get one of their own.
+        If the node is unreachable and its grace period is over, Pods that do not answer get a new grace period before
+        their connections are reset.
         """
         check.misses, check.pending, check.failing_since = 0, False, now
         check.missed.clear()
@@ -342,7 +346,10 @@ class PodProbes:
         self._changed(check)
 
     def _read_endpoints(self, check: _NamespaceProbe, now: float) -> None:
-        """Re-read the endpoints, and probe next the one that answered last, or else one that missed no SYN."""
+        """Reload a namespace's endpoints on a node, and choose which of them gets the next SYN probe.
+
+        Endpoints without a missed probe are preferred, and among those the endpoint that answered most recently.
+        """
         before, check.outdated = check.endpoints or (), False
         check.endpoints = found = self._endpoints_on(check.node, check.namespace)
         if not found:

@@ -26,9 +26,9 @@ LINK_SAMPLE: Final = 8
 RESTART_S: Final = 85.0
 """How long a node is assumed to relay after its speaker has stopped. Its rules answer relay probes for that long."""
 LINGER_S: Final = 6.0
-"""How long a node is still probed after nothing needs its results any more.
+"""How long a node is still probed after the last reason to select it has gone.
 
-Resetting idle clients and avoiding a removed endpoint take up to 5 s.
+Two tasks can use its results for 5 s more: resetting its idle clients, and avoiding its just-removed endpoints.
 """
 
 
@@ -40,7 +40,7 @@ class Needs(NamedTuple):
     at_join: Callable[[str], bool] = lambda _: False
     """Whether this node would relay to the given node once it is verified, so that it must be probed when it joins."""
     outside_ring: Callable[[str], bool] = lambda _: False
-    """Whether the given node's death must be noticed even while it is outside the ring."""
+    """Whether to keep probing the given node while it is not a ring member, when only probes can detect its death."""
     at_death: Callable[[str], bool] = lambda _: False
     """Whether probes must confirm the failure when the ring declares the given node dead."""
     while_down: Callable[[str], bool] = lambda _: False
@@ -60,9 +60,9 @@ class Selection:
         """Whether the cluster is so large that only some nodes are probed."""
         self._foreign: set[str] = set()
         self._circle = Circle()
-        """The other nodes with a speaker, in a circular order from which the nearest are sampled.
+        """The other nodes with a speaker, arranged in a circle. This node probes those nearest to its own position.
 
-        Nodes thus sample each other, so both directions use the same entries of the kernel's neighbour tables.
+        Probing is therefore mostly mutual, so probes and replies share entries in the kernel's neighbour (ARP) table.
         """
         self._large_links: set[Link] = set()
         self._wide = False
@@ -155,9 +155,9 @@ class Selection:
         )
 
     def release(self, name: str, targets: Sequence[Target], now: float) -> bool:
-        """Return whether a node's probes end now. Call it whenever one is due.
+        """Return whether to stop probing a node now. Call it whenever a probe of that node is due.
 
-        A member that fails its probes stays probed. Otherwise it would be assumed to relay again.
+        Probing continues for a ring member that fails its probes, because unprobed members are assumed to work.
         """
         healthy = all(each.healthy for each in targets)
         if (
@@ -214,9 +214,10 @@ class Selection:
             addresses.pop(name, None)
 
     def distrust_never_seen(self) -> None:
-        """Stop assuming that the speakers which were absent at the start are only restarting.
+        """Stop assuming that nodes can relay if their speaker has not been in the ring since this speaker started.
 
-        After a power cut most of them are down, and finding that out a few nodes at a time would delay the start.
+        Such speakers are at first taken to be restarting. But after a power cut most of their nodes are down, and
+        discovering that a few nodes at a time would delay this speaker's startup.
         """
         for name in self._assumed_until.keys() - self._members.lost:
             self._stop_assuming(name)

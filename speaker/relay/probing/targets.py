@@ -23,7 +23,7 @@ class Target:
     place: Place
     due: float
     failing_since: float
-    """The time from which the retry backoff grows: that of pings if the address is unreachable, else of relay probes."""
+    """When this address began to fail pings or, if it answers those, relay probes. Retries slow down from then on."""
     state: State = State.PROBING
     shown: State = State.PROBING
     """The state for logs and /status. Unlike `state`, it is ALIVE instead of PROBING or SILENT while a Pod answers."""
@@ -44,11 +44,14 @@ class Target:
     relay_probe_pending: bool = False
     booting_until: float | None = None
     down_since: float = -math.inf
-    """When the node last became `down`. Neither a second outage while it boots nor a change of address resets this."""
+    """When this address became unreachable.
+
+    The time is kept if the node gets another address, or fails again while it is presumed to be booting.
+    """
     grace: NodeGrace | None = None
     paths: PathProbes = field(default_factory=PathProbes)
     assumed: bool = False
-    """Whether the neighbour is only assumed to be verified (PROVEN), because its probes have just begun."""
+    """Whether the state PROVEN (accepts relayed packets) is only an assumption, because probing has just begun."""
 
     @property
     def answered(self) -> bool:
@@ -78,17 +81,23 @@ def answering_links(targets: Collection[Target]) -> set[Link | None]:
 
 
 def assumed_target(place: Place, now: float, *, relays: bool, answers: bool) -> Target:
-    """Create the probe state for a node that was assumed to work, as if its last probe had succeeded long ago."""
+    """Create the probe state for an address that has not been probed so far.
+
+    With `relays`, it is assumed to accept relayed packets. With `answers`, it is treated as having answered a ping
+    long ago.
+    """
     state, answered_at = State.PROVEN if relays else State.PROBING, _LONG_AGO if answers else -math.inf
     return Target(place, now, now, state, shown=state, answered_at=answered_at, assumed=relays)
 
 
 def new_target(place: Place, former: Sequence[Target], now: float) -> Target:
-    """Create the probe state for a node's new address or link, inheriting from the node's `former` targets.
+    """Create the probe state for a node's new address or link, inheriting from the node's `former` probe states.
 
-    This node may lose its own address when it loses carrier. The other nodes' links then change, but their grace
-    periods must continue. A dead node that gets another address has been replaced. It stays down, because its old Pods
-    are still listed, as after a reboot.
+    If only the link has changed, a running grace period continues. That happens when the local node loses carrier, and
+    with it its own IP.
+
+    If a node that is down gets a new address, it still counts as down. Its machine has been replaced, but the
+    EndpointSlices still list its old Pods.
     """
     before = next((each for each in former if each.place.address == place.address), None)
     if before is None and former and all(each.down for each in former):

@@ -14,7 +14,7 @@ from speaker.relay.probing.targets import Target, answering_links, assumed_targe
 from speaker.relay.topology import Link
 
 MOST_NODES: Final = 384
-"""The number of probed nodes from which on a dead node is probed only if this node's own traffic depends on it.
+"""Once this many nodes are being probed, a node's death is no longer reason enough to start probing it.
 
 An isolated node sees all others die, and probing them all would fill the kernel's neighbour table.
 """
@@ -57,7 +57,7 @@ class TargetTable:
         self.select(self.nodes.places, now)
 
     def select(self, names: Iterable[str], now: float) -> None:
-        """Start probing those of these nodes that are needed now, and any new node of the sample."""
+        """Start probing the nodes in `names` that need it, and any new node in the routinely probed cluster sample."""
         idle = self.selection.sample().union(names).difference(self.by_node)
         self._start([name for name in idle if name in self.nodes.places and self.selection.wants(name)], now)
 
@@ -72,7 +72,8 @@ class TargetTable:
     def follow_member(self, name: str, state: MemberState, now: float) -> None:
         """Start the probes that a member's new state requires, and then update whether it is assumed to relay.
 
-        In this order, a dead node keeps its grace period, and a new node must pass a relay probe.
+        The order matters, because probing starts from the previous assumption. A node that has just died thus counts
+        as having worked, so its connections get a grace period. A new node must first pass a relay probe.
         """
         self.selection.members_changed([name])
         if self._may_add(name, optional=not state.present) and self.selection.checks(name, state):
@@ -81,7 +82,10 @@ class TargetTable:
         self.selection.follow_member(name, state, now)
 
     def check_earlier_deaths(self, now: float) -> None:
-        """Probe the absent speakers' nodes that have endpoints. The ring reports no death from before this speaker's start."""
+        """Start probing the nodes that have endpoints and a speaker Pod, but have never been seen in the ring.
+
+        They may have died before this speaker started, which the ring would not report.
+        """
         for name in sorted(self._members.never_seen()):
             if self._may_add(name, optional=True) and self.selection.needs.while_down(name):
                 self._start([name], now)

@@ -47,33 +47,38 @@ class ProbeResults:
     """The result of all probes so far."""
 
     proven: Mapping[Link, Mapping[str, bytes]] = field(default_factory=dict)
-    """The packed address of each verified neighbour, by link and node name.
+    """The packed address of each neighbour that accepts relayed packets, by link and node name.
 
-    A secondary network has the neighbours of its transit link, or none. In a large cluster, this includes the
-    neighbours that are assumed to relay (selection.py).
+    For a secondary network whose relaying works, these are the neighbours on the link that carries its relayed
+    packets. In a large cluster, unprobed neighbours that are assumed to work are included (selection.py).
     """
     avoided: frozenset[str] = frozenset()
     """The nodes whose Pods get no new connections: they are outside the ring, and unreachable or only just back."""
     silent: frozenset[str] = frozenset()
     """The subset of `avoided` that currently answers no pings."""
     in_grace: frozenset[str] = frozenset()
-    """The nodes whose grace period is running. A node that is verified again stays for at most RETURN_S."""
+    """The nodes that became unreachable, but whose open connections must not be reset yet.
+
+    A node leaves this set about RETURN_S after it passes a relay probe again, if not earlier.
+    """
     filtering: Mapping[Link, frozenset[str]] = field(default_factory=dict)
     """For each secondary network, the verified neighbours that drop its relayed packets.
 
-    A single one disables relaying for that network, because a packet's search for its connection may end there.
+    One such neighbour disables relaying for that network. A packet is passed from node to node, and could be dropped
+    there before it reaches the node that has its connection.
     """
     heard: frozenset[str] = frozenset()
     """The subset of `avoided` that has answered a probe at some time."""
     awaited: frozenset[str] = frozenset()
-    """The unreachable nodes that may return, for whose sake unknown connections' packets are dropped instead of reset.
+    """The unreachable nodes that may still return with their open connections.
 
-    While this node reaches no majority, they stay in the set beyond their grace period.
+    Meanwhile, packets of unknown connections are dropped instead of answered with a reset. While this node reaches no
+    majority of nodes, they stay in the set beyond their grace period.
     """
     majority: bool = True
     """Whether at least half of the speakers' nodes answer."""
     without_speaker: frozenset[str] = frozenset()
-    """The avoided nodes that have no speaker. The ring cannot confirm their death, so no open connection is ended."""
+    """The nodes in `avoided` that run no speaker. The ring cannot confirm their death, so their connections are kept."""
 
     @property
     def dead(self) -> frozenset[str]:
