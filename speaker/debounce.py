@@ -20,10 +20,10 @@ It bounds the CPU time, because choosing the speaker that posts an Event costs o
 
 
 class Debouncer(Generic[K]):
-    """Reports each condition once, after `settled_s`. It reports it again only if it has ended in between.
+    """Reports a condition once it has lasted `settled_s` seconds. Times are monotonic seconds.
 
-    Every speaker tracks all conditions, also those that another speaker posts. So no Event is repeated when that
-    speaker dies. Times are monotonic seconds.
+    A condition that ends and returns is reported again, at most every `again_s` seconds. Each speaker also tracks the
+    conditions whose Kubernetes Event another speaker posts, so it does not repeat the Event when that speaker dies.
     """
 
     def __init__(self, *, settled_s: float = SETTLED_S, again_s: float = AGAIN_S) -> None:

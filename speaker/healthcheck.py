@@ -16,7 +16,11 @@ from cluster.services.families import version_in, versions_of
 from speaker.decide.decider import Decider
 
 _TIMEOUT_S: Final = 0.5
-"""The timeout of a request to kube-proxy. The first result must arrive before the endpoint warm-up ends."""
+"""The timeout of a health check that asks kube-proxy whether it has programmed a new endpoint.
+
+It must be shorter than the fixed delay (`settle_s`) after which this node takes the Service's address without a
+result.
+"""
 _AT_ONCE: Final = 8
 """The maximum number of concurrent requests to kube-proxy. Many more would delay the ring's heartbeats."""
 

@@ -104,7 +104,8 @@ class SessionScraper:
             if (metrics := await self._page(http, host, "/metrics")) is not None:
                 answers[node] = sessions_in(node, metrics.decode(errors="replace"))
             elif (status := await self._page(http, host, f"/status?view={BRIEF}")) is not None:
-                # The scraped speaker has --plain-metrics=false. Only its ServiceBGPStatus objects name its Services.
+                # /metrics returned 404, so that speaker runs with --plain-metrics=false. Take its BGP sessions from
+                # /status. The Services that it advertises must be read from its ServiceBGPStatus objects.
                 answers[node] = _sessions_in_status(node, status)
                 self._without_metrics.add(node)
 

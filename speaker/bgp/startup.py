@@ -31,7 +31,7 @@ NEXT_SURVEY_S: Final = 10.0
 
 
 class _Speaker(Protocol):
-    """The read-only part of `SpeakerState` that the check needs."""
+    """The read-only part of `SpeakerState` that the BGP readiness check, `StartupCheck`, needs."""
 
     @property
     def decider(self) -> DecisionView: ...
@@ -43,7 +43,7 @@ class _Speaker(Protocol):
 
 
 def own_sessions(routers: Mapping[str, PeerSession], now: float) -> list[OwnSession]:
-    """The sessions of this speaker; `now` is monotonic seconds."""
+    """Summarise this speaker's BGP sessions for the readiness check. `now` is monotonic seconds."""
     return [
         OwnSession(
             name,
@@ -58,7 +58,8 @@ def own_sessions(routers: Mapping[str, PeerSession], now: float) -> list[OwnSess
 class StartupCheck(ReadinessCheck):
     """Keeps a starting speaker unready while it lacks BGP sessions that other speakers have.
 
-    Once passed, the check never fails again, because the DaemonSet controller replaces all unready Pods at once.
+    Once passed, the check never fails again. Otherwise a router outage could make all speakers unready, and a rolling
+    update of the DaemonSet would then replace them all at once.
     """
 
     def __init__(
@@ -100,10 +101,10 @@ class StartupCheck(ReadinessCheck):
         return Expectation(self._state.decider, own, self._state.config_error)
 
     async def _ask_others(self, scraper: SessionScraper) -> None:
-        """Scrape the other speakers until none has a session or route that this one lacks, then pass the check.
+        """Scrape the other speakers until none has a BGP session or route that this one lacks, then allow readiness.
 
-        Scraping starts at once, so that a first install is ready as early as without BGP. Unreachable speakers are
-        tried twice.
+        The first scrape is not delayed, so a new installation, in which no speaker has a session yet, is ready
+        quickly. A speaker that does not respond to the first scrape is tried again before it is ignored.
         """
         rounds = 0
         while await self._others_have_more(scraper) or (scraper.silent and not rounds):
@@ -116,10 +117,10 @@ class StartupCheck(ReadinessCheck):
         self._passed = True
 
     async def _others_have_more(self, scraper: SessionScraper) -> bool:
-        """Whether another speaker has a session or route that this one lacks.
+        """Whether another speaker has a BGP session or route that this one lacks.
 
-        The speaker that had one last time is scraped first. If it is running but unreachable, its last response
-        counts.
+        The speaker on which an earlier call found such a session or route is scraped first. If its Pod is running but
+        does not respond, the result stays True.
         """
         expected, decider, pods = self._expected(), self._state.decider, self._state.peers
         nodes = expected.nodes_to_ask(filter(None, map(pods.node_at, pods.running())))

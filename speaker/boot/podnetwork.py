@@ -15,12 +15,17 @@ from speaker.decide.queries import DecisionState
 from speaker.relay.probing.endpoints import MAX_ENDPOINTS, endpoints_to_try, trusted_slices
 
 ROUND_S: Final = 0.5
-"""The interval between rounds of SYNs. With a higher value, the wait ends later after the Pod network is ready."""
+"""The interval at which a freshly booted node sends TCP SYNs to other nodes' Pods, to test the Pod network.
+
+With a higher value, the node notices later that the network works, and so announces its addresses later.
+"""
 MAX_NODES: Final = 16
-"""The most nodes whose Pods are probed. With fewer, a few broken nodes decide the result. More cost SYNs in each
-round."""
+"""The maximum number of nodes whose Pods are probed with TCP SYNs to test the Pod network.
+
+With a lower value, a few broken nodes could fail the test. A higher one costs more packets.
+"""
 SYNS_A_ROUND: Final = 2
-"""The number of SYN probes per round for each node and IP version, until one of them is answered."""
+"""How many Pod endpoints per node and IP version get a TCP SYN every ROUND_S seconds, until one replies."""
 OVERDUE_S: Final = 1.0
 """How long SYN probes may go unanswered before a node's Pods count as unreachable.
 
@@ -101,9 +106,9 @@ class PodNetwork:
         """When the next `probe` is due."""
 
     def probe(self, found: Targets, now: float) -> list[Probe]:
-        """Replace the targets, and return one round of SYN probes.
+        """Store `found` as the Pod endpoints to probe, and return the TCP SYN probes to send now.
 
-        Rounds rotate through each node's endpoints, because a NetworkPolicy may block some of them.
+        Successive calls rotate through each node's endpoints, because a NetworkPolicy may block some of them.
         """
         self._targets, self.round_at = found, now + ROUND_S
         self._first_sent = {key: self._first_sent.get(key, now) for key in found}
@@ -125,13 +130,19 @@ class PodNetwork:
         self._reached.update(key for key, endpoints in self._targets.items() if reply.endpoint in endpoints)
 
     def works(self, now: float) -> bool:
-        """Whether all nodes with targets have answered, or at least half of them did REST_S ago."""
+        """Whether the Pod network counts as working.
+
+        It does once Pods on all probed nodes have replied, or REST_S seconds after Pods on half of them have.
+        """
         if self._half_since is not None and now - self._half_since >= REST_S:
             return True
         return bool(self._targets) and not self.unreached()
 
     def suspects(self) -> tuple[str, ...]:
-        """Return the nodes whose Pods do not reply. Empty if no node's do, because the fault is then probably local."""
+        """Return the nodes whose Pods have not replied to this node's probes.
+
+        If that is true of all probed nodes, return nothing, because the fault is then probably on this node.
+        """
         unreached = self.unreached()
         return unreached if any(node not in unreached for node, _ in self._targets) else ()
 

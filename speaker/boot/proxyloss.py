@@ -1,8 +1,8 @@
 """Detects that a running node has lost its service proxy's rules, as after a firewall reload. Sans-IO.
 
-The relay's process reports that kube-proxy's rules are missing. Another proxy may have replaced them, so a probe of a
-ClusterIP must fail too. Unlike the wait after a boot, this state has no timeout
-(docs/decisions/079-a-node-that-cannot-forward.md).
+The relay's process reports that kube-proxy's rules are missing. Another proxy may have replaced kube-proxy, so the
+loss is confirmed by probing a ClusterIP where possible. The node then leaves its addresses to other nodes until a
+proxy works again, however long that takes (docs/decisions/079-a-node-that-cannot-forward.md).
 """
 
 from __future__ import annotations
@@ -23,7 +23,8 @@ addresses away for AGAIN_S.
 AGAIN_S: Final = 5.0
 """The initial hold-down time before a node takes its addresses back after its service proxy has recovered.
 
-The relay must be running and verified by then, or moving the addresses back resets connections.
+It gives the node's relay time to start and probe its neighbours. Without the relay, the connections that other nodes
+accepted in the meantime would be reset when the addresses move back.
 """
 
 
@@ -47,13 +48,17 @@ class ProxyLoss:
 
     @property
     def unproven(self) -> bool:
-        """Whether the service proxy is down or in hold-down. Other nodes then yield no address to this node."""
+        """Whether the service proxy is down, or has recovered too recently to be trusted.
+
+        Other nodes then yield no address to this node.
+        """
         return not self._damper.able
 
     def set_missing(self, missing: MissingRules | None, now: float, *, can_probe: bool) -> None:
-        """Record whether the relay has found kube-proxy's rules to be missing.
+        """Record which of kube-proxy's rules the relay has found to be missing. None means that none are.
 
-        If no ClusterIP probe can confirm the loss, it counts only if this speaker has seen the rules before.
+        `can_probe` is true if a TCP SYN to a ClusterIP can confirm the loss. If it is false, `missing` is ignored
+        unless this speaker has seen the rules on this node before.
         """
         if missing is None or not (missing.seen_here or can_probe):
             self._since, self._answered = None, False
@@ -61,9 +66,10 @@ class ProxyLoss:
             self._since = now
 
     def proxy_works(self) -> None:
-        """Record that a ClusterIP has replied, so another service proxy works.
+        """Record that a ClusterIP has replied although kube-proxy's rules are missing, so another proxy works.
 
-        The result is kept until kube-proxy's rules return, so that an API server outage moves no address.
+        Probing then stops. The probed ClusterIP is the API server's, whose outage would otherwise look like a proxy
+        failure.
         """
         self._answered = True
 

@@ -98,27 +98,31 @@ class BootKeeper:
         self._keeps_addresses = False
         self._read = False
         self._at_rest = False
-        """Whether the node waits for neither its boot nor its proxy. `update` then only checks for missing rules."""
+        """Whether the startup checks are over and no failure of the service proxy is suspected.
+
+        `update` then returns early, unless kube-proxy's rules are reported missing.
+        """
         self._applied: object = None
         if ring is not None and booted:
             ring.set_waiting(True, None)
 
     @property
     def probing(self) -> bool:
-        """Whether `update` is needed at every tick."""
+        """Whether the service proxy or the Pod network is still unverified, so `update` must be called periodically."""
         return self._wait.probing or self._loss.probing or self._loss.unproven
 
     def update(self, now: float, *, tick: bool) -> None:
-        """Advance the probes, and apply their result. Call it before each batch of decisions.
+        """Probe the service proxy and the Pod network, and yield or take back this node's addresses accordingly.
 
-        `tick`: this loop iteration also does the periodic work, so the ring's members are read again.
+        Call it before each batch of decisions. `tick` is true for the main loop's periodic call, which also refreshes
+        the list of nodes that can take over addresses.
         """
         wait, loss = self._wait, self._loss
         missing = next(filter(None, (each.missing_rules() for each in self._prerequisites)), None)
         if self._at_rest and missing is None:
             return
-        # Probing the ClusterIP can confirm the loss of kube-proxy's rules only if its IP version is affected. Otherwise
-        # the remaining rules would make the probe succeed.
+        # A probe of the API server's ClusterIP can confirm the loss only if kube-proxy's rules are missing for that
+        # ClusterIP's IP version. If just the other version's rules are gone, the probe would still succeed.
         can_probe = missing is not None and self._proxy.version in missing.versions
         loss.set_missing(missing, now, can_probe=can_probe)
         needs_members = self.probing

@@ -1,6 +1,7 @@
-"""Decides whether a starting speaker waits for kube-proxy, another service proxy or the Pod network, under one deadline. Sans-IO.
+"""Decides how long a starting speaker waits for its node's service proxy and the Pod network. Sans-IO.
 
-A connection that a waiting node has accepted is reset if its address moves before the wait ends.
+Both waits share one deadline. Meanwhile the node may still announce addresses that no other node can. If such an
+address moves to another node during the wait, its connections are reset.
 """
 
 from __future__ import annotations
@@ -24,9 +25,9 @@ A node that never gets kube-proxy waits this long at every start of its speaker.
 class BootWait:
     """The state machine of a starting speaker's wait for the service proxy and the Pod network.
 
-    `booted`: this is the node's first speaker since its boot. Otherwise it sends no probes, and waits only for
-    kube-proxy's rules. `targets` returns the endpoints to probe, or None while decisions are pending. Times are
-    monotonic seconds.
+    `booted` is true for the first speaker since the node's boot. A later speaker sends no probes, and waits only for
+    kube-proxy's rules. `targets` returns the Pod endpoints to probe, or None while the speaker is still processing
+    changes. Times are monotonic seconds.
     """
 
     def __init__(self, targets: Callable[[], Targets | None], *, booted: bool) -> None:
@@ -52,9 +53,10 @@ class BootWait:
     def update(
         self, now: float, *, configured: bool, lacks_kube_proxy: bool, others: AbstractSet[str]
     ) -> None:
-        """Advance the startup wait. Call it a few times a second.
+        """Advance the startup wait for the service proxy and the Pod network. Call it a few times a second.
 
-        `others` are the nodes that may own addresses, and are not waiting themselves.
+        `configured` is true once the speaker has a configuration, which starts the timeout. `others` are the nodes
+        that could take over addresses: they are eligible, and are not waiting themselves.
         """
         if self._until is None and configured:
             self._until = now + self._limit_s
@@ -65,7 +67,8 @@ class BootWait:
             self._pods = None
         lacks_pods = self._pods is not None and configured and self._check(self._pods, now)
         self.unproven = lacks_pods or (self.awaits_proxy and configured)
-        # Do not yield to nodes with unreachable Pods, unless this node lacks a service proxy and so serves even less.
+        # Do not leave addresses to nodes whose Pods ignore our probes, since those nodes may be broken. The exception
+        # is while this node has no working service proxy, because it then cannot forward anything itself.
         suspects = self._pods.suspects() if self._pods is not None and not self.awaits_proxy else ()
         self.leaves_to = frozenset(others if self.unproven else ()).difference(suspects)
         self._log_beginning(now)
@@ -96,7 +99,7 @@ class BootWait:
 
     @property
     def status(self) -> WaitStatus | None:
-        """What this node waits for."""
+        """What this starting node waits for: kube-proxy, another service proxy or the Pod network. None for nothing."""
         if self._lacks_kube_proxy:
             return WaitStatus(KUBE_PROXY)
         if self.awaits_proxy and self.leaves_to:
@@ -110,8 +113,8 @@ class BootWait:
         if now >= pods.round_at and (found := self._targets()) is not None:
             self._outputs += pods.probe(found, now)
             self._had_no_target |= not found
-        # If there was once no Pod to probe, this node may already announce addresses. So require a probe timeout, or it
-        # would give them up whenever a new endpoint appears.
+        # If an earlier call found no Pod to probe, this node may already announce addresses. Then distrust the Pod
+        # network only after a probe has timed out, so that a new endpoint does not make the node withdraw them.
         return pods.is_overdue(now) if self._had_no_target else True
 
     def _log_beginning(self, now: float) -> None:

@@ -19,9 +19,10 @@ MAX_BYTES: Final = 240
 
 
 def withheld(election: Election, node: str, others: AbstractSet[str]) -> frozenset[Network] | None:
-    """The prefixes whose addresses `node` leaves to `others`; None for all addresses.
+    """Return the prefixes whose addresses `node` leaves to the nodes `others`, or None for all addresses.
 
-    It keeps what only it can announce. An address that it would not win anyway needs no prefix.
+    The prefixes exclude addresses that `node` can announce but none of `others` can. They need not cover addresses for
+    which `node` would lose the election anyway.
     """
     left: list[Address] = []
     kept: list[Address] = []
@@ -36,7 +37,10 @@ def withheld(election: Election, node: str, others: AbstractSet[str]) -> frozens
 
 
 def fits(prefixes: Collection[Network], *, by_segment: bool) -> bool:
-    """Whether the prefixes fit into the ring's metadata. `by_segment`: every member understands prefixes."""
+    """Whether the prefixes fit into the metadata that a member advertises in the ring.
+
+    `by_segment` is false if some member's release cannot read such prefixes. Only an empty list fits then.
+    """
     return sum(len(each.network_address.packed) + 3 for each in prefixes) <= (MAX_BYTES if by_segment else 0)
 
 

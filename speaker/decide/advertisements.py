@@ -84,7 +84,10 @@ class AdvertisementIndex:
     def narrowed(
         self, view: ServiceView, service: Service | None, pool: Pool | None, protocol: str, version: int
     ) -> ServiceView:
-        """The view of a Service with the nodes that may announce it by one protocol, and their weights."""
+        """Return `view` limited to the nodes that the pool's advertisements of `protocol` select for the Service.
+
+        The result also has the election weights of the nodes that the advertisements prefer.
+        """
         found = tuple(each for each in matching(pool, service) if each.protocol == protocol)
         selection = self._selections.get((found, version))
         if selection is None:
@@ -97,7 +100,7 @@ class AdvertisementIndex:
     def routed(
         self, pool: Pool | None, service: Service | None, peers: Collection[Peer], version: int
     ) -> frozenset[str]:
-        """The nodes that have a peer for the routes of a Service. `peers` are those of the configuration."""
+        """Return the nodes that are configured to advertise a Service's routes to at least one of the BGP `peers`."""
         found = tuple(each for each in matching(pool, service) if isinstance(each, BgpAdvertisement))
         if (found, version) not in self._routed:
             self._routed[found, version] = frozenset[str]().union(
@@ -140,9 +143,10 @@ class AdvertisementIndex:
         return advertisement
 
     def _concerned(self, advertisements: Collection[Advertisement]) -> Iterable[str]:
-        """Return the nodes that the advertisements may select, which `_select` must examine.
+        """Return the nodes whose labels must be checked against the advertisements' selectors.
 
-        The result is empty if all are layer 2 advertisements without node selectors or preferences.
+        Layer 2 advertisements without node selectors or preferences treat all nodes alike. If there are no others,
+        nothing needs checking, and the result is empty.
         """
         if all(
             isinstance(each, Layer2Advertisement) and not (each.node_selectors or each.preferences)
@@ -163,7 +167,8 @@ class AdvertisementIndex:
         advertisements, version = key
         new = self._select(advertisements, version, filter(self._nodes.__contains__, names))
         if any(scope is not None and scope.reasons for scope in (old.scope, new.scope)):
-            # Recompute for all nodes: conflicting advertisements on one node can turn "all nodes" into an explicit set.
+            # Some node is or was excluded because its BGP advertisements conflict. That can switch the selection
+            # between None (all nodes) and a set of names, which cannot be updated incrementally, so recompute it.
             return self._select(advertisements, version, self._concerned(advertisements))
         scope, weights = new.scope, dict(old.weights)
         if scope is not None and old.scope is not None:
@@ -196,9 +201,10 @@ class AdvertisementIndex:
 
 
 def _contradict(advertisements: Collection[Advertisement], version: int) -> bool:
-    """Whether two BGP advertisements, at least one with selectors, give the same route different preferences.
+    """Whether two BGP advertisements give the same route different local preferences.
 
-    Without selectors, such a pair can come only from a ConfigMap, and the higher preference wins.
+    A pair is ignored if neither has a node or Service selector. Only a ConfigMap can configure such a pair, and the
+    route then gets the higher preference.
     """
     routed = [each for each in advertisements if isinstance(each, BgpAdvertisement)]
     return len({each.preference for each in routed}) > 1 and any(

@@ -44,7 +44,7 @@ class AnycastAddresses:
         return self.nobodys & self._known
 
     def users(self, address: Address, services: Collection[ServiceView]) -> list[str]:
-        """The keys of those Services for which this node announces the address."""
+        """Re-evaluate an anycast address, and return the keys of the `services` for which this node announces it."""
         answers = {each.key: announces(self._election, each, address)(self._node) for each in services}
         found = [key for key, answer in answers.items() if answer.refusal is None]
         self._looked_up.add(address)
@@ -103,7 +103,10 @@ class AnycastAddresses:
         return len(nodes) if self._node in nodes else 0
 
     def moved(self, node: str | None) -> Collection[Address]:
-        """The addresses to recompute after a node was added, changed or removed. None stands for any other node."""
+        """Return the anycast addresses to re-evaluate after `node` was added, changed or removed.
+
+        Pass None if the change is not tied to one node, as when the ring's membership has changed.
+        """
         if node == self._node:
             return tuple(self._looked_up)
         changed = (name for name in self._left_to if name == node or name not in self._election.eligible)

@@ -21,7 +21,7 @@ class ServiceAddress(NamedTuple):
 class Offer:
     """One Service's address that this node must announce with one protocol.
 
-    When many addresses wait, the lowest `priority` goes first, and 0 goes last.
+    `priority` orders addresses that are due to be announced together: 1 goes before 2, and the default 0 goes last.
     """
 
     service: str
@@ -33,9 +33,10 @@ class Offer:
 
 @dataclass(frozen=True, slots=True)
 class OwnerChange:
-    """An address has a new owner; None means no owner. `reason` is the cause.
+    """The election has moved the address `ip` from the node `previous` to `owner`. None means no node.
 
-    `owned_before`: since a Service got the address, another node has owned it or this node has announced it.
+    `reason` names the change that triggered the election. `owned_before` distinguishes a takeover from a newly
+    assigned address. It is true if another node was elected for the address earlier, or this node has announced it.
     """
 
     ip: Address

@@ -1,9 +1,9 @@
 """Decides who owns each address and what this node announces. Pure; the cost is proportional to the change.
 
-The main loop passes in changes from Kubernetes and the ring, and then takes the `Decisions` of the whole batch.
-queries.py has the queries on the result.
+The main loop passes in changes from Kubernetes and the ring, and then calls `take` for the resulting `Decisions`.
+queries.py has the methods that read the state.
 
-Speakers see a change at different times, so a new address may wait for the slowest of them.
+Each speaker decides independently, so a new address stays unannounced until its elected node has seen the change.
 """
 
 from __future__ import annotations
@@ -32,16 +32,17 @@ from speaker.decide.views import node_view, service_view
 from speaker.decide.warmup import EndpointWarmup
 
 SERVICES_A_BATCH: Final = 100
-"""The maximum number of Services in one batch of decisions.
+"""The maximum number of Services that one call of `Decider.take` evaluates.
 
-It keeps a new configuration from delaying the renewal of the responders' watchdog timers. A batch also ends once it
-has read MAX_ENDPOINTS endpoints.
+Evaluating all at once could block the main loop until the ARP and NDP responders take the speaker for hung, and stop
+answering. A call also ends once it has read MAX_ENDPOINTS endpoints.
 """
 
 HASHES_A_BATCH: Final = 20_000
-"""The election hashes allowed per batch, separately for new members and for Services. They take about 30 ms.
+"""The budget of (node, address) hashes for electing owners in one call of `Decider.take`: about 30 ms of CPU.
 
-With many more, a join or a start would delay the heartbeats.
+Membership changes and Service changes each get this budget. With a much larger one, the elections after a join or at
+startup would delay this speaker's heartbeats.
 """
 
 
@@ -55,19 +56,21 @@ class _Rules(NamedTuple):
 
     @property
     def extensions(self) -> bool:
-        """Whether all speakers support floating next hops and the endpoint warm-up.
+        """Whether all speakers support floating BGP next hops and the delay for new endpoints (warmup.py).
 
-        Every release that supports the maintenance label supports both.
+        This is inferred from their support for the label `vipring.io/maintenance`: releases with it have both
+        features.
         """
         return self.order is Order.CURRENT and self.maintenance
 
 
 class Decider(DecisionState):
-    """Holds the election and the table of this node's addresses. Only the main loop changes it.
+    """Elects each address's owner, and tracks what this node must announce. Only the main loop changes it.
 
-    `ignore_exclude_label` lets nodes with `EXCLUDE_LABEL` own addresses. `settle_s` is the endpoint warm-up
-    (warmup.py), which needs calls of `tick`. `protocols` are those that have an announcer. `lb_class` is the
-    loadBalancerClass of our Services. `default_local_pref` applies to advertisements without a local preference.
+    `ignore_exclude_label` lets nodes with `EXCLUDE_LABEL` own addresses. `settle_s` is the time that kube-proxy gets
+    to program a new endpoint before an address moves to its node; call `tick` to end such waits. `protocols` are those
+    that this speaker can announce with. `lb_class` is the loadBalancerClass of our Services. `default_local_pref`
+    applies to BGP advertisements without a local preference.
     """
 
     def __init__(
@@ -205,11 +208,12 @@ class Decider(DecisionState):
         by_segment: bool = True,
         cause: str,
     ) -> None:
-        """Set the election rules of the ring's compatibility mode. `cause` is the reason for the resulting owner changes.
+        """Set the election rules that let speakers of different releases agree on each address's owner.
 
-        `serving_alike`: a terminating endpoint that still serves counts as ready, as it does for some speaker in the
-        ring. `maintenance`: every speaker knows the label `vipring.io/maintenance`, so it applies. `by_segment`:
-        every vipring speaker lets a node that has lost one segment announce on the others.
+        `order` is the algorithm that ranks the nodes. With `serving_alike`, a terminating endpoint that still serves
+        counts as ready. With `maintenance`, the label `vipring.io/maintenance` is honoured. With `by_segment`, a node
+        that has lost its link to one network segment may still own addresses on other segments. `cause` is recorded as
+        the reason for the resulting owner changes.
         """
         rules = _Rules(order, serving_alike, maintenance, by_segment)
         if rules == self._rules:
@@ -235,11 +239,11 @@ class Decider(DecisionState):
     # Input from the ring
 
     def set_members(self, live: Collection[str] | Lost | None, cause: str) -> None:
-        """Set the ring members that may own addresses. None means that the ring is off, so every node may.
+        """Set the ring members that may own addresses. None means that the ring is off, so all nodes count as live.
 
-        If `live` is a mapping, it has the prefixes in which each member may own no address. `take` applies the change
-        in steps, removals first. Meanwhile this node owns only what it would own without the members still to be
-        added.
+        If `live` is a mapping, its values are the prefixes in which each member must not own addresses. A large change
+        is spread over several calls of `take`, removals first. Until a new member has been added, owners are elected
+        without it.
         """
         if live is None:
             self._members = None
@@ -278,7 +282,10 @@ class Decider(DecisionState):
         )
 
     def tick(self, now: float) -> None:
-        """Mark the Services whose warm-up has ended, so that `pending` is true. `now` is monotonic seconds."""
+        """Queue the Services for re-election whose wait for kube-proxy or the relay to apply a change has ended.
+
+        `now` is monotonic seconds.
+        """
         for key in self.warmup.due(now):
             self._dirty.setdefault(key, "endpointsChanged")
 
@@ -298,8 +305,8 @@ class Decider(DecisionState):
         """
         self._now = now
         self.batches += 1
-        # Reuse the flag for outdated BGP next hops: the peers depend on the same inputs, such as configuration and
-        # Nodes.
+        # `_next_hops_due` is set when the configuration or the Nodes change. Those also determine this node's BGP
+        # peers, so the same flag shows that the peers may have changed.
         peers_changed = self._next_hops_due
         touched = self._settle()
         before = self._offered(touched)
@@ -383,8 +390,8 @@ class Decider(DecisionState):
     def _settle_labels(self) -> None:
         """Reapply the node selectors after Node labels have changed, and queue the affected Services.
 
-        A change of this node's labels may alter which advertisements apply here, even if the selected nodes stay
-        equal.
+        If this node was relabelled, Services may be queued although their sets of selected nodes are unchanged: a
+        different advertisement, with other settings, may now be the one that selects this node.
         """
         relabelled, self._relabelled = self._relabelled, set()
         if self.config is not None and self.config.peers:
@@ -398,7 +405,8 @@ class Decider(DecisionState):
 
     def _settle_next_hops(self) -> None:
         self._next_hops_due = False
-        # Floating next hops need support by all speakers: an older one could be elected for one, and would not answer.
+        # Floating next hops are used only if all speakers support them (`known` below). Otherwise an older speaker
+        # could be elected as a next hop's owner, and would not answer ARP or NDP for it.
         peers = self.config.peers if self.config is not None else ()
         views = ((node, self.election.node(name)) for name, node in self._nodes.items())
         nodes = (node for node, view in views if view is not None and not view.excluded)

@@ -49,7 +49,10 @@ class ServiceEndpoints:
 
     @property
     def past_limit(self) -> bool:
-        """Whether the Service is treated as oversized, so that only distinct (node, ready, serving) states are used."""
+        """Whether the Service has more than MAX_ENDPOINTS endpoints, or still has slices stored only as summaries.
+
+        The election then sees one endpoint for each distinct (node, ready, serving) combination.
+        """
         return self.size > MAX_ENDPOINTS or self._folded > 0
 
     @property

@@ -25,7 +25,8 @@ from speaker.decide.views import addresses_of
 INFERRED_S: Final = 3 * GRACE_S
 """How long a new speaker announces an address whose pool was deleted before the speaker started.
 
-It exceeds the normal grace period, to leave time for another controller instance to take over.
+Normally the controller removes the address from its Service after GRACE_S. This limit is longer, in case the
+controller is being replaced too.
 """
 
 
@@ -53,9 +54,9 @@ class ConfigWithGrace(Config):
 class ConfigGrace:
     """Extends the cluster's configuration so that addresses outlive a deleted pool or advertisement for a while.
 
-    `kept` maps those addresses to their retained pools. An address without a pool stays as long as its Service has it.
-    The controller decides when that ends, so all speakers agree. If a pool loses all advertisements of a protocol, its
-    addresses keep them for GRACE_S.
+    `kept` maps those addresses to their former pools. An address whose pool was deleted stays announced until the
+    controller removes it from its Service, so all speakers withdraw it together. If a pool loses its last layer 2 or
+    BGP advertisement, the old advertisements still apply to its addresses for GRACE_S.
     """
 
     def __init__(self, decider: DecisionState) -> None:

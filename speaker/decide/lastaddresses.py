@@ -55,7 +55,11 @@ class LastAddresses:
         self._kept.pop(key, None)
 
     def losers(self, service: Service, users: Iterable[str], services: Mapping[str, Service]) -> list[str]:
-        """Return the keys in `users` that lose a remembered address, because it is now in the status of `service`."""
+        """Return the Services that must give up an address, because it has been assigned to `service`.
+
+        `users` are the keys of the Services that use the address. One of them loses it if another controller has
+        removed it from that Service's status, unless the Service is allowed to share it with `service`.
+        """
         if service.metadata.key in self._kept:
             return []
         keepers = (key for key in users if key in self._kept and key in services)

@@ -47,7 +47,10 @@ class MemberSteps:
         return bool(gone)
 
     def want_one(self, name: str, lost: frozenset[Network] | None, cause: str) -> bool:
-        """Queue a change of the prefixes that a member cannot serve, or with None its removal. True if it is removed."""
+        """Queue a change of one ring member for the election. Return True if the change removes the member.
+
+        `lost` has the prefixes that the member cannot serve, or is None to remove the member.
+        """
         due = self._due = self._due or {}
         if lost == due.get(name):
             return False

@@ -1,8 +1,8 @@
-"""Floating BGP next hops: which one each node advertises, and which node answers ARP or NDP for it. Pure.
+"""Floating BGP next hops: spare addresses that routes point to, and that move when their node dies. Pure.
 
-A next hop's owner is elected like that of a layer 2 address, and the nodes that advertise it rank first. A spread
-Service with externalTrafficPolicy Local needs the owner to relay packets. While one exists, nodes without a working
-relay rank last.
+This module decides which next hop each node advertises, and elects the node that answers ARP or NDP for it (its
+owner). Nodes that advertise the next hop are preferred. If a Service uses spreading with externalTrafficPolicy Local,
+the owner must relay its packets to nodes with endpoints, so nodes without a working relay then rank last.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ class NextHops:
         self._views: list[tuple[ServiceView, frozenset[str]]] = []
         """For each floating next hop, the pseudo-Service that represents it in the election, and its candidate nodes.
 
-        The weights do not yet rank the nodes without a working relay last.
+        These ignore the state of the nodes' relays. `_elect` adds the penalty for nodes without a working relay.
         """
         self._segments: dict[Given, HopSegment] = {}
         self._reports: RelayReports = {}
@@ -85,10 +85,10 @@ class NextHops:
         return ""
 
     def set_reports(self, reports: RelayReports, lacking: dict[int, frozenset[str]]) -> set[Address]:
-        """Set the members' relay states, and return the next hops whose owner changed.
+        """Store each member's advertised relay state, and return the floating next hops whose owner changed.
 
-        `lacking` has the members without a relay by IP version, which rank last. The failure of a member with a relay
-        leaves `lacking` unchanged, so it causes no work here.
+        `lacking` maps each IP version to the members without a working relay, which rank last as owners. The owners
+        are re-elected only if `lacking` has changed.
         """
         self._reports = reports
         if lacking == self._lacking:

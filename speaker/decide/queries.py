@@ -95,7 +95,7 @@ class DecisionState:
         return self._users.keys()
 
     def has_address_in(self, prefixes: Collection[Network]) -> bool:
-        """Whether one of these prefixes contains an elected address."""
+        """Whether any of the prefixes contains a layer 2 address or floating next hop that is in use."""
         return any(address in prefix for address in self.election.owners() for prefix in prefixes)
 
     @property
@@ -104,7 +104,7 @@ class DecisionState:
         return len(self.election.owners())
 
     def elected_of(self, version: int) -> int:
-        """The number of elected addresses of one IP version."""
+        """Count the addresses of one IP version that need an elected owner: layer 2 addresses and floating next hops."""
         return sum(address.version == version for address in self.election.owners())
 
     @property
@@ -117,7 +117,7 @@ class DecisionState:
         return self.election.eligible
 
     def absent_nodes(self) -> frozenset[str]:
-        """Return the nodes that are ineligible because of their speaker, while their Node is usable and uncordoned."""
+        """Return the usable, uncordoned Nodes that cannot own addresses because their speaker is absent or ineligible."""
         return frozenset(self._usable_nodes - self.election.eligible)
 
     def in_maintenance(self) -> bool:
@@ -187,7 +187,10 @@ class DecisionState:
         return self._endpoints_of(key).counts()
 
     def needs_slices(self, key: str) -> bool:
-        """Whether a service's slices must be listed again, because it is back within the limit of endpoints."""
+        """Whether a Service's EndpointSlices must be fetched again from the API server.
+
+        That is needed when it shrinks to MAX_ENDPOINTS or fewer endpoints, since only summaries were kept above that.
+        """
         return self._endpoints_of(key).needs_list
 
     def past_limits(self, key: str) -> tuple[str, ...]:
@@ -227,7 +230,7 @@ class DecisionState:
         )
 
     def has_route(self, address: Address) -> bool:
-        """Whether a node that announces the address by BGP has a peer that gets the route. The state of sessions does not count."""
+        """Whether some node is configured to advertise the address to a BGP peer, even if their session is down."""
         return any(
             node in self.election.eligible
             for service in self._services_of(address)
@@ -284,7 +287,10 @@ class DecisionState:
         return self._next_hops.segments(self.node)
 
     def is_local(self, address: Address, node: str | None = None) -> bool:
-        """Whether a node's routes to the address need its own address as next hop. `node` defaults to this one."""
+        """Whether a node must advertise the address with its node IP as BGP next hop, instead of a floating one.
+
+        `node` defaults to this node.
+        """
         return bool(self.why_local(address)(node or self.node))
 
     def why_local(self, address: Address) -> Callable[[str], str]:
@@ -334,7 +340,10 @@ class DecisionState:
         return [view for name in self._nodes if (view := self.election.node(name)) is not None]
 
     def group_rule(self, address: Address) -> GroupRule | None:
-        """How the address's relay group is chosen. None if no Service has the address, or if it is a Node's own."""
+        """Return the rule that selects the nodes among which the address's packets are relayed (its relay group).
+
+        None if no Service has the address, or if it is a node IP.
+        """
         if address not in self._users or address in self.election.homes:
             return None
         elected = self.election.views(address)
@@ -342,16 +351,20 @@ class DecisionState:
         return group_rule(elected, routed, self.election.order) if elected or routed else None
 
     def ending_nodes(self, address: Address) -> frozenset[str]:
-        """The nodes that have endpoints of the address's Services with policy Local, but no ready one."""
+        """Return the nodes that have endpoints for the address, none of which is ready, as when Pods terminate.
+
+        Only Services with externalTrafficPolicy Local are considered.
+        """
         views = (self._views[key] for key in self._users.get(address, ()))
         found = {(each.node, each.ready) for view in views if view.local for each in view.endpoints}
         return frozenset(node for node, _ in found if node is not None and (node, True) not in found)
 
     def spread(self, address: Address) -> Spread | None:
-        """Return how the address is spread. None if no Service enables spreading, or if the address is a node IP.
+        """Return how the address's connections are distributed over nodes, or None if spreading does not apply.
 
-        It is also None if an unspread Service on the address exceeds the port limit, because the nftables rules must
-        list every port that is exempt from spreading.
+        It does not apply if no Service enables it, or if the address is a node IP. Nor does it if the address is
+        shared with a Service that is not spread and has too many ports (`Limit.PORTS`): the nftables rules would have
+        to list each port as an exception.
         """
         users = self._users.get(address, ())
         if not any(self._views[key].spread for key in users) or address in self.election.homes:
@@ -389,9 +402,9 @@ class DecisionState:
         return self.node in speakers and ranks_first(self.node, speakers, matter)
 
     def unpooled(self, config: Config, used: Iterable[Address]) -> Address | None:
-        """The first of these addresses that has no pool in `config`. Such a configuration is refused.
+        """Return the first address in `used` that no pool of `config` contains, which is a reason to refuse `config`.
 
-        Addresses that the controller has already replaced with addresses of `config` do not count.
+        Floating next hops are skipped. So is an address whose Services have already got new addresses from `config`.
         """
         hops = self._next_hops.addresses
         found = (one for one in orphans(config, used) if one not in hops and not self.replaced(one, config))

@@ -1,7 +1,8 @@
 """The relay state that each speaker advertises, so that all agree on who can own a floating next hop. Pure.
 
-An owner without a local endpoint drops every packet that it cannot relay. Only the owner itself knows which neighbours
-its relay probes have verified.
+Routers send packets to the node that owns the next hop. Under externalTrafficPolicy Local, a node without an endpoint
+must relay them to a neighbour, or they are lost. Each node tests by probes which neighbours it can relay to, and must
+publish the result because other nodes cannot observe it.
 """
 
 from __future__ import annotations
@@ -86,8 +87,8 @@ class RelayReporter:
         for version, others in self._unreached:
             works[version] = works.get(version, True) and others is not None
             if others:
-                # Read only `versions` from the neighbours' reports. It depends on no other report, so reports cannot
-                # oscillate.
+                # List an unreachable neighbour only if it advertises a relay for this IP version. Do not read its own
+                # list of unreachable nodes: if these lists depended on each other, they could oscillate.
                 unproven.update(
                     name for name in others if version in (reports.get(name) or NO_RELAY).versions
                 )
@@ -97,6 +98,6 @@ class RelayReporter:
         return RelayReport(frozenset(filter(works.get, works)), listed)
 
     def _unreached_on(self, segment: HopSegment) -> set[str] | None:
-        """Return the segment's other nodes to which relaying is unverified, or None if it is verified to no node."""
+        """Return the segment's other nodes that have not answered this node's relay probes. None if no node answered."""
         reached = set(map(segment.nodes.__getitem__, self.proven.intersection(segment.nodes)))
         return set(segment.nodes.values()) - reached - {self._node} if reached else None

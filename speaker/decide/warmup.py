@@ -20,18 +20,18 @@ class EndpointWarmup:
     """Delays the move of an address to a node on which its Service has only just got a ready endpoint.
 
     That node's kube-proxy drops the Service's traffic until it has seen the endpoint. So for `settle_s` seconds (0
-    disables this), the node ranks like one with terminating endpoints, and announces only if no other node can. If all
-    of a Service's nodes are new, the earliest ones count at once.
+    disables this), the node announces only if no other node can. If all nodes with ready endpoints are in this delay,
+    it ends at once for those whose endpoint was ready first.
 
-    The local `node` also polls its kube-proxy, and waits for up to LAG_S while kube-proxy lags. The other speakers
-    elect it earlier, but the old owner answers until its successor takes over. In layer 2, this includes an owner
-    whose Pod is terminating but still serving, as in a rollout of one replica.
+    The speaker on the new endpoint's node also polls kube-proxy's health check, and extends its own delay up to LAG_S
+    while the check fails. The old owner keeps answering ARP or NDP until that speaker takes over. It does so even if
+    its Pod is terminating but still serving, as in a rollout of one replica. `node` is this node's name.
 
     A Service whose externalTrafficPolicy changes to Cluster counts as Local for another `settle_s`. Until kube-proxy
     has seen the change, it drops the traffic on nodes without an endpoint.
 
-    An announced Service that becomes both spread and Local is listed in `newly_spread` for `settle_s`, because the
-    owners of its floating next hops may not have the relay's rules yet.
+    An announced Service that starts to combine spreading with the policy Local is listed in `newly_spread` for
+    `settle_s`. That gives the owners of floating BGP next hops time to install the rules that relay its packets.
     """
 
     def __init__(self, settle_s: float, node: str = "") -> None:
@@ -48,10 +48,11 @@ class EndpointWarmup:
     def apply(
         self, view: ServiceView, before: ServiceView | None, now: float, *, routed: bool = False
     ) -> ServiceView:
-        """Return the Service's view for the election, in which endpoints that are still warming up are not ready.
+        """Return `view` with new endpoints marked as not ready, until kube-proxy has had time to program them.
 
-        `before` is the previous result, or None if the Service had no address. `routed`: BGP announces the Service.
-        The old node then withdraws its route at once, so the new one must not wait.
+        `before` is the previous result, or None if the Service had no address. `routed` is true if BGP announces the
+        Service. A node whose last Pod terminates then withdraws its route at once, so it cannot keep the traffic while
+        the node with the replacement Pod waits for kube-proxy.
         """
         since = self._since.pop(view.key, {})
         lags = self._lags.pop(view.key, None if self._node in since else False)
@@ -119,9 +120,10 @@ class EndpointWarmup:
         return key in self._outgoing
 
     def stop_waiting(self, keys: Iterable[str]) -> list[str]:
-        """Stop waiting for kube-proxy for these Services, because their current owners may have stopped answering.
+        """Stop waiting for the local kube-proxy to program these Services' new endpoints.
 
-        Return the keys of those that were waiting.
+        Call it when the nodes that announce their addresses in the meantime may have failed. Return the keys of the
+        Services that were waiting.
         """
         return [key for key in keys if self._lags.get(key) and self._lags.pop(key)] if self._lags else []
 
@@ -134,7 +136,7 @@ class EndpointWarmup:
         self.newly_spread.pop(key, None)
 
     def due(self, now: float) -> list[str]:
-        """The Services for which a warm-up has ended."""
+        """Return the keys of the Services whose wait for kube-proxy or the relay to apply a change has ended."""
         warm = [
             key
             for key, since in self._since.items()
@@ -144,10 +146,10 @@ class EndpointWarmup:
         return warm + [key for key, at in edits if now - at >= self._settle_s]
 
     def _wait_s(self, *, lags: bool | None) -> float:
-        """Return how long a node with a newly ready endpoint ranks last. It is longer if the local kube-proxy `lags`.
+        """Return how long a new endpoint counts as not ready. `lags`: the local kube-proxy has yet to program one.
 
-        The longer time applies to other nodes' new endpoints too. Otherwise this node would elect one of them in the
-        meantime, and mistake that owner change for a failure of the current owner.
+        With `lags`, the longer LAG_S applies to the Service's new endpoints on all nodes. Otherwise this speaker would
+        elect one of the other nodes in the meantime, and mistake that change for a failure of the current owner.
         """
         return LAG_S if lags else self._settle_s
 

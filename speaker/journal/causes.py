@@ -86,7 +86,8 @@ def in_words(cause: str, previous: str | None, owner: str | None) -> str:
 class Causes:
     """Tracks each node's recent state, to determine why an address changed its owner.
 
-    The election's own reason names only the last input of a batch, so the former owner's state takes precedence.
+    `OwnerChange.reason` names just one change, even if several were processed together. So if the former owner has
+    died, left, lost a link or entered maintenance, that is reported as the cause instead.
     """
 
     def __init__(self) -> None:

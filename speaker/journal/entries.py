@@ -9,7 +9,10 @@ import msgspec
 T = TypeVar("T")
 
 LOGS: Final = ("claims", "local", "sightings", "members")
-"""The logs of a journal. Each is also a parameter of /journal: the number of the first entry wanted, or OFF."""
+"""The names of a journal's logs: this node's announcements, its other events, others' announcements, and membership.
+
+Each name is also a query parameter of /journal. Its value is the number of the first entry wanted, or OFF for none.
+"""
 OFF: Final = "off"
 
 
@@ -58,9 +61,10 @@ class NodeEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True
 
 
 class Part(msgspec.Struct, Generic[T], frozen=True):
-    """Consecutive entries of one log, numbered from `first`.
+    """Consecutive entries of one journal log, as part of a /journal response. `first` is the first entry's number.
 
-    The log has dropped no entry later than the time `since`. `more` is true if further entries can be fetched.
+    A full log drops its oldest entries, but is complete after the time `since`. `more` is true if further entries can
+    be fetched.
     """
 
     first: int
@@ -72,9 +76,10 @@ class Part(msgspec.Struct, Generic[T], frozen=True):
 class JournalPage(msgspec.Struct, frozen=True, kw_only=True):
     """One response of /journal.
 
-    `instance` changes at each restart. `now` and `wall` (Unix time) are the same moment. `joined` is when the speaker
-    joined the ring, and began to observe other nodes. `held` has the addresses that it announces, with their Services.
-    It is sent only if requested entries of `claims` have already been dropped.
+    `instance` identifies the speaker process. `now` (seconds since its start) and `wall` (Unix time) are the same
+    moment, so that a client can convert times. `joined` is when the speaker joined the ring, and began to observe
+    other nodes. `held` maps the addresses that it announces to their Services. That field is set only if the client
+    cannot derive it, because requested entries about this node's announcements have been dropped.
     """
 
     node: str

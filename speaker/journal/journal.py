@@ -25,17 +25,18 @@ LIMITS: Final = {"claims": 288 * 1024, "local": 32 * 1024, "sightings": 288 * 10
 ELECTION_KEPT_S: Final = 10.0
 """How long an election result is kept, to supply the cause when the new owner's gratuitous ARP is seen."""
 SIGHTING_WAITS_S: Final = 0.5
-"""How long another node's gratuitous ARP stays unrecorded, waiting for the local election to supply its cause.
+"""How long the journal entry for another node's gratuitous ARP is delayed, if this speaker did not expect it.
 
-With a lower value, such a move is recorded without its cause. A higher one delays the entry.
+This speaker may elect that node a moment later, and then knows why the address moved. With a lower value, more entries
+lack their cause.
 """
 LAST_SEEN_KEPT_S: Final = 60.0
 """How long the last sign of life of a member that missed heartbeats is kept, in case it is declared dead."""
 DEAF_S: Final = 0.4
 """The margin added before and after a period in which this node may have missed other nodes' ARP or NDP frames.
 
-A link loss is noticed through ARP or NDP probes to which no host replies. The margin covers the time until the first
-such probe, and the gaps between later ones.
+A broken link shows only at the moments when this node's probes go unanswered. The margin extends those moments into
+one continuous period, which starts before the first probe.
 """
 MAX_DETAIL: Final = 200
 CLAIM_WAITS: Final = frozenset(
@@ -97,7 +98,10 @@ class Journal:
         self._elsewhere: dict[Address, Arrival] = {}
         self._last_election = 0.0
         self._unexplained: dict[Address, list[tuple[str, float]]] = {}
-        """Other nodes' gratuitous ARPs, as (node, time) in order, that the local election has not explained yet."""
+        """For each address, the (node, time) of gratuitous ARPs from nodes that this speaker has not just elected.
+
+        They wait here briefly before they are recorded, in case an election reveals why the address moved.
+        """
         self._last_seen: dict[str, float] = {}
         """The time of the last sign of life of each member that has missed a heartbeat, is suspected or is dead."""
         self._delays: dict[str, set[str]] = {}
@@ -113,9 +117,9 @@ class Journal:
             self._joined = now
 
     def heard(self, name: str, at: float, delays: Iterable[str] = ()) -> None:
-        """Record the last sign of life of a member that has missed a heartbeat.
+        """Record `at` as the time of the last sign of life of a member that has missed a heartbeat.
 
-        `delays` are the reasons that postpone this node's accusation of it.
+        `delays` are the reason codes for why this node has not yet reported the member as failed.
         """
         if name not in self._last_seen or at > self._last_seen[name]:
             self._last_seen[name], self._delays[name] = at, set()
@@ -126,7 +130,10 @@ class Journal:
         return {name for name in self._last_seen if not self._causes.is_gone(name)}
 
     def recovered(self, name: str) -> None:
-        """Forget the last sign of life of a member that answers again. It would date a later failure too early."""
+        """Forget when a member was last seen before it missed heartbeats, because it is responding again.
+
+        Otherwise a later failure of the member would be dated from that old timestamp.
+        """
         self._last_seen.pop(name, None)
 
     def member(self, name: str, event: str, by: str, now: float) -> None:
@@ -143,7 +150,10 @@ class Journal:
             self._note("members", now, event.removeprefix("member").lower(), name, by)
 
     def eligibility(self, name: str, now: float, *, full: bool) -> None:
-        """Record whether a live member may own every address (`full`). A change is entered as `limited` or `restored`."""
+        """Record a live member's change of eligibility as the journal event `limited` or `restored`.
+
+        `full` is false if the member is barred from some or all addresses, for example after a link failure.
+        """
         if self._causes.eligibility(name, full=full):
             for log in ("members", "local") if name == self._node else ("members",):
                 self._note(log, now, "restored" if full else "limited", name)
@@ -166,7 +176,11 @@ class Journal:
             self._note("local", at, "stalled", self._node, what)
 
     def waiting(self, reason: str, now: float) -> None:
-        """Record what keeps this node from announcing: a reason of `WaitStatus`, `relay`, or empty for nothing."""
+        """Record what this node waits for before it announces addresses.
+
+        `reason` is a `WaitStatus.reason` for the service proxy or Pod network, "relay" for the relay, or empty for
+        nothing.
+        """
         if reason != self._waiting:
             self._waiting = reason
             self._note("local", now, "waiting", self._node, reason)
@@ -244,8 +258,8 @@ class Journal:
         if arrival.previous not in (None, self._node):
             self.moves[arrival.cause] += 1
             if arrival.cause is Cause.NODE_DEAD:
-                # Only a member's monitoring peers know its last heartbeat. Other nodes measure from the failure
-                # declaration.
+                # Measure the takeover time from the dead owner's last reply to a probe or heartbeat. If this node did
+                # not monitor that owner, measure from the election that followed its death.
                 since = arrival.silent or self._last_seen.get(arrival.previous or "") or arrival.elected or at
                 self.takeovers.add(max(0.0, at - since))
         return arrival
@@ -260,7 +274,10 @@ class Journal:
             self._due[address] = Arrival(self._node, self._node, INTERRUPTED.get(reason, Cause.TWO_OWNERS))
 
     def sighted(self, address: Address, node: str, at: float) -> None:
-        """Record that another node has announced an address, once the local election has had time to supply the cause."""
+        """Record that another node has sent gratuitous ARP or NDP for an address.
+
+        Unless this speaker has just elected that node, the entry is delayed: an election may yet reveal the cause.
+        """
         if not self._is_expected(address, node):
             self._unexplained.setdefault(address, []).append((node, at))
             return
@@ -270,7 +287,10 @@ class Journal:
             self._add_sighting(address, *sighting)
 
     def tick(self, now: float) -> None:
-        """Record other nodes' announcements that are done waiting for their cause, and expire old state."""
+        """Write the delayed entries about other nodes' gratuitous ARP or NDP, and expire old state.
+
+        An entry is delayed until this speaker knows why the address moved, or SIGHTING_WAITS_S has passed.
+        """
         waiting, self._unexplained = self._unexplained, {}
         for address, sightings in waiting.items():
             for node, at in sightings:
@@ -314,7 +334,10 @@ class Journal:
     # Private helper methods of this class
 
     def _on_wire(self, change: OwnerChange, now: float) -> OwnerChange:
-        """Correct `change.previous` to the last real owner, if the node elected in between never announced."""
+        """Return `change` with `previous` set to the node that last announced the address.
+
+        If the election moved the address from A to B and then to C before B announced it, `previous` becomes A.
+        """
         due, elsewhere = self._due.pop(change.ip, None), self._elsewhere.pop(change.ip, None)
         if elsewhere is not None and now - (elsewhere.elected or now) < ELECTION_KEPT_S:
             due = elsewhere

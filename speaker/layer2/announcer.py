@@ -85,9 +85,10 @@ if TYPE_CHECKING:
 log = structlog.get_logger()
 
 REPEAT_S: Final = 30.0
-"""The interval of gratuitous ARP or NDP for a floating BGP next hop.
+"""The interval at which gratuitous ARP or NDP is repeated for a floating BGP next hop.
 
-A router stops resolving a next hop that had no owner for a while, so a higher value leaves it unused for longer.
+A router gives up resolving a next hop that no node has answered for in a while. The repetition makes it use the next
+hop again, so a higher value delays that recovery.
 """
 SWEEP_S: Final = 60.0
 """The interval at which deleted Nodes are forgotten. Each sweep compares sets with the names of all Nodes."""
@@ -193,14 +194,15 @@ class Layer2(
             self._restrictions_due = False
             self._warn_of_missing_interfaces()
         if self.facts.lost_links or not self.facts.interfaces:
-            # Recheck eligibility: a failed link counts only while an address needs it, and addresses may have changed.
+            # Recompute which addresses this node can own. A failed link restricts the node only while some address in
+            # use depends on that link, and the addresses in use may have changed.
             self._loop.emit([LinksChanged()])
 
     @override
     def renew(self) -> None:
-        """Renew the responder's watchdog timer, and kill the responder if it has stalled.
+        """Renew the responder's watchdog timer, and kill the responder process if it has stopped reading commands.
 
-        Its exit ends this speaker, so that other nodes take over.
+        The speaker exits when its responder dies, so other nodes then take over its addresses.
         """
         if not self._awake:
             return
@@ -234,9 +236,9 @@ class Layer2(
                 self._loop.record(service, "Warning", "announceFailed", message)
 
     def _is_needed(self) -> bool:
-        """Whether the ring or a pool has addresses of this IP version.
+        """Whether this IP version's responder must run, because a ring member or a pool has an address of that version.
 
-        Starting early lets members find each other on the segment before the first address is announced.
+        It starts even before a Service has such an address, so that speakers learn each other's MACs in advance.
         """
         if self.claims.ring_is_here:
             return True
@@ -304,7 +306,10 @@ class Layer2(
 
     @override
     def links(self) -> Links:
-        """Return which addresses the links allow this node to own. Lacking IPv6 does not affect IPv4 addresses."""
+        """Return whether this node has a usable interface, and the prefixes that it cannot serve for lack of a link.
+
+        A node without an IPv6 interface still counts as usable, so that it keeps its IPv4 addresses.
+        """
         facts, whole = self.facts, ALL[self.version]
         if self.version != 4 and facts.interfaces_known and not facts.interfaces:
             return Links(usable=True, lost={whole} if self._decider.has_address_in((whole,)) else ())
@@ -387,7 +392,7 @@ class Layer2(
 
     @override
     def leave(self) -> None:
-        """Hand each address over to any member that probes for it."""
+        """Begin a graceful shutdown: give up each address once another speaker sends an ARP or NDP probe for it."""
         self._leaving = True
         self.claims.leave()
 

@@ -1,6 +1,7 @@
-"""Tracks the layer 2 addresses that this node could not serve, because an interface is down or filtered. Pure.
+"""Tracks the layer 2 addresses that this node cannot serve because of an interface's state. Pure.
 
-It includes addresses that other nodes own.
+For example, the interface is down, or its rp_filter drops the clients' packets. Addresses that other nodes own are
+tracked too, since this node could be elected for them.
 """
 
 from __future__ import annotations

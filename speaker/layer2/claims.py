@@ -35,17 +35,21 @@ WIRE_ANSWERS: Final[Mapping[Answer, WireAnswer]] = {
 
 
 MAX_NAMED: Final = 1_000
-"""The most speakers with another ring secret that are remembered. Any host on the segment can forge more."""
+"""The maximum number of MACs remembered in order to log each speaker with a different ring secret only once.
+
+The limit bounds memory, because any host on the segment can forge such speakers' frames.
+"""
 _ANNOUNCED_BY_ANOTHER: Final = (Reason.HOLDER_ANSWERS, Reason.OTHER_ANNOUNCES)
 _WARNED: Final = (Reason.LINK_NOT_PROVEN, Reason.NOT_TAKEN, Reason.SUCCESSOR_UNHEARD)
 
 
 @dataclass(frozen=True, slots=True)
 class ClaimView:
-    """The state of the claim for one address. `holder` is the member that holds it, or empty.
+    """The state of this node's attempt to own one address (its claim), as the responder last reported it.
 
-    `since` is when the state began, in monotonic seconds. `answering`: this node answers in that state. `mac`
-    is the conflicting host's if another host uses the address, and otherwise empty.
+    `holder` is the ring member found to be using the address, or empty. `since` is when the state began, in monotonic
+    seconds. `answering` is true if this node answers ARP or NDP for the address. `mac` is the MAC of a conflicting
+    host that also uses the address, or empty.
     """
 
     state: str
@@ -97,9 +101,9 @@ def word_of(value: State | Reason) -> str:
 
 
 def _ineligible(view: MemberView, version: int) -> frozenset[Network] | None:
-    """The prefixes of one IP version for which a member is ineligible.
+    """Return the prefixes of one IP version in which a ring member must not own addresses.
 
-    Empty means all, and None means fully eligible.
+    An empty set means that the member must not own any address at all. None means that it has no restriction.
     """
     lost = seen(view)
     return frozenset() if lost is None else frozenset(one for one in lost if one.version == version) or None
@@ -125,10 +129,11 @@ _UNSPECIFIED: Final[Mapping[int, Address]] = {4: ip_address("0.0.0.0"), 6: ip_ad
 class Claims:
     """Controls which addresses the responder claims, and mirrors each claim's state. Use it from one task only.
 
-    Only vipring members take part in handovers. A member without vipring's metadata (`plain`, such as MetalLB) neither
-    probes nor hands over. So an address is released to it at once, and is taken from it regardless of its replies.
+    Between vipring speakers, an address is handed over: the old owner answers ARP or NDP until the new one probes for
+    the address. Other ring members, such as MetalLB, cannot do that. So this node stops answering at once when such a
+    member is elected, and ignores that member's replies when taking an address from it.
 
-    `foreign_answers` counts the reported replies from foreign hosts.
+    `foreign_answers` counts the reported ARP or NDP replies from conflicting hosts.
     """
 
     def __init__(self, node: str, responder: Responder | IdleResponder, version: int = 4) -> None:
@@ -149,7 +154,10 @@ class Claims:
         self._located: dict[str, _Location] = {}
         """Each member's ring address as last sent to the responder, and whether it runs other software than vipring."""
         self._nodes: dict[str, str] = {}
-        """The names of Kubernetes nodes by their hashes in hexadecimal, for members that were never in this ring."""
+        """Maps the hexadecimal hash of each Node's name to the name.
+
+        Speakers' frames identify their sender by that hash, and the responder knows only the names of ring members.
+        """
         self._met: set[str] = set()
         """The names of all members that were passed to the responder, and that it has not been told to forget."""
         self._gone_since: dict[str, float] = {}
@@ -164,17 +172,16 @@ class Claims:
     # Input from Kubernetes and the ring
 
     def know(self, node: str) -> None:
-        """Record a node's name, so that its hash can be resolved."""
+        """Remember a Node's name, so that logs can show it instead of the name hash in that node's ARP or NDP frames."""
         self._nodes[name_hash(node).hex()] = node
 
     def forget_deleted(self, nodes: AbstractSet[str], now: float) -> None:
         """Forget the names of deleted Nodes. `nodes` are those that exist, and `now` is monotonic seconds.
 
-        A former member is kept for KEPT_S more, as long as the responder recognises its MAC.
+        The name of a former ring member is kept for KEPT_S after it has left both the ring and the cluster, because
+        the responder remembers its MAC equally long.
 
-        If such a Node's speaker still answers on the segment, logs and status show its hash. That begins within
-        a minute if it was never in this speaker's ring, and otherwise a day after it has left both ring and
-        cluster.
+        If a forgotten node's speaker still sends ARP or NDP frames, logs and status show the hash of its name instead.
         """
         if self._node not in nodes:
             # Even this node is missing, so the Nodes have not been listed yet. Do not treat them as deleted.
@@ -197,9 +204,9 @@ class Claims:
         return self._nodes.get(name, name)
 
     def introduce(self, keys: Sequence[bytes]) -> None:
-        """Set the ring's keys, of which the first signs.
+        """Give the responder this node's name and the ring's secret keys. It signs its frames with the first key.
 
-        After the first call, the responder probes before it announces.
+        From then on, the responder checks by ARP or NDP whether an address is in use before announcing it.
         """
         self._keys = keys
         self._responder.introduce(self._node, keys)
@@ -219,7 +226,8 @@ class Claims:
     @property
     def ring_is_here(self) -> bool:
         """Whether the ring has members with addresses of this IP version, which may need to be probed."""
-        # Discount the non-vipring members (`_plain`): the address table `_located` has them whatever their IP version.
+        # `_located` has the vipring members of this IP version, plus all non-vipring members (`_plain`) of either
+        # version. So it is larger than `_plain` if such a vipring member exists.
         return len(self._located) > len(self._plain)
 
     def set_members(self, views: Iterable[MemberView]) -> None:
@@ -240,7 +248,7 @@ class Claims:
         )
 
     def repeat_members(self) -> None:
-        """Resend the live members to the responder. It then checks its links, and discovers members not yet seen."""
+        """Resend the live members to the responder, which makes it test its links and look for members' unknown MACs."""
         self._responder.set_members(self._ours, alive=True)
 
     def member_changed(self, view: MemberView) -> None:
@@ -267,10 +275,10 @@ class Claims:
             self._responder.set_able([view.name], able=False, lost=sorted(ineligible, key=str))
 
     def _locate(self, views: Iterable[MemberView]) -> None:
-        """Send the members' changed ring addresses to the responder.
+        """Send the responder the IP addresses that members use in the ring, where they have changed.
 
-        It uses them to match a MAC to a member that runs MetalLB, or whose frames lose their signatures in the
-        network.
+        The responder normally recognises a member by the signature in its ARP or NDP frames. It needs the IP address
+        if the member runs MetalLB, which does not sign, or if the network strips the signatures.
         """
         moved: dict[bool, dict[str, Address]] = {}
         for view in views:
@@ -302,7 +310,10 @@ class Claims:
             self._responder.lose(lost)
 
     def _set_ineligible(self, ineligible: dict[str, frozenset[Network]]) -> None:
-        """Replace the set of ineligible members, whose links may be dead."""
+        """Update the responder on which members must not own addresses, for example after a link failure.
+
+        `ineligible` maps each such member to the affected prefixes. An empty set means all addresses.
+        """
         before, self._ineligible = self._ineligible, ineligible
         if eligible := before.keys() - ineligible.keys():
             self._responder.set_able(eligible, able=True)
@@ -314,21 +325,21 @@ class Claims:
             self._responder.set_able(names, able=False, lost=sorted(lost, key=str))
 
     def probe_member(self, view: MemberView) -> None:
-        """Probe a member that has missed a heartbeat by ARP or NDP, if its ring address has this IP version."""
+        """Send an ARP or NDP probe to a member that has missed a heartbeat, if its address has this IP version."""
         if (address := ip_address(view.address)).version == self._version:
             self._responder.ask(view.name, address)
 
     def refuted(self) -> None:
-        """Repeat the gratuitous ARP or NDP for all owned addresses, after this node was wrongly suspected.
+        """Repeat the gratuitous ARP or NDP for all owned addresses, after this node was wrongly suspected dead.
 
-        A successor may have announced them unnoticed, and may have failed since.
+        Another node may have briefly taken the addresses over, so clients' caches may still point to that node.
         """
         self._responder.repeat(_in_order(self._owned))
 
     def _is_other(self, view: MemberView) -> bool:
-        """Whether `view` is another live member that may send ARP or NDP frames of this IP version.
+        """Whether `view` is another live member that might send ARP (for IPv4) or NDP (for IPv6) frames.
 
-        A speaker of the first release never uses NDP.
+        A vipring speaker whose metadata lacks the field `lost` is too old to support NDP, so it is excluded for IPv6.
         """
         meta = Meta.decode(view.meta)
         silent = self._version == 6 and meta is not None and meta.lost is None
@@ -383,9 +394,10 @@ class Claims:
             self._responder.own(_in_order(self._successors), known=True)
 
     def _own(self, addresses: set[Address]) -> None:
-        """Claim addresses in order of priority, or update their priority.
+        """Make the responder claim addresses in order of priority, or update their priority.
 
-        A conflicting host's reply blocks only an address that no other member can have owned before.
+        A newly assigned address is not announced if a foreign host answers for it. An address that a ring member may
+        have owned before (`_known`) is announced despite such a conflict.
         """
         alike: dict[tuple[int, bool], list[Address]] = {}
         for address in _in_order(addresses):
@@ -406,7 +418,7 @@ class Claims:
         return reprioritised
 
     def leave(self) -> None:
-        """Hand every address over to any member that probes for it."""
+        """Begin a graceful shutdown: give up each address once another speaker sends an ARP or NDP probe for it."""
         self._responder.hand_over(_in_order(self._owned), None)
 
     def _release(self, addresses: Iterable[Address], owner: Callable[[Address], str | None]) -> None:
@@ -530,9 +542,9 @@ class Claims:
         return view is not None and not view.answering
 
     def by_state(self, addresses: int) -> Mapping[str, int]:
-        """Count the claims in each state.
+        """Count the layer 2 addresses by the state of this node's claim on them.
 
-        `addresses` is the number of elected addresses, and those without a claim are idle.
+        `addresses` is their total in the cluster. Those that this node does not claim are counted under `idle`.
         """
         counted = Counter(view.state for view in self._views.values())
         # Clamp the idle count at 0. Claims can briefly outnumber the addresses, because a removed address keeps its

@@ -32,9 +32,10 @@ class ConflictEvents:
         )
 
     def post(self, event: ForeignAnswer, users: Collection[str], message: str, now: float) -> None:
-        """Report the start or end of a conflict on the Services in `users`. `now` is monotonic seconds.
+        """Post a Kubernetes Event about the start or end of an address conflict on each Service in `users`.
 
-        A dropped Event is retried with the next report. An answer from a MetalLB speaker in the ring is no conflict.
+        An Event that cannot be queued is retried when the responder reports the conflict again. Nothing is posted if
+        the other host is a MetalLB speaker in this ring. `now` is monotonic seconds.
         """
         if event.who is Who.PLAIN:
             return

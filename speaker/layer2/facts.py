@@ -14,16 +14,17 @@ from cluster.address import Address, Network
 from speaker.status import SegmentStatus
 
 ALL: Final = {4: ip_network("0.0.0.0/0"), 6: ip_network("::/0")}
-"""The prefix that covers all addresses, by IP version. It is reported as lost if an essential link fails."""
+"""The prefix that covers all addresses, by IP version. A node reports it as lost if its links can serve none."""
 
 
 @dataclass(slots=True)
 class ResponderFacts:
     """The latest state that one ARP or NDP responder process has reported.
 
-    `interfaces_known`: it has reported its interfaces. `exited` says how it ended. `lost_links` maps failed or
-    vanished interfaces to the prefixes that no other interface has, and omits those that others fully cover. An empty
-    tuple means that every address needs the link.
+    `interfaces_known` is true once the process has reported its interfaces. `exited` describes how it ended.
+
+    `lost_links` maps each failed or vanished interface to the subnets that this node reached only through it. An empty
+    tuple means that the failure affects all addresses. An interface is omitted if others cover all its subnets.
     """
 
     pid: int
@@ -53,12 +54,19 @@ class ResponderFacts:
         )
 
     def missed(self, has_address_in: Callable[[Collection[Network]], bool]) -> list[str]:
-        """Return the sorted names of the failed or vanished interfaces that some address needs."""
+        """Return the sorted names of the failed or vanished interfaces whose loss affects addresses in use.
+
+        `has_address_in` tests whether any of the given subnets contains such an address.
+        """
         lost = self.lost_links.items()
         return sorted(name for name, only in lost if not only or has_address_in(only))
 
     def lost(self, has_address_in: Callable[[Collection[Network]], bool]) -> frozenset[Network]:
-        """Return the prefixes of the failed links that addresses need. If no link is left, they cover all addresses."""
+        """Return the prefixes that this node cannot serve because of failed interfaces.
+
+        A failure is ignored if it affects no address in use, which `has_address_in` tests. If some failure matters and
+        no interface works, the result includes the /0 prefix.
+        """
         missed = self.missed(has_address_in)
         lost = {prefix for name in missed for prefix in self.lost_links[name] or (ALL[self.version],)}
         if missed and self.lost_links.keys() >= set(self.interfaces):

@@ -1,7 +1,7 @@
-"""A stand-in for the NDP responder, which has no process until IPv6 is needed.
+"""A stand-in for the NDP responder, whose process is not started until IPv6 is needed.
 
-Until then, other speakers cannot discover this one by NDP. If it is elected for an IPv6 address whose pool it does not
-know, the old owner stops answering after 75 s.
+Until then, this speaker sends no NDP. Other speakers may still elect it for an IPv6 address from a pool that it has
+not loaded. The address's old owner then waits 75 s for it to take over, and stops answering.
 """
 
 from __future__ import annotations
@@ -17,5 +17,5 @@ class IdleResponder:
     forget_members = _discard
 
     def name_of(self, hashed: bytes) -> str:
-        """The hash in hexadecimal, since no member is known."""
+        """Return a node name's hash in hexadecimal. This stand-in stores no members, so it cannot look up the name."""
         return hashed.hex()

@@ -9,9 +9,10 @@ from speaker.decide.readonly import DecisionView
 
 
 class InterfaceRestrictions:
-    """Mirrors the per-address interface restrictions that were sent to the responder.
+    """Remembers to which interfaces the responder was told to restrict each address.
 
-    A restriction outlasts a change of owner, because this node keeps answering until the handover.
+    An entry is kept when another node is elected for the address, because this node answers ARP or NDP until that node
+    has taken over.
     """
 
     def __init__(self, decider: DecisionView) -> None:
@@ -20,7 +21,10 @@ class InterfaceRestrictions:
         self._stranded: set[Address] = set()
 
     def changed(self, touched: Iterable[Address]) -> Mapping[frozenset[str], list[Address]]:
-        """This node's addresses among `touched` whose interfaces have changed, grouped by interfaces. An empty set means all."""
+        """Return this node's addresses among `touched` whose allowed interfaces have changed.
+
+        They are grouped by their new set of interface names, where the empty set allows all interfaces.
+        """
         decider = self._decider
         found: dict[frozenset[str], list[Address]] = {}
         for address in touched:
@@ -34,7 +38,7 @@ class InterfaceRestrictions:
         return found
 
     def ended(self, touched: Iterable[Address]) -> list[Address]:
-        """Forget and return the restricted addresses among `touched` that are no longer elected."""
+        """Drop the interface restrictions of the `touched` addresses that layer 2 no longer uses. Return those addresses."""
         gone = [each for each in touched if each in self._restricted and not self._decider.is_elected(each)]
         for address in gone:
             del self._restricted[address]

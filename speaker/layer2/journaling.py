@@ -25,9 +25,12 @@ from speaker.layer2.claims import Claims, word_of
 Write = Callable[[Journal], None]
 
 _SILENT_S: Final = EMPTY_POLLS * POLL_S + PROBES_PER_WINDOW * APART_S
-"""The time from an address owner's last reply until it counts as unreachable: missed polls plus a probe window."""
+"""How long the responder takes to conclude that an address's owner has stopped answering ARP or NDP.
+
+It covers several unanswered periodic checks and the final probes. The journal backdates the owner's failure by it.
+"""
 _AFTER_STALL_S: Final = 1.0
-"""How long after a responder stall a watchdog expiry or fencing is attributed to that stall.
+"""If a responder withdraws addresses as a precaution this soon after it was stalled, the stall counts as the cause.
 
 The journal then dates the withdrawal to the stall's start. The exact value is not critical.
 """
@@ -47,7 +50,7 @@ class Journaling:
     def of(self, event: ResponderEvent, now: float) -> Write | None:
         """Return a function that records a responder event in the journal, or None if there is nothing to record.
 
-        The main loop records this node's own announcements.
+        An announcement by this node gives None, because the main loop records it.
         """
         match event:
             case Sighted(address, name, at):

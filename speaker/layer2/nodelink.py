@@ -1,7 +1,7 @@
-"""Notices that the link with the node's own address is gone, while another interface is still in its subnet. Pure.
+"""Detects that the interface with the node IP has failed while another interface is still in its subnet. Pure.
 
-A network manager removes the address of an unplugged cable. Wi-Fi would then go on answering for the Services'
-addresses, although no other node reaches this one.
+Take a node with Ethernet and Wi-Fi in one subnet. When the cable is unplugged, a network manager removes the node IP,
+so other nodes cannot reach this one. Without this check, it would keep attracting the Services' traffic over Wi-Fi.
 """
 
 from __future__ import annotations
@@ -20,14 +20,15 @@ class NodeLink:
         self._version = version
         self._link: InterfaceView | None = None
         self._shared: Collection[Network] = ()
-        """While the node IP's interface is out of use, those of its subnets that other interfaces also have."""
+        """The subnets that the node IP's interface shares with other interfaces. Empty while the responder uses it."""
         self.ports: Collection[Port] = ()
 
     @property
     def cut_off(self) -> Collection[Network]:
         """The subnets whose addresses this node must give up, because the interface of its node IP is down.
 
-        Empty if the responder only skips that interface, because other nodes then still reach this one.
+        Empty if that interface is up, even if the responder does not use it: other nodes can then still reach this
+        node.
         """
         down = (port.name for port in self.ports if port.state in {PortState.DOWN, PortState.LOST})
         return self._shared if self._link is not None and self._link.name in down else ()

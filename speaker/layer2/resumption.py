@@ -17,9 +17,10 @@ from speaker.announcements import Announcements, Notice, ServiceAnnounced
 from speaker.logevents import Line
 
 RESUME_S: Final = 10.0
-"""How long to wait for the next interrupted address to resume, before logging the rest as withdrawn.
+"""How long the logging of withdrawals is deferred after the responder's watchdog timer has stopped all announcements.
 
-Reclaiming an address normally takes a fraction of a second. A higher value hides for longer which ones are down.
+The time restarts whenever an address is announced again, which normally takes a fraction of a second. With a higher
+value, addresses that stay down appear later in the log.
 """
 
 
@@ -51,9 +52,10 @@ class Resumption:
         return interface in self._interfaces.get(address, ())
 
     def reported(self, address: Address, interface: str, now: float) -> Sequence[Notice]:
-        """Record that an address was announced on an interface, and return the resulting notices.
+        """Record that an address was announced on an interface, and return the notices to log for its Services.
 
-        They begin with the deferred withdrawals of the address's Services that have not resumed.
+        If the responder's watchdog timer had interrupted the address, its withdrawals have not been logged yet. They
+        come first in the result, except for the Services that are now announced again.
         """
         notices = self._announced.reported(address, interface)
         if address not in self._interfaces or not self._announced.is_announcing(address):
@@ -69,7 +71,10 @@ class Resumption:
         ]
 
     def heard(self, event: ResponderEvent) -> list[Notice]:
-        """Return an address's deferred withdrawals if the event shows that it was lost, or that another node had it."""
+        """Return an interrupted address's unlogged withdrawals, if `event` shows that it will not simply resume.
+
+        That is the case if this node has stopped claiming the address, or another node has answered for it.
+        """
         match event:
             case ClaimChanged(state=State.ASKING | State.ANNOUNCING, holder=b""):
                 return []

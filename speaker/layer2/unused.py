@@ -10,16 +10,19 @@ from cluster.address import Address
 from speaker.decide.readonly import DecisionView
 
 UNUSED_S: Final = 600.0
-"""How long the counters of an unused address are kept. If it is used again sooner, they continue.
-It is twice Prometheus's look-back of 5 minutes, so a series has ended before it starts again from zero."""
+"""How long the ARP or NDP counters of an unused address are kept, in case the address is used again.
+
+It is twice Prometheus's look-back of 5 minutes, so the old series has ended before a new one starts from zero.
+"""
 MAX_UNUSED: Final = 16_384
 """The most unused addresses that are kept. Beyond that, the oldest are deleted early."""
 
 
 class UnusedAddresses:
-    """The addresses that are neither a Service's nor a next hop, oldest first. Times are monotonic seconds.
+    """Tracks the addresses that no Service or BGP next hop uses any more, so that their metrics can be deleted.
 
-    An address that has only moved to another node is in use, so its counters stay and never go back.
+    An address that has merely moved to another node is still in use, so its counters are not reset. Times are
+    monotonic seconds.
     """
 
     def __init__(self, decider: DecisionView) -> None:
