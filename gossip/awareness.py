@@ -11,7 +11,9 @@ class Awareness:
         self.score = 0
 
     def apply(self, delta: int) -> None:
-        """Raise or lower the score within its bounds."""
+        """Change this node's local health score within its bounds. A higher score means worse health, and longer
+        timeouts.
+        """
         self.score = max(0, min(self._ceiling, self.score + delta))
 
     def scale(self, duration_s: float) -> float:

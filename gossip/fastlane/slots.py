@@ -85,7 +85,7 @@ class HeartbeatSlots:
             in_step = settled and abs(behind - round(behind)) <= _IN_STEP
             shared = self._allowed and monitors > 1
             self._covered = _COVERED.get(round(behind), 0) if shared and in_step else 0
-        # The second condition keeps signed pings about SIGNED_S apart at most, even if `_place` was shifted past 0.
+        # The second condition keeps signed pings about SIGNED_S apart at most, even if aligning with other monitors skipped one.
         if self._place == 0 or self._unsigned >= self._intervals:
             self._unsigned = 0
         return self._unsigned == 0

@@ -167,7 +167,8 @@ class HealProbes:
         lost.nonce, lost.greeted = b"", False
         if lost.misses >= SILENT and now - self._left.get(name, float("-inf")) < RESTARTED_S:
             # The member has just left gracefully, so take its silence for a restart and not a partition. `misses` is
-            # kept, so a further reply after RESTARTED_S still reports a healed partition.
+            # the count of unanswered probes. It is kept, so that a reply after RESTARTED_S ends a long silence,
+            # which counts as a healed partition.
             return False
         misses, lost.misses = lost.misses, 0
         return misses >= SILENT

@@ -138,7 +138,7 @@ class Avoidance:
         return address in self._by_address
 
     def describe(self, address: bytes) -> list[AvoidedEndpoint]:
-        """The avoided endpoints of a Service's address, in numerical order."""
+        """List a Service address's Pods that get no new connections because their node is down, sorted by IP."""
         _, found = self._by_address.get(address, _NOTHING)
         return [AvoidedEndpoint(ip_address(endpoint), *found[endpoint][:2]) for endpoint in sorted(found)]
 

@@ -76,7 +76,10 @@ class Group(NamedTuple):
 
 
 class _Hop(msgspec.Struct, gc=False):
-    """The relay state of one Service address on one link: its group's candidates, and the next hop in the rules."""
+    """The relay state of one Service address on one link.
+
+    It holds the nodes that are searched for an unknown connection, and the next of them in the rules.
+    """
 
     link: Link
     shortlist: Shortlist
@@ -302,7 +305,7 @@ class Planner:
         urgent = self.committed and work > 0 and not self._to_regroup
         while self._to_read and work < WORK_PER_SLICE and not urgent:
             work += self._read(self._to_read.popitem()[0])
-        # Delay the first Commit of the rules if planning has found more secondary networks or nodes to probe first.
+        # Delay the first Commit of the rules if the addresses just read need networks or nodes that are not probed yet.
         may_commit &= self.committed or (paths == self.networks.paths and not self.dependencies.added)
         if self.committed:
             urgent |= not self.maps_wait and self._spreading.step(WORK_PER_SLICE) and not self._to_regroup

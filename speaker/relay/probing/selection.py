@@ -93,7 +93,7 @@ class Selection:
             self._add_addresses(name)
 
     def members_changed(self, names: Iterable[str]) -> None:
-        """Update the candidates for the sample, after these nodes may have gained or lost a speaker."""
+        """Note that these nodes may have gained or lost a speaker. Only nodes with one are sampled for the majority."""
         for name in names:
             listed = name in self._nodes.current and name in self._nodes.places
             votes = self.partial and listed and self._members.has_speaker(name)

@@ -162,7 +162,8 @@ def _is_address(text: str) -> bool:
 class _Fault(NamedTuple):
     """A suspected location of connection failures.
 
-    `cause` has {} for the failed connections. Unless `certain` is true, the user's machine may be at fault.
+    `cause` is a format string, whose placeholder stands for the failed connections. Unless `certain` is true, the
+    user's machine may be at fault.
     """
 
     what: str
