@@ -51,6 +51,7 @@ ELSEWHERE = {
 }
 """By page and language."""
 SIMULATION, MONITORING = "docs/internals/simulation.md", "manifests/monitoring/README.md"
+LARGE_CLUSTERS = "docs/large-clusters.md"
 NO_EXAMPLES = ("text", "mermaid")
 SHELL = ("", "sh", "console")
 BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.DOTALL | re.MULTILINE)
@@ -121,7 +122,7 @@ def only(page: str, language: str) -> str:
 
 
 def test_every_block_has_a_test() -> None:
-    here = {(SIMULATION, "yaml"), (MONITORING, "yaml")}
+    here = {(LARGE_CLUSTERS, "yaml"), (SIMULATION, "yaml"), (MONITORING, "yaml")}
     others = {(block.page, block.language) for block in BLOCKS if block.language not in SHELL}
     assert others - here == ELSEWHERE.keys()
     assert all((ROOT / test).exists() for test in ELSEWHERE.values())
@@ -279,6 +280,13 @@ def test_helm_takes_the_flags_and_each_value_has_an_effect(called: list[list[str
 def test_the_values_for_monitoring_render(helm: Helm) -> None:
     rendered = helm.render(yaml.safe_load(only(MONITORING, "yaml")))
     assert {"PodMonitor", "PrometheusRule"} <= {each["kind"] for each in rendered.values()}
+
+
+@pytest.mark.system
+def test_the_values_for_large_clusters_reach_the_daemon_set(helm: Helm) -> None:
+    rendered = helm.render(yaml.safe_load(only(LARGE_CLUSTERS, "yaml")))
+    (speakers,) = (each for each in rendered.values() if each["kind"] == "DaemonSet")
+    assert speakers["spec"]["updateStrategy"]["rollingUpdate"] == {"maxUnavailable": "10%"}
 
 
 @pytest.mark.system
