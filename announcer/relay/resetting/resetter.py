@@ -48,7 +48,6 @@ SWEEP_SHARE: Final = 0.25
 Before Linux 5.15, each scan reads the whole table.
 """
 _A_STEP: Final = 200
-_ALL_PORTS: Final = range(2**16)
 
 
 class _Origin(NamedTuple):
@@ -81,6 +80,8 @@ class Resetter:
         """The conntrack snapshot for each node failure ID. A value is None until its scan has finished."""
         self._orders: dict[_Origin, frozenset[int]] = {}
         """The ResetConnections commands that wait for their conntrack snapshot, each with the client ports to exclude."""
+        self._scanning: dict[_Origin, frozenset[int]] = {}
+        """The commands that the current scan serves. One that is stopped and then repeated needs another scan."""
         self._unanswered: set[tuple[bytes, int]] = set()
         self._waiting: dict[Connection, _Origin] = {}
         self._under_way: dict[Connection, _Origin] = {}
@@ -154,6 +155,7 @@ class Resetter:
         # Discard all pending DeleteUnanswered commands. The speaker repeats those that it still needs.
         self._unanswered.clear()
         self._orders = {origin: ports for origin, ports in self._orders.items() if not command.covers(origin)}
+        self._scanning = {origin: ports for origin, ports in self._scanning.items() if origin in self._orders}
         for connection in [found for found, origin in self._waiting.items() if command.covers(origin)]:
             del self._waiting[connection]
         stopped = [connection for connection, origin in self._under_way.items() if command.covers(origin)]
@@ -182,22 +184,21 @@ class Resetter:
 
     def _select(self) -> Job:
         while death := next((each.death for each in self._orders if self._listings[each.death]), 0):
-            orders = {origin: ports for origin, ports in self._orders.items() if origin.death == death}
+            self._scanning = {
+                origin: ports for origin, ports in self._orders.items() if origin.death == death
+            }
             listing = self._listings[death]
             assert listing is not None
-            for connection in listing.leading_to({origin.endpoint for origin in orders}):
+            for connection in listing.leading_to({origin.endpoint for origin in self._scanning}):
                 if connection is None:
                     yield None
                     continue
                 for port in (0, connection.endpoint_port):
                     origin = _Origin(death, connection.endpoint[:-4], port)
-                    # Check that the reset command is still pending (in `self._orders`), because a StopResets may have
-                    # cancelled it while this job was paused.
-                    if origin in orders and connection.client_port not in self._orders.get(
-                        origin, _ALL_PORTS
-                    ):
+                    if origin in self._scanning and connection.client_port not in self._orders[origin]:
                         self._add(connection, origin)
-            self._orders = {key: ports for key, ports in self._orders.items() if orders.get(key) != ports}
+            done, self._scanning = self._scanning, {}
+            self._orders = {key: ports for key, ports in self._orders.items() if done.get(key) != ports}
 
     def _sweep(self) -> Job:
         while self._unanswered:

@@ -149,6 +149,14 @@ def test_a_stop_ends_only_its_own_death(node):
     assert node.events == [ConnectionsReset(2, POD, 0, 0, 1)]
 
 
+def test_a_command_that_is_stopped_and_repeated_during_a_scan_resets_all_connections(node, monkeypatch):
+    monkeypatch.setattr(conntrack, "_RECORDS_A_STEP", 1)
+    node.open(*range(1, 50))
+    node.run(ListConnections(1), ResetConnections(1, POD), until=lambda: node.probed)
+    node.run(StopResets(1, POD), ResetConnections(1, POD))
+    assert not node.entries
+
+
 def test_the_end_of_a_deletion_is_reported_after_its_resets(node):
     node.open(1)
     node.resetter.reset(connection(1))
