@@ -116,7 +116,7 @@ class Sources:
         return True
 
     def set_resource(self, kind: Kind, name: str, resource: Resource | None) -> bool:
-        """Store a resource, or remove it if None. Returns whether its spec, labels or annotations changed."""
+        """Store a resource, or remove it if None. Returns whether its UID, spec, labels or annotations changed."""
         before = self.resources[kind].pop(name, None)
         if resource is not None:
             self.resources[kind][name] = resource
@@ -374,4 +374,5 @@ def _from_other_pool(service: Service, config: Config) -> bool:
 def _meaning(resource: Resource | None) -> object:
     if resource is None:
         return None
-    return resource.spec, resource.metadata.labels, resource.metadata.annotations
+    # The stored snapshot of the last valid pools applies only to objects with the same UID.
+    return resource.metadata.uid, resource.spec, resource.metadata.labels, resource.metadata.annotations

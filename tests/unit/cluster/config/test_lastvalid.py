@@ -7,7 +7,7 @@ import pytest
 
 from cluster.annotations import FROM_POOL
 from cluster.config.reading import applicable
-from cluster.config.resources.kinds import POOL
+from cluster.config.resources.kinds import POOL, Resource
 from cluster.config.resources.lastvalid import encoded
 from cluster.config.sources import Sources
 from cluster.objects import ConfigMap, Service
@@ -67,6 +67,13 @@ def test_only_objects_whose_uid_still_exists_count():
     assert applied(started(stored(A, B, ALL, own), A, ALL, OVERLAP)) == config(A, ALL)
     reinstalled = [with_uid(each, "anew") for each in (A, ALL, OVERLAP)]
     assert started(stored(A, ALL), *reinstalled).reading() == sources(*reinstalled).reading()
+
+
+def test_a_pool_that_was_recreated_between_two_lists_is_stored_again():
+    made, again = sources(A, ALL), msgspec.convert(with_uid(A, "anew"), Resource)
+    assert made.set_resource(POOL, "a", again)
+    assert made.reading().valid.pools[0].metadata.uid == again.metadata.uid
+    assert not made.set_resource(POOL, "a", again)
 
 
 def test_without_an_advertisement_that_running_speakers_have_the_copy_is_only_a_fallback():
