@@ -168,7 +168,7 @@ def test_initial_events_end_with_a_bookmark(api: Api, ns: str, mark: str) -> Non
         resourceVersionMatch="NotOlderThan",
         allowWatchBookmarks="true",
     )
-    assert _seen(events)[:-1] == [("ADDED", f"{mark}-x")]
+    assert _seen(events)[:-1] == [("ADDED", f"{mark}-x")], events
     assert events[-1]["object"]["metadata"]["annotations"] == {"k8s.io/initial-events-end": "true"}
 
 
