@@ -60,7 +60,7 @@ class Dependencies:
         if rule is not None:
             self._add(address, rule, next_hops, spread)
         if self._spread_to_all and not had_all:
-            self.added.update(each.name for each in self._view.node_views())
+            self.added.update(self._view.node_names())
         if old is not None:
             _subtract(self._peers, old.peers)
             _subtract(self._hosts, old.hosts)
