@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from cluster.address import Address
 from cluster.annotations import SPREAD, flag
 from cluster.errors import ConfigError
+from cluster.limits import MAX_PORTS, Limit
 from cluster.text import few
 from election.spread import SpreadRule, shares, weights
 from speaker.decide.protocols import RELAYED_PORTS
@@ -44,8 +45,14 @@ def spread_notes(decider: DecisionState, key: str) -> Iterator[str]:
         yield f"its {few(others)} ports are not spread: only TCP and UDP are"
     for address in decider.announced_for(key):
         spread = decider.spread(address)
-        if spread is None:
+        if address in decider.election.homes:
             yield f"{address} is not spread: it is a Node's own address"
+        elif spread is None:
+            if any(Limit.PORTS in decider.past_limits(each) for each in decider.users(address)):
+                yield (
+                    f"{address} is not spread: it is shared with a Service that is not spread "
+                    f"and has more than {MAX_PORTS} ports"
+                )
         elif key not in spread.services:
             sharing = few(sorted(spread.services))
             yield f"{address} is spread only for {sharing}: no node has an endpoint of all its Services"

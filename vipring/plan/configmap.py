@@ -158,9 +158,9 @@ def refusal_while_in_use(objects: Objects, config: Config, lb_class: str | None 
     )
 
 
-def without_config(objects: Objects, source: Source = "configmap") -> Iterator[str]:
+def without_config(objects: Objects, source: Source = "configmap", lb_class: str = "") -> Iterator[str]:
     """If Services have addresses, yield a warning on what controller and speakers do without a valid configuration."""
-    if _has_addresses(objects):
+    if _has_addresses(objects, lb_class):
         anew = "give and announce nothing until there is one"
         if source == "resources":
             anew = "give no address and are not ready, and speakers announce only by the valid objects"
@@ -170,20 +170,22 @@ def without_config(objects: Objects, source: Source = "configmap") -> Iterator[s
         )
 
 
-def without_invalid_bgp(objects: Objects) -> Iterator[str]:
+def without_invalid_bgp(objects: Objects, lb_class: str = "") -> Iterator[str]:
     """Yield a warning about how speakers treat invalid BGP objects, if Services already have addresses."""
-    if _has_addresses(objects):
+    if _has_addresses(objects, lb_class):
         yield (
             "this plan leaves the invalid BGP objects out, as a speaker does that starts; speakers that run already keep "
             "their last good sessions and routes"
         )
 
 
-def _has_addresses(objects: Objects) -> bool:
-    return any(is_ours(service) and current_addresses(service) for service in objects.services.values())
+def _has_addresses(objects: Objects, lb_class: str) -> bool:
+    return any(
+        is_ours(service, lb_class) and current_addresses(service) for service in objects.services.values()
+    )
 
 
-def other_controller(objects: Objects, config: Config) -> str | None:
+def other_controller(objects: Objects, config: Config, lb_class: str = "") -> str | None:
     """Return a warning about Services whose status another load balancer writes, or None.
 
     Such a Service is recognised by its ingress IPs: all are IPs of Nodes, and none is in a pool.
@@ -193,7 +195,7 @@ def other_controller(objects: Objects, config: Config) -> str | None:
     for key, service in sorted(objects.services.items()):
         addresses = [each for each in status_addresses(service) if each is not None]
         foreign = all(str(each) in nodes and not config.allows(each) for each in addresses)
-        if addresses and foreign and is_ours(service):
+        if addresses and foreign and is_ours(service, lb_class):
             found.append(key)
     if not found:
         return None

@@ -327,14 +327,14 @@ def _configuration_messages(
         if core.config_error is not None:
             errors.append(chosen.refused(core.config_error))
     if core.config is None:
-        return errors, [*remarks, *without_config(objects, both.reading.source)], refused
+        return errors, [*remarks, *without_config(objects, both.reading.source, lb_class)], refused
     if core.refusal is not None and core.refusal.bgp_only:
-        remarks += without_invalid_bgp(objects)
+        remarks += without_invalid_bgp(objects, lb_class)
     if not core.config.pools:
         none = "the configuration has no address-pools" if of_config_map else no_pool(both.namespace)
         remarks.append(f"{none}: no Service gets an address")
     remarks += core.config.remarks
-    if (other := other_controller(objects, core.config)) is not None:
+    if (other := other_controller(objects, core.config, lb_class)) is not None:
         remarks.append(other)
     if of_config_map and (refusal := refusal_while_in_use(objects, core.config, lb_class)) is not None:
         return [*errors, chosen.located(refusal)], remarks, True

@@ -11,6 +11,7 @@ from cluster.services import slim
 from cluster.services.slim import folded, slim_service
 from election.order import Order
 from speaker.decide.decider import Decider
+from speaker.decide.spreading import spread_notes
 from tests.unit.speaker.builders import CONFIG, VIP, node, piece, service
 
 NODES = ("n1", "n2", "n3")
@@ -133,3 +134,6 @@ def test_an_address_is_not_spread_if_the_ports_to_exempt_are_not_all_known():
         ports = [ServicePort(1000 + number) for number in range(count)]
         decider.set_service(slim_service(replace(plain, spec=replace(plain.spec, ports=ports))))
         assert (settled(decider).spread(VIP) is not None) == is_spread
+    assert [*spread_notes(decider, WEB)] == [
+        f"{VIP} is not spread: it is shared with a Service that is not spread and has more than {MAX_PORTS} ports"
+    ]

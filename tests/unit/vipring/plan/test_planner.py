@@ -218,6 +218,23 @@ def test_the_address_of_a_node_in_a_status_is_another_load_balancers():
     )
 
 
+@pytest.mark.parametrize(("pools", "warning"), [(LAN, "ServiceLB"), ("address-pools: 1", "last good")])
+@pytest.mark.parametrize("lb_class", ["", "ours"])
+def test_only_services_of_the_own_class_cause_warnings(pools, warning, lb_class):
+    objects = """
+kind: Node
+metadata: {name: n1}
+status: {addresses: [{type: InternalIP, address: 198.18.9.9}]}
+---
+kind: Service
+metadata: {name: web, namespace: default}
+spec: {type: LoadBalancer, loadBalancerClass: ours, ports: [{port: 80}]}
+status: {loadBalancer: {ingress: [{ip: 198.18.9.9}]}}
+"""
+    remarks = read(config(pools) + objects, lb_class=lb_class).remarks
+    assert any(warning in each for each in remarks) == bool(lb_class)
+
+
 def test_a_lost_address_of_two_is_named():
     both = "status: {loadBalancer: {ingress: [{ip: 198.18.1.12}, {ip: '2001:2::12'}]}}\nspec:"
     text = config(LAN.replace("198.18.2.0/24", "'2001:2::/120'"))
