@@ -48,10 +48,10 @@ def spread_notes(decider: DecisionState, key: str) -> Iterator[str]:
         if address in decider.election.homes:
             yield f"{address} is not spread: it is a Node's own address"
         elif spread is None:
-            if any(Limit.PORTS in decider.past_limits(each) for each in decider.users(address)):
+            if large := [each for each in decider.users(address) if Limit.PORTS in decider.past_limits(each)]:
                 yield (
-                    f"{address} is not spread: it is shared with a Service that is not spread "
-                    f"and has more than {MAX_PORTS} ports"
+                    f"{address} is not spread: only some of its Services could be, "
+                    f"and there are more than {MAX_PORTS} ports in {few(large)}"
                 )
         elif key not in spread.services:
             sharing = few(sorted(spread.services))

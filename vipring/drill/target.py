@@ -127,7 +127,7 @@ def _comes_back(own: SpeakerStatus) -> None:
     """Raise DrillError if the speaker could not resume its announcements after a restart."""
     if own.config.stale:
         raise DrillError(
-            f"a speaker that starts again would have no configuration: correct the configuration first "
+            f"a speaker that starts again may lack the last good configuration: correct the error first "
             f"({shown(own.config.error or '', 500)})"
         )
     if not own.api.connected:

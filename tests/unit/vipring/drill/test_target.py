@@ -67,7 +67,9 @@ def test_it_is_refused_where_it_would_hurt():
     silent = [vip("198.18.1.1", "n1", ["n1", "n2"]) | {"announcing": False}]
     assert refused(status(vips=silent)).startswith("n1 owns 198.18.1.1, but does not announce it")
     stale = {"loaded": True, "stale": True, "error": "no such field", "pools": ["lan"]}
-    assert refused(status(config=stale)).startswith("a speaker that starts again would have no configuration")
+    assert refused(status(config=stale)).endswith(
+        "good configuration: correct the error first (no such field)"
+    )
     assert "could not start again" in refused(status(api={"connected": False, "error": "timed out"}))
 
 

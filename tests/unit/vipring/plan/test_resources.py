@@ -28,9 +28,11 @@ CLUSTER = [
         (pool(name="overlapping"), "speakers announce only by the valid objects"),
     ],
 )
-def test_the_plan_says_what_running_speakers_do_beside_an_invalid_object(run, broken, words):
+@pytest.mark.parametrize("lb_class", ["", "ours"])
+def test_the_plan_says_what_running_speakers_do_beside_an_invalid_object(run, broken, words, lb_class):
     web = {**install.echo_service("web"), "status": {"loadBalancer": {"ingress": [{"ip": "198.18.1.0"}]}}}
-    said = run("plan --json", [*CLUSTER[:2], web, pool(), peer(), broken], code=1)
+    web["spec"]["loadBalancerClass"] = lb_class or None
+    said = run(f"plan --json --lb-class={lb_class}", [*CLUSTER[:2], web, pool(), peer(), broken], code=1)
     assert any(words in line for line in said["remarks"]), said
 
 
