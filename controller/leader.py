@@ -154,6 +154,7 @@ class Leader:
             usage=self.core.allocator.usage,
             refusal=lambda: self.core.config_error,
             may_write=lambda: self.core.services_synced and self._lease.may_write(),
+            guard=self._lease.guard,
             rng=self._rng,
         )
         async with anyio.create_task_group() as tasks:

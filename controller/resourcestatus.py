@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import AbstractContextManager
 from typing import Final, Never
 
 import anyio
@@ -84,7 +85,8 @@ class ResourceStatusWriter:
     """Writes the changed statuses of the `metallb.io` resources, while `may_write` returns True.
 
     It sends no request in a cluster without resources. `refusal` returns why the controller has refused the active
-    source of configuration, or None.
+    source of configuration, or None. `guard` cancels a write when the Lease expires, so that it does not overwrite
+    the next leader's status.
     """
 
     def __init__(
@@ -97,6 +99,7 @@ class ResourceStatusWriter:
         refusal: Callable[[], str | None],
         may_write: Callable[[], bool],
         rng: random.Random,
+        guard: Callable[[], AbstractContextManager[anyio.CancelScope]] = anyio.CancelScope,
     ) -> None:
         self._client = client
         self._watch = watch
@@ -104,6 +107,7 @@ class ResourceStatusWriter:
         self._usage = usage
         self._refusal = refusal
         self._may_write = may_write
+        self._guard = guard
         self._failures = Failures(rng)
         labels = {"metallb.io/component-type": "controller"}
         self._state = StatusObjects(
@@ -154,9 +158,12 @@ class ResourceStatusWriter:
                 if not self._may_write():
                     return False
                 try:
-                    await self._write(kind, resource, status)
+                    with self._guard() as scope:
+                        await self._write(kind, resource, status)
                 except ClusterError as error:
                     await anyio.sleep(self._failures.failed(kind, error))
+                    return False
+                if scope.cancelled_caught:
                     return False
         return True
 

@@ -8,9 +8,11 @@ import pytest
 from chaos import install
 from chaos.lab.apply import Applier
 from cluster import configwatch
+from cluster.api.client import ApiClient
 from cluster.config.resources.kinds import KINDS, L2_STATUS, POOL, STATE
 from cluster.config.resources.statuses import L2Status
 from cluster.statusobjects import Report, StatusObjects
+from controller.leaderelection import LeaderElection
 from tests.resources import l2, peer, pool
 from tests.unit.controller.api_bench import SYSTEM, controller, create, status, status_of, until
 
@@ -62,6 +64,26 @@ async def test_a_pool_that_nobody_has_counted_shows_no_counts(bench):
         assert (list(found), found["conditions"][0]["reason"]) == (["conditions"], "Waiting")
         await bench.admin.delete(f"{KINDS['L2Advertisement'].path(SYSTEM)}/a")
         await status_of(bench, POOL, lambda each: each.get("availableIPv4") == 256)
+
+
+async def test_a_pool_status_is_abandoned_when_the_lease_expires_and_written_later(bench, monkeypatch):
+    await create(bench, pool(), l2())
+    patch, abandoned = ApiClient.patch, anyio.Event()
+
+    async def stalled(client, path, *arguments, **params):
+        if path == f"{POOL.path(SYSTEM)}/a/status" and not abandoned.is_set():
+            with monkeypatch.context() as expired:
+                expired.setattr(LeaderElection, "_deadline", lambda _: anyio.current_time())
+                try:
+                    await anyio.sleep_forever()
+                finally:
+                    abandoned.set()
+        return await patch(client, path, *arguments, **params)
+
+    monkeypatch.setattr(ApiClient, "patch", stalled)
+    async with controller(bench):
+        await status_of(bench, POOL, lambda each: each.get("availableIPv4") == 256)
+        assert abandoned.is_set()
 
 
 async def test_the_only_pool_may_be_deleted_and_made_anew_at_once(bench, monkeypatch):
