@@ -72,7 +72,10 @@ async def test_the_restored_pools_do_not_judge_the_services_from_before_the_rest
                 await restored.wait()
                 if path.endswith("/services"):
                     await until(pools_are_in)
-                    await anyio.wait_all_tasks_blocked()
+                    # Let the reconcile loop run once with the restored pools.
+                    before = made._term._last_step
+                    made._term._news.set()
+                    await says(made, lambda _: made._term._last_step > before)
                     await until(pools_are_in)
             return await list_page(client, path, *args, **named)
 
