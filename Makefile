@@ -10,7 +10,7 @@ VENV   := .venv
 BIN    := $(VENV)/bin
 STAMP  := $(VENV)/.stamp
 
-.PHONY: help setup venv tools main-tools test-tools node-tools kernel-tools image-tools docs-tools image push wheel docs check-tag demo lab check check-tests test needs-main needs-all test-extended test-newest test-all test-interop kube-programs kube-tools test-kube test-kernels test-differential test-relay test-spread node-programs released-image test-nodes test-website test-bgp test-claims bench bench-failover soak fuzz lint lock
+.PHONY: help setup venv tools main-tools test-tools node-tools kernel-tools image-tools docs-tools image push wheel docs check-tag demo lab check check-tests test needs-main needs-all test-extended test-newest test-all test-interop kube-programs kube-tools test-kube test-kernels test-differential test-relay test-spread node-programs released-image test-nodes test-website test-bgp test-claims bench bench-failover soak fuzz mutate lint lock
 
 help:  ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 19
@@ -192,6 +192,9 @@ soak: setup kube-programs  ## random, overlapping faults on real processes, with
 
 fuzz: setup  ## mutated bytes against every decoder and a living member (ARGS="--seconds 600 --seed 1")
 	$(BIN)/python -m tests.fuzz $(ARGS)
+
+mutate: $(STAMP)  ## plant small bugs in the cores, and list those that no test notices (ARGS="controller/lease.py", ARGS="--sample 300 --seed 1"; ARGS=--help)
+	env -u PYTHONDONTWRITEBYTECODE $(BIN)/python -m tests.mutation $(ARGS)
 
 lint: $(STAMP)  ## ruff, mypy --strict, import contracts
 	$(BIN)/ruff check .

@@ -1,6 +1,6 @@
 """Hypothesis profiles: `gate` repeats the same examples every time, `hunt` looks for others and longer.
 
-Choose with VIPRING_HYPOTHESIS. Examples are not timed: the machine may be busy.
+`mutate` is `gate` without shrinking. Choose with VIPRING_HYPOTHESIS. Examples are not timed: the machine may be busy.
 """
 
 import gc
@@ -13,7 +13,7 @@ from collections.abc import Generator
 from typing import NoReturn
 
 import pytest
-from hypothesis import settings
+from hypothesis import HealthCheck, Phase, settings
 
 pytest_plugins = ["tests.selection", "tests.guard"]
 # pytest explains a failed assert only in test files, and in the support modules named here.
@@ -42,6 +42,13 @@ pytest.register_assert_rewrite(
 
 settings.register_profile("gate", deadline=None, print_blob=True, derandomize=True)
 settings.register_profile("hunt", deadline=None, print_blob=True, max_examples=5000)
+settings.register_profile(
+    "mutate",
+    settings.get_profile("gate"),
+    phases=[Phase.explicit, Phase.generate],
+    report_multiple_bugs=False,
+    suppress_health_check=list(HealthCheck),
+)
 settings.load_profile(os.environ.get("VIPRING_HYPOTHESIS", "gate"))
 
 _status = int(pytest.ExitCode.INTERNAL_ERROR)

@@ -1,0 +1,80 @@
+"""The source files of each core, and the tests that may cover them. Both are glob patterns."""
+
+from pathlib import Path
+from typing import NamedTuple
+
+
+class Core(NamedTuple):
+    sources: list[str]
+    tests: list[str]
+
+
+def _within(folder, names):
+    return [f"{folder}/{name}.py" for name in names.split()]
+
+
+CORES = {
+    "election": Core(
+        ["election/*.py"],
+        [
+            "tests/unit/election",
+            "tests/unit/speaker/decide",
+            *_within(
+                "tests/property", "test_election* test_carriers test_relay_groups test_slots test_spread*"
+            ),
+        ],
+    ),
+    "allocator": Core(
+        _within(
+            "controller",
+            "allocator clashes externaluses former grace lease ledger pools precedence request restores service space usage",
+        ),
+        [
+            "tests/unit/controller",
+            *_within(
+                "tests/property",
+                "test_allocator* test_kept* test_precedence test_reconcile* test_sharing test_tenants",
+            ),
+        ],
+    ),
+    "ring": Core(
+        _within("gossip", "awareness probe relay returning state suspicion fastlane/*"),
+        ["tests/unit/gossip", "tests/property/gossip", "tests/simulation/gossip"],
+    ),
+    "claims": Core(
+        ["announcer/layer2/claims/*.py"],
+        ["tests/unit/announcer/test_*.py", "tests/simulation/announcer"],
+    ),
+    "bgp": Core(
+        [*_within("announcer/bgp", "backoff outgoing session"), *_within("speaker/bgp", "reconcile routes")],
+        ["tests/unit/announcer/bgp", "tests/unit/speaker/bgp"],
+    ),
+    "bfd": Core(_within("announcer/bfd", "session table"), ["tests/unit/announcer/bfd"]),
+    "relay": Core(
+        _within("speaker/relay", "planning/* probing/*"),
+        [
+            "tests/unit/speaker/relay",
+            "tests/simulation/speaker",
+            *_within("tests/property", "test_relay_* test_spread_*"),
+        ],
+    ),
+    "reporter": Core(
+        _within("reporter", "addresses core detector planner probes publisher reports selection speakers"),
+        ["tests/unit/reporter", "tests/simulation/reporter"],
+    ),
+}
+
+
+def matching(patterns):
+    """The paths that match any of the patterns, relative to the project's root."""
+    return sorted({str(path) for pattern in patterns for path in Path().glob(pattern)})
+
+
+def select(name):
+    """The source files that a core's name, a folder or a file stands for, each with the name of its core."""
+    return {
+        path: core
+        for core, listed in CORES.items()
+        for path in matching(listed.sources)
+        if (core == name if name in CORES else Path(path).resolve().is_relative_to(Path(name).resolve()))
+    }
