@@ -59,7 +59,10 @@ def mutants_of(path):
 def _functions(path):
     for top in ast.parse(Path(path).read_text()).body:
         owner, body = (top.name, top.body) if isinstance(top, ast.ClassDef) else ("", [top])
-        yield from (Function(path, owner, node) for node in body if isinstance(node, ast.FunctionDef))
+        for node in body:
+            # An Enum's __new__ runs only during the import.
+            if isinstance(node, ast.FunctionDef) and node.name != "__new__":
+                yield Function(path, owner, node)
 
 
 def _changes(function):
