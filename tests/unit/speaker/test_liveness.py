@@ -15,6 +15,7 @@ from speaker.main import Speaker
 from speaker.memberspage import MembersPage
 from speaker.options import SpeakerOptions
 from speaker.ring.table import MemberTable
+from tests.eventloop import run_ready_tasks
 from tests.unit.speaker.builders import view
 from tests.unit.speaker.states import Process
 
@@ -95,7 +96,7 @@ async def test_a_request_waits_for_a_death_and_then_for_the_gateway():
             answers.append(msgspec.json.decode(await page.body(params), type=MemberList))
 
     async def seen():
-        await anyio.wait_all_tasks_blocked()
+        await run_ready_tasks()
         return [(set(each.dead), each.gateway) for each in answers]
 
     async with anyio.create_task_group() as tasks:
@@ -124,7 +125,7 @@ async def test_all_requests_share_one_document_for_each_change(monkeypatch):
     async with anyio.create_task_group() as tasks:
         for _ in range(10):
             tasks.start_soon(wait)
-        await anyio.wait_all_tasks_blocked()
+        await run_ready_tasks()
         members.update(DEAD)
         page.heard(MemberDead(DEAD, "n1"))
     assert (answers, len(read)) == ({frozenset({"n2"})}, 2)

@@ -7,6 +7,7 @@ import anyio
 from cluster.config.reading import Refusal
 from cluster.statusobjects import StatusObjects
 from speaker.statusobjects import StatusWriter
+from tests.eventloop import run_ready_tasks
 from tests.unit.speaker.states import layer2, state
 
 
@@ -21,7 +22,7 @@ async def test_a_batch_follows_each_change_and_none_comes_without_one(monkeypatc
 
     async def batch():
         wanted.clear()
-        await anyio.wait_all_tasks_blocked()
+        await run_ready_tasks()
         return [each.status for each in wanted]
 
     async with anyio.create_task_group() as tasks:

@@ -11,6 +11,7 @@ import anyio
 
 from announcer.child import supervisor
 from announcer.child.supervisor import Supervisor
+from tests.eventloop import run_ready_tasks
 from tests.unit.announcer.child import echo
 from tests.unit.announcer.child.echo import HEARDS, SAYS, Say
 
@@ -40,7 +41,7 @@ def reaped(pid):
 
 async def test_the_child_runs_only_while_it_has_work():
     async with supervised() as (made, news):
-        await anyio.wait_all_tasks_blocked()
+        await run_ready_tasks()
         assert made.pid is None
         for _ in range(2):
             made.update([Say("one"), Say("two")])
@@ -79,7 +80,7 @@ async def test_a_stalled_child_blocks_nobody_and_skips_to_the_latest_state():
         os.kill(pid, signal.SIGSTOP)
         for number in range(200):
             made.update([Say(f"{number:<60000}")])
-            await anyio.wait_all_tasks_blocked()
+            await run_ready_tasks()
         os.kill(pid, signal.SIGCONT)
         numbers = []
         while 199 not in numbers:

@@ -3,6 +3,7 @@
 import anyio
 
 from cluster.api.batches import Batches
+from tests.eventloop import run_ready_tasks
 
 
 async def test_changes_share_a_batch_and_no_timer_runs_without_one(monkeypatch):
@@ -21,7 +22,7 @@ async def test_changes_share_a_batch_and_no_timer_runs_without_one(monkeypatch):
         for changes, total in ((0, 0), (3, 1), (0, 1), (1, 2)):
             for _ in range(changes):
                 batches.changed()
-            await anyio.wait_all_tasks_blocked()
+            await run_ready_tasks()
             assert len(timers) == total
         tasks.cancel_scope.cancel()
     assert all(0 < each <= 5.0 for each in timers)

@@ -32,6 +32,7 @@ from speaker.relay import announcer, proxyversion
 from speaker.relay.announcer import CHECK_S, MAX_QUIET_CHECKS, QUIET_CHECKS, Relay
 from speaker.relay.core import RelayCore
 from speaker.relay.topology import Link
+from tests.eventloop import run_ready_tasks
 from tests.unit.speaker.builders import elect, view
 from tests.unit.speaker.states import state
 
@@ -72,7 +73,7 @@ class Bench:
         mark = Counters(relayed=self.relay._counters.relayed + 1)
         self.process.send(*events, mark)
         while self.relay._counters != mark:
-            await anyio.wait_all_tasks_blocked()
+            await run_ready_tasks()
 
 
 @asynccontextmanager

@@ -9,6 +9,7 @@ import httpx2
 import pytest
 from typer.testing import CliRunner
 
+from tests.eventloop import run_ready_tasks
 from vipring.cli import app
 from vipring.ui import board as boards
 from vipring.ui import server
@@ -36,7 +37,7 @@ async def returns(call) -> bool:
 
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(run)
-        await anyio.wait_all_tasks_blocked()
+        await run_ready_tasks()
         tasks.cancel_scope.cancel()
     return bool(done)
 

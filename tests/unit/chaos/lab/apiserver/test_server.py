@@ -13,6 +13,7 @@ import pytest
 
 from chaos.lab.apiserver.faults import Faults
 from chaos.lab.apiserver.server import ApiServer, listening_socket
+from tests.eventloop import run_ready_tasks
 from tests.unit.chaos.lab.apiserver.builders import Obj
 
 pytestmark = [pytest.mark.anyio, pytest.mark.system, pytest.mark.slow(seconds=3)]
@@ -226,7 +227,7 @@ async def test_a_slow_watcher_is_told_when_it_fell_behind() -> None:
         maps = server.store.kinds.by_resource("configmaps")
         async with admin.stream("GET", MAPS, params=params) as watch:
             server.store.create(maps, "default", {"metadata": {"name": "first"}})
-            await anyio.wait_all_tasks_blocked()
+            await run_ready_tasks()
             server.store.create(maps, "default", {"metadata": {"name": "second"}})
             server.store.revisions.forget()
             server.set_faults(Faults())
