@@ -63,6 +63,8 @@ class ConfigWatch:
         self.namespace = namespace
         self.sources = Sources(lb_class)
         self.reading: Reading | None = None
+        self.on_resource: Callable[[], None] = lambda: None
+        """Called after every change of a `metallb.io` object, including a change of its status alone."""
         self._client = client
         self._config_name = config_name
         self._rng = rng
@@ -195,7 +197,12 @@ class ConfigWatch:
         self._news.set()
 
     def _watch_kind(self, tasks: TaskGroup, kind: Kind) -> None:
-        self._watch(tasks, kind.path(self.namespace), Resource, partial(self.sources.set_resource, kind))
+        def feed(name: str, resource: Resource | None) -> bool:
+            changed = self.sources.set_resource(kind, name, resource)
+            self.on_resource()
+            return changed
+
+        self._watch(tasks, kind.path(self.namespace), Resource, feed)
 
     def _watch(
         self,

@@ -6,10 +6,9 @@ import random
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager
-from typing import Final, Never
+from typing import Final, NamedTuple, Never
 
 import anyio
-import msgspec
 
 from cluster.api.batches import Batches
 from cluster.api.client import ApiClient
@@ -20,7 +19,7 @@ from cluster.config.resources.statuses import Checked, Condition, PoolStatus, st
 from cluster.config.resources.whole import Finding, Resources, Verdict
 from cluster.configwatch import ConfigWatch
 from cluster.errors import ApiError, ClusterError
-from cluster.statusobjects import Failures, Report, StatusObjects, status_patch
+from cluster.statusobjects import AGAIN_S, Failures, Report, StatusObjects, status_patch
 from controller.usage import FamilyUsage, PoolUsage
 
 BATCH_S: Final = 0.25
@@ -81,12 +80,19 @@ def _pool_status(valid: Condition, usage: PoolUsage) -> PoolStatus:
     )
 
 
+class _Written(NamedTuple):
+    """A resource's last written status, and what the API server made of it. MetalLB's CRDs drop the conditions."""
+
+    status: Checked
+    stored: Mapping[str, object]
+
+
 class ResourceStatusWriter:
     """Writes the changed statuses of the `metallb.io` resources, while `may_write` returns True.
 
     It sends no request in a cluster without resources. `refusal` returns why the controller has refused the active
     source of configuration, or None. `guard` cancels a write when the Lease expires, so that it does not overwrite
-    the next leader's status.
+    the next leader's status. A status that someone else has overwritten is repaired, at most every AGAIN_S.
     """
 
     def __init__(
@@ -113,8 +119,11 @@ class ResourceStatusWriter:
         self._state = StatusObjects(
             client, STATE, namespace=watch.namespace, labels=labels, rng=rng, may_write=may_write
         )
-        self._written: dict[str, Checked] = {}
-        """The last status written to each resource, by UID. It cannot be read back, as MetalLB's CRDs drop conditions."""
+        self._written: dict[str, _Written] = {}
+        """By the resource's UID."""
+        self._overwritten: set[str] = set()
+        """The UIDs of the resources whose status must be written again."""
+        self._checks = Batches(AGAIN_S)
 
     async def run(self, batches: Batches) -> Never:
         """Keep the resources' statuses up to date until cancelled.
@@ -124,6 +133,7 @@ class ResourceStatusWriter:
         watch, last, count_at = self._watch, None, 0.0
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._state.run)
+            tasks.start_soon(self._find_overwritten, batches)
             while True:
                 await batches.next()
                 if not self._may_write():
@@ -143,6 +153,19 @@ class ResourceStatusWriter:
                     batches.changed()
         raise AssertionError("the loop ends by cancellation alone")
 
+    async def _find_overwritten(self, batches: Batches) -> Never:
+        self._watch.on_resource = self._checks.changed
+        while True:
+            await self._checks.next()
+            self._overwritten = {
+                resource.metadata.uid
+                for objects in self._watch.sources.resources.values()
+                for resource in objects.values()
+                if (written := self._written.get(resource.metadata.uid)) and written.stored != resource.status
+            }
+            if self._overwritten:
+                batches.changed()
+
     async def _write_all(self, verdict: Verdict, unused: str) -> bool:
         """Write every resource status that has changed. Returns False if some remain, so that the caller must retry."""
         refusal = self._refusal()
@@ -154,7 +177,8 @@ class ResourceStatusWriter:
         for uid in self._written.keys() - {resource.metadata.uid for _, resource, _ in wanted}:
             del self._written[uid]
         for kind, resource, status in wanted:
-            if self._written.get(resource.metadata.uid) != status:
+            written = self._written.get(resource.metadata.uid)
+            if written is None or written.status != status or resource.metadata.uid in self._overwritten:
                 if not self._may_write():
                     return False
                 try:
@@ -168,12 +192,11 @@ class ResourceStatusWriter:
         return True
 
     async def _write(self, kind: Kind, resource: Resource, status: Checked) -> None:
-        metadata = resource.metadata
-        if (patch := status_patch(status, resource.status)) is not None:
+        metadata, stored = resource.metadata, resource.status
+        if (patch := status_patch(status, stored)) is not None:
+            path = f"{kind.path(metadata.namespace)}/{metadata.name}/status"
             try:
-                await self._client.patch(
-                    f"{kind.path(metadata.namespace)}/{metadata.name}/status", patch, msgspec.Raw
-                )
+                stored = (await self._client.patch(path, patch, Resource)).status
             except ApiError as error:
                 # Ignore a deleted object (404), and one that breaks a rule of its CRD (422): before Kubernetes 1.30,
                 # its status cannot be written. An Event still reports its error.
@@ -181,9 +204,12 @@ class ResourceStatusWriter:
                     raise
             self._failures.over()
         before, (valid,) = self._written.get(metadata.uid), status.conditions
-        self._written[metadata.uid] = status
+        self._written[metadata.uid] = _Written(status, stored)
+        self._overwritten.discard(metadata.uid)
+        # The watch may have shown a later write while this one waited for its response.
+        self._checks.changed()
         if valid.reason in ("ConfigurationError", "NoEffect") and (
-            before is None or before.conditions != (valid,)
+            before is None or before.status.conditions != (valid,)
         ):
             about = reference(kind.name, metadata, kind.api_version)
             if valid.status == "False":

@@ -1,0 +1,93 @@
+"""A whole controller corrects the statuses that someone else overwrites, over HTTP and in virtual time."""
+
+import itertools
+from contextlib import asynccontextmanager
+
+import anyio
+import pytest
+
+from chaos import install
+from chaos.lab.apiserver.server import ApiServer, listening_socket
+from cluster.api.client import ApiClient
+from cluster.config.resources.kinds import KINDS, POOL, STATE
+from cluster.statusobjects import AGAIN_S
+from tests.resources import l2, pool
+from tests.simulation.controller.clock import run_virtually
+from tests.unit.controller.api_bench import SERVICES, SYSTEM, Bench, apply, controller, create, status_of
+
+pytestmark = pytest.mark.system
+
+CORRECTED_S = 10
+POOL_PATH = f"{POOL.path(SYSTEM)}/a"
+OVERWRITES = {
+    POOL_PATH: {"assignedIPv4": 7},
+    f"{KINDS['L2Advertisement'].path(SYSTEM)}/a": {"conditions": None},
+    f"{STATE.path(SYSTEM)}/controller": {"result": "Invalid"},
+    f"{SERVICES}/web": {"loadBalancer": {"ingress": None}},
+}
+
+
+@asynccontextmanager
+async def cluster(kubeconfig):
+    async with ApiServer([listening_socket("127.0.0.1")]) as server:
+        kubeconfig.write_text(server.kubeconfig())
+        async with ApiClient.from_kubeconfig(str(kubeconfig)) as admin:
+            bench = Bench(server, admin, kubeconfig)
+            for name in ("namespace.yaml", "crds.yaml"):
+                await apply(bench, install.manifest(name).read_text())
+            await create(bench, pool(), l2())
+            await bench.service("web")
+            async with controller(bench):
+                await status_of(bench, POOL, lambda each: each.get("assignedIPv4") == 1)
+                await anyio.sleep(CORRECTED_S)
+                yield bench
+
+
+async def stored(bench, path):
+    status = (await bench.admin.get(path, dict))["status"]
+    for condition in status.get("conditions", ()):
+        del condition["lastTransitionTime"]
+    return status
+
+
+def status_writes(bench):
+    resources = ["services", *(f"{kind.plural}.metallb.io" for kind in KINDS.values())]
+    return sum(bench.server.audit.count(resource=f"{name}/status") for name in resources)
+
+
+@pytest.mark.parametrize("crds", ["vipring", "metallb"])
+def test_each_overwritten_status_is_corrected_by_one_write_and_then_none_follows(tmp_path, monkeypatch, crds):
+    patch = ApiClient.patch
+
+    async def pruned(client, path, body, *arguments, **params):
+        """MetalLB's CRD has no conditions. Unlike the embedded API server, a real one then drops them."""
+        if crds == "metallb" and path == f"{POOL_PATH}/status":
+            body["status"].pop("conditions", None)
+        return await patch(client, path, body, *arguments, **params)
+
+    monkeypatch.setattr(ApiClient, "patch", pruned)
+
+    async def play():
+        async with cluster(tmp_path / "kubeconfig") as bench:
+            for path, wrong in itertools.chain(OVERWRITES.items(), OVERWRITES.items()):
+                right = await stored(bench, path)
+                bench.server.audit.reset()
+                await bench.admin.patch(f"{path}/status", {"status": wrong}, dict)
+                await anyio.sleep(CORRECTED_S)
+                assert await stored(bench, path) == right
+                await anyio.sleep(4 * AGAIN_S)
+                assert status_writes(bench) == 2, path
+
+    run_virtually(play)
+
+
+def test_corrections_have_a_bounded_rate(tmp_path):
+    async def play():
+        async with cluster(tmp_path / "kubeconfig") as bench:
+            bench.server.audit.reset()
+            for count in range(100):
+                await bench.admin.patch(f"{POOL_PATH}/status", {"status": {"assignedIPv4": 2 + count}}, dict)
+                await anyio.sleep(AGAIN_S / 10)
+            assert 5 <= status_writes(bench) - 100 <= 11
+
+    run_virtually(play)
