@@ -10,7 +10,7 @@ VENV   := .venv
 BIN    := $(VENV)/bin
 STAMP  := $(VENV)/.stamp
 
-.PHONY: help setup venv tools main-tools test-tools node-tools kernel-tools image-tools docs-tools image push wheel docs check-tag demo lab check check-tests test needs-main needs-all test-extended test-newest test-all test-interop kube-programs kube-tools test-kube test-kernels test-differential test-relay test-spread node-programs released-image test-nodes test-website test-bgp test-claims bench bench-failover soak fuzz mutate lint lock
+.PHONY: help setup venv tools main-tools test-tools node-tools kernel-tools image-tools docs-tools image push wheel docs check-tag demo lab check check-tests test needs-main needs-all test-extended test-newest test-all test-interop kube-programs kube-tools test-kube test-kube-newest test-kernels test-differential test-relay test-spread node-programs released-image test-nodes test-website test-bgp test-claims bench bench-failover soak fuzz mutate lint lock
 
 help:  ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 19
@@ -130,7 +130,7 @@ test-newest: $(STAMP)  ## the wheel, the command line and TLS on the newest Pyth
 # Each stage is a part of its own, because a target stops after the first stage that fails.
 PARTS ?= $(foreach stage,$(STAGES),"test STAGES=$(stage) SLOW=all") test-newest test-claims \
   $(foreach stage,$(LAB_STAGES),"test-interop STAGES=$(stage) SLOW=all VIPRING_WHOLE_BGP=1" "test-kube STAGES=$(stage) SLOW=all") \
-  test-kernels test-differential $(foreach bench,relay spread nodes website,"test-$(bench) ARGS=--trial")
+  test-kube-newest test-kernels test-differential $(foreach bench,relay spread nodes website,"test-$(bench) ARGS=--trial")
 
 test-all:  ## every test, with the slow ones; goes on after a failure, ends with a table, and records no figure (hours; PARTS names others)
 	@$(PYTHON) -m tools.run_parts $(PARTS)
@@ -148,6 +148,17 @@ kube-tools: $(STAMP)  ## Helm 3 and 4, kustomize and actionlint for the tests (f
 test-kube: SYSTEM_JOBS = $(JOBS)
 test-kube: setup kube-programs kube-tools $(if $(filter all,$(SLOW)),node-programs)  ## tests on a real Kubernetes
 	$(call stages,$(LAB_STAGES),-m kube $(if $(PATHS),,tests/kube))
+
+NEWEST_KUBERNETES ?= v1.38.0-rc.0
+# An older Go downloads this version, which that Kubernetes needs.
+NEWEST_GO ?= go1.27.3
+NEWEST_KUBE_TESTS = $(foreach name,contract chart reporter_install reporter_policy,tests/kube/test_$(name).py) tests/kube/test_relay.py::test_a_power_cut
+
+test-kube-newest: setup kube-tools  ## the contract tests, the chart, the reporter's policies and a power cut on the newest Kubernetes, which Go builds once (12 minutes, and 15 for the build)
+	assets=$$(GOTOOLCHAIN=$(NEWEST_GO) $(BIN)/python -m chaos.lab.kubernetes.programs release $(NEWEST_KUBERNETES)); \
+	  export KUBEBUILDER_ASSETS=$$assets; \
+	  $(BIN)/python -m chaos.lab.kubernetes.programs; \
+	  $(BIN)/python -m pytest -m kube $(NEWEST_KUBE_TESTS) $(ARGS)
 
 test-kernels: tools kernel-tools $(STAMP)  ## the relay and the responders on Debian's Linux 5.10, 6.1 and 6.12 in QEMU (up to 90 minutes; ARGS="-k 5.10")
 	$(BIN)/python -m pytest -m kernels tests/kernels $(ARGS)

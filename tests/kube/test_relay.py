@@ -29,3 +29,13 @@ async def test_changes_of_the_policy_and_dns_queries():
     cases = ("policy-to-local", "policy-to-cluster", "dns-other-dies")
     broken = await broken_in(Variant(nodes=3), dns_and_edit_series.CASES, cases)
     assert not broken, "\n".join(broken)
+
+
+@pytest.mark.alone
+@pytest.mark.slow(seconds=120)
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("mode", ["nftables", "iptables"])
+async def test_a_power_cut(mode):
+    """`make test-kube-newest` runs this, because the relay has to recognise kube-proxy's rules."""
+    broken = await broken_in(Variant(proxy_mode=mode), CASES, ("owner-dies", "node-returns"))
+    assert not broken, "\n".join(broken)

@@ -3,6 +3,7 @@
 `python -m chaos.lab.kubernetes.programs` says where they are, and builds what is missing. It looks in the directories
 $KUBEBUILDER_ASSETS and $VIPRING_CONTROLPLANE, in the cache that it fills, and in $PATH.
 With the argument `tools`, it provides Helm and the other small `TOOLS` instead, and with `nodes` the `NODE_PROGRAMS`.
+With `release VERSION`, it builds that Kubernetes, and prints a directory for $KUBEBUILDER_ASSETS.
 """
 
 import fcntl
@@ -12,6 +13,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -78,8 +80,20 @@ def program(name: str, source: Source | None = None) -> Path:
     with (CACHE / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (CACHE / name).exists():
-            _build(name, source or _KNOWN[name])
+            _build(name, source or _KNOWN[name], CACHE)
     return CACHE / name
+
+
+def release(version: str) -> Path:
+    """A directory with the control plane and kube-proxy of a Kubernetes release, such as v1.35.4. Raises LabError."""
+    directory = CACHE / f"kubernetes-{version}"
+    directory.mkdir(parents=True, exist_ok=True)
+    with (directory / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        for name, source in _KNOWN.items():
+            if name.startswith("kube-") and not (directory / name).exists():
+                _build(name, source._replace(version=version), directory)
+    return directory
 
 
 def tool(name: str) -> Path:
@@ -91,7 +105,7 @@ def tool(name: str) -> Path:
         with (CACHE / f"{path.name}.lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             if not path.exists() and not _install(wanted, path):
-                _build(path.name, wanted.source)
+                _build(path.name, wanted.source, CACHE)
     return path
 
 
@@ -118,16 +132,16 @@ def _install(wanted: Tool, path: Path) -> bool:
     return True
 
 
-def _build(name: str, source: Source) -> None:
+def _build(name: str, source: Source, directory: Path) -> None:
     go = shutil.which("go")
     if go is None:
         other = "name its directory in KUBEBUILDER_ASSETS" if name in _KNOWN else f"put it at {CACHE / name}"
         raise LabError(
             f"{name} is missing: install Go 1.25 or later from https://go.dev/dl to build it, or {other}"
         )
-    print(f"building {name} {source.version} into {CACHE}; minutes, once", file=sys.stderr)
+    print(f"building {name} {source.version} into {directory}; minutes, once", file=sys.stderr)
     # Programs of one module share the versions of their libraries, so Go compiles each library once.
-    module = CACHE / ("kubernetes-module" if name in _KNOWN else f"{name}-module")
+    module = directory / ("kubernetes-module" if name in _KNOWN else f"{name}-module")
     module.mkdir(exist_ok=True)
     environment = {"GOGC": "400", "CGO_ENABLED": "0", **os.environ}
 
@@ -152,16 +166,27 @@ def _build(name: str, source: Source) -> None:
             run("mod", "edit", f"-replace={old}={old}@v0{source.version[2:]}")
     package = source.module + source.package
     run("get", "-tool", f"{package}@{source.version}")
-    link = f"-ldflags=-s -w -X k8s.io/component-base/version.gitVersion={KUBERNETES.version}"
+    version = source.version if source.module == KUBERNETES.module else KUBERNETES.version
+    link = f"-ldflags=-s -w -X k8s.io/component-base/version.gitVersion={version}"
     run("build", "-trimpath", "-gcflags=all=-dwarf=false", link, "-o", name, package)
-    (module / name).rename(CACHE / name)
+    (module / name).rename(directory / name)
+
+
+def _provide(arguments: list[str]) -> Iterable[Path]:
+    match arguments:
+        case ["tools"]:
+            return (tool(name) for name in TOOLS if name not in _ON_DEMAND)
+        case ["nodes"]:
+            return map(program, NODE_PROGRAMS)
+        case ["release", version]:
+            return [release(version)]
+        case _:
+            return map(program, PROGRAMS)
 
 
 if __name__ == "__main__":
     try:
-        names = NODE_PROGRAMS if sys.argv[1:] == ["nodes"] else PROGRAMS
-        tools = [name for name in TOOLS if name not in _ON_DEMAND]
-        for found in map(tool, tools) if sys.argv[1:] == ["tools"] else map(program, names):
+        for found in _provide(sys.argv[1:]):
             print(found)
     except LabError as error:
         sys.exit(str(error))
