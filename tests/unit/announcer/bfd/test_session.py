@@ -162,10 +162,11 @@ def test_the_slower_wish_counts_and_the_multiplier_of_the_sender(ours, theirs, i
     assert 0.75 * interval_s - 1e-6 <= max(b - a for a, b in pairwise(times)) <= interval_s + 1e-6
 
 
-def test_with_a_multiplier_of_one_a_packet_never_comes_at_the_last_moment():
-    pair = Pair(SessionConfig(detect_multiplier=1)).run(1000)
+@pytest.mark.parametrize(("multiplier", "longest_s"), [(1, 0.27), (2, 0.3)])
+def test_only_with_a_multiplier_of_one_a_packet_never_comes_at_the_last_moment(multiplier, longest_s):
+    pair = Pair(SessionConfig(detect_multiplier=multiplier)).run(100)
     times = [time for time, one in pair.left.sent if time > START + 10 and not one.final]
-    assert 0.26 < max(later - earlier for earlier, later in pairwise(times)) <= 0.27 + 1e-6
+    assert longest_s - 0.01 < max(later - earlier for earlier, later in pairwise(times)) <= longest_s + 1e-6
     assert pair.right.paths == [Path.UP]
 
 
@@ -253,3 +254,60 @@ def test_on_a_bad_network_it_comes_up_and_only_silence_ends_it(seed):
     changes = [len(side.changes) for side in pair.sides]
     pair.run(60)
     assert changes == [len(side.changes) for side in pair.sides]
+
+
+def sent_until(side, end):
+    """Wake a side at each deadline before `end`, and return its packets."""
+    sent = []
+    while (now := side.session.next_deadline()) is not None and now < end:
+        side.session.handle_timer(now)
+        sent += side.pump(now)
+    return sent
+
+
+@pytest.mark.parametrize("ending", [None, "admin down", "down", "silence"])
+def test_a_session_polls_for_its_fast_interval_each_time_it_comes_up(ending):
+    side = in_state(_U if ending else _D, SessionConfig(passive_mode=True))
+    if ending:
+        side.session.receive(packet(_U, final=True), START)
+        EVENTS[ending](side.session)
+        assert bool(side.pump(LATER)) == (ending != "silence"), "a passive side only answers"
+    side.session.receive(packet(_I), START + 20)
+    assert [(one.state, one.poll) for one in side.pump(START + 20)] == [(_U, True)]
+    assert sent_until(side, START + 20.5)
+
+
+def test_a_session_that_is_down_takes_new_intervals_at_once():
+    slow = SessionConfig(transmit_interval_ms=5000)
+    edited = Side(1)
+    edited.session.configure(slow)
+    assert sent_until(edited, START + 20) == sent_until(Side(1, slow), START + 20)
+
+
+def test_a_longer_receive_interval_counts_before_the_peer_confirms_it():
+    session = in_state(_U).session
+    session.configure(SessionConfig(receive_interval_ms=2000))
+    assert session.detection_time_s() == pytest.approx(6.0)
+
+
+def test_a_peer_that_is_disabled_for_a_while_changes_no_diagnostic_of_a_session_that_is_down():
+    side = in_state(_D)
+    side.session.receive(packet(_A), START)
+    assert {one.diagnostic for one in sent_until(side, START + 5)} == {0}
+    side.session.receive(packet(_D), START + 5)
+    side.pump(START + 5)
+    assert side.paths == [Path.ADMIN_DOWN, Path.WAITING]
+
+
+@pytest.mark.parametrize(("ours", "theirs", "confirmed"), [(_D, _U, True), (_U, _I, True), (_U, _U, False)])
+def test_demand_mode_waits_until_both_sides_are_up_and_the_poll_has_ended(ours, theirs, confirmed):
+    side = in_state(ours)
+    side.session.receive(packet(theirs, demand=True, final=confirmed), START)
+    assert sent_until(side, START + 0.5)
+
+
+@pytest.mark.parametrize("theirs", [_D, _I])
+def test_frr_gets_no_f_bit_before_the_session_is_up_or_beside_a_poll(theirs):
+    side = in_state(_D)
+    side.session.receive(packet(theirs, required_echo_rx_us=50_000), START)
+    assert [one.final for one in side.pump(START)] == [False]

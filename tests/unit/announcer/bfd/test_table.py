@@ -1,6 +1,7 @@
 """Which session a datagram belongs to, and what is told of it."""
 
 from random import Random
+from unittest.mock import Mock
 
 import pytest
 from hypothesis import given
@@ -31,8 +32,8 @@ SESSIONS = {NEAR: SessionConfig(), OTHER: SessionConfig(), FAR: SessionConfig(mu
 class Routers:
     """A table, and what its peers got."""
 
-    def __init__(self, sessions=SESSIONS):
-        self.table = Table(Random(1))
+    def __init__(self, sessions=SESSIONS, rng=None, **options):
+        self.table = Table(rng or Random(1), **options)
         self.table.want(sessions, START)
         self.table.handle_timer(START)
         self.outputs = self.table.take_outputs()
@@ -42,12 +43,20 @@ class Routers:
         """A packet of this session's peer; returns what came of it."""
         multihop = key is FAR if multihop is None else multihop
         data = packet(state, **fields).encode()
-        self.table.receive(Datagram(data, key.peer, key.local or "198.18.0.1", ttl, multihop), now)
+        self.table.receive(Datagram(data, key.peer, key.local or "198.18.0.1", ttl, multihop, key.vrf), now)
         return self.table.take_outputs()
 
     def up(self, key):
         self.hear(key, State.DOWN, yours=0)
         return self.hear(key, State.UP, yours=self.numbers[key])
+
+    def run(self, seconds):
+        """Wake the table at each deadline until so long after START, and return its outputs."""
+        last = 0
+        while (now := self.table.next_deadline()) <= START + seconds:
+            assert now > last
+            self.table.handle_timer(last := now)
+        return self.table.take_outputs()
 
 
 def reports(outputs):
@@ -60,6 +69,7 @@ def test_a_session_is_found_by_address_first_and_then_by_its_number():
     for key in SESSIONS:
         (report,) = reports(routers.up(key))
         assert (report.key, report.path, report.received, report.ups) == (key, Path.UP, 2, 1)
+        assert (report.downs, report.reason) == (0, "")
 
 
 @pytest.mark.parametrize(
@@ -169,6 +179,8 @@ def test_a_session_takes_the_port_of_the_peer_and_keeps_it_while_it_is_up(multih
     assert (report.path, report.reason) == (Path.UP, f"on UDP port {number}, which the peer uses")
     assert routers.table.ports() == [(NEAR, number, True)]
     assert routers.hear(NEAR, State.DOWN, yours=0, multihop=not multihop) == []
+    (lost,) = reports(routers.run(1))
+    assert "no packet" in lost.reason
 
 
 def test_a_refused_packet_changes_no_port():
@@ -187,6 +199,16 @@ def test_a_restarted_process_listens_first_and_resumes_the_session():
     assert [(one.state, one.mine, one.yours) for _, one in sent(outputs)] == [(State.UP, 99, 7)]
     assert [one.path for one in reports(outputs)] == [Path.UP]
     assert routers.hear(NEAR, State.UP, yours=98, now=START + 0.5) == [], "once only"
+    assert sent(routers.hear(NEAR, State.UP, yours=99, poll=True, now=START + 0.5))
+
+
+def test_only_the_first_sessions_after_a_restart_listen_and_only_for_one_detection_time():
+    first = {NEAR: SessionConfig(receive_interval_ms=1000, detect_multiplier=2)}
+    routers = Routers(first, restarted=True)
+    assert routers.table.next_deadline() == START + 2
+    routers.table.want(first | {OTHER: SessionConfig()}, START + 1)
+    assert routers.table.next_deadline() == START + 1
+    assert sent(routers.hear(NEAR, State.UP, yours=99, now=START + RESUME_S + 1))
 
 
 def test_an_old_session_resumes_nothing():
@@ -219,6 +241,86 @@ def test_a_session_that_waits_says_why_once(config, heard, why):
         assert problems or second < PATIENCE_S
     (problem,) = problems
     assert why in problem
+
+
+def problems_of(outputs):
+    return [one.problem for one in reports(outputs) if one.problem]
+
+
+@pytest.mark.parametrize(
+    ("stray", "seconds"), [(OTHER, 0), (NEAR._replace(vrf="red"), PATIENCE_S - 1)], ids=["old", "other VRF"]
+)
+def test_an_unrelated_datagram_explains_nothing(stray, seconds):
+    quiet, routers = (Routers({NEAR: SessionConfig(), FAR: SessionConfig()}) for _ in range(2))
+    assert not problems_of(routers.run(seconds))
+    routers.hear(stray, State.DOWN, yours=0, now=START + seconds)
+    assert problems_of(routers.run(PATIENCE_S)) == problems_of(quiet.run(PATIENCE_S))
+
+
+def test_a_one_way_session_without_a_source_address_names_the_node():
+    routers = Routers({FAR: SESSIONS[FAR]})
+    routers.hear(FAR, State.DOWN, yours=0, multiplier=255)
+    assert "from this node" in problems_of(routers.run(PATIENCE_S))[0]
+
+
+@pytest.mark.parametrize(("state", "why"), [(State.INIT, ["the link is down"]), (State.ADMIN_DOWN, [])])
+def test_only_a_session_that_has_failed_is_explained_and_only_after_a_new_wait(state, why):
+    routers = Routers({NEAR: SessionConfig()})
+    routers.run(PATIENCE_S - REPORT_S)
+    routers.hear(NEAR, state, yours=routers.numbers[NEAR], now=START + PATIENCE_S - REPORT_S)
+    assert not problems_of(routers.run(PATIENCE_S))
+    problems = problems_of(routers.run(2 * PATIENCE_S - REPORT_S))
+    assert all(part in problem for part, problem in zip(why, problems, strict=True))
+
+
+def test_an_error_is_reported_again_only_after_the_session_was_up_or_the_error_had_ceased():
+    routers = Routers({NEAR: SessionConfig()})
+
+    def fail(*errors, key=NEAR):
+        for error in errors:
+            routers.table.failed(key, error)
+        return problems_of(routers.table.take_outputs())
+
+    assert fail("a", key=OTHER) == []
+    assert fail("a", "b", "a") == ["a", "b"]
+    routers.up(NEAR)
+    assert fail("a", "b") == ["a", "b"]
+    assert problems_of(routers.run(1)) == ["b"], "the report of the loss"
+    assert fail("a") == []
+    assert "no packet" in problems_of(routers.run(PATIENCE_S))[-1]
+    assert fail("a") == ["a"]
+
+
+def test_each_session_reports_its_counters_periodically_if_they_have_changed():
+    routers = Routers({NEAR: SessionConfig(), OTHER: SessionConfig()})
+    outputs = routers.outputs + routers.run(1)
+    routers.table.want(SESSIONS | {FAR: SessionConfig(passive_mode=True)}, START + 1)
+    outputs += routers.table.take_outputs()
+    for period in range(1, 5):
+        outputs += (latest := routers.run(period * REPORT_S))
+        keys = [one.key for one in outputs if isinstance(one, Transmit)]
+        changed = [NEAR, OTHER, FAR] if period * REPORT_S == PATIENCE_S else [NEAR, OTHER]
+        assert [(one.key, one.sent) for one in reports(latest)] == [(key, keys.count(key)) for key in changed]
+
+
+def test_discriminators_are_random_unique_and_never_zero():
+    rng = Random(1)
+    rng.getrandbits = Mock(side_effect=[0, 5, 5, 6, 1])
+    routers = Routers(rng=rng)
+    assert routers.numbers == {NEAR: 5, OTHER: 6, FAR: 1}
+    routers.table.receive(Datagram(b"short", NEAR.peer, NEAR.local, 255, multihop=False), START)
+    assert [one.key for one in reports(routers.table.take_outputs())] == [NEAR]
+
+
+def test_a_removed_session_is_forgotten_and_the_others_are_still_found():
+    routers = Routers()
+    routers.up(NEAR)
+    routers.table.want({NEAR: SessionConfig()}, START)
+    routers.table.take_outputs()
+    assert routers.hear(OTHER, State.UP, yours=routers.numbers[OTHER], ttl=1) == []
+    assert sent(routers.hear(NEAR, State.UP, yours=routers.numbers[NEAR], poll=True))
+    (lost,) = reports(routers.hear(NEAR, State.DOWN, yours=0))
+    assert lost.path is Path.DOWN
 
 
 TEXT = st.text(st.characters(codec="ascii", categories=["L", "N", "P"]), max_size=30)
