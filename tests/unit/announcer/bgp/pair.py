@@ -107,7 +107,15 @@ class Pair:
 
 UP = (State.ESTABLISHED, State.ESTABLISHED)
 
-OPEN = Open(asn=64500, hold_time_s=90, router_id=IPv4Address("198.18.0.2")).encode()
+
+def open_with(**fields):
+    """The OPEN of the right side, with other fields."""
+    return Open(
+        **({"asn": 64500, "hold_time_s": 90, "router_id": IPv4Address("198.18.0.2")} | fields)
+    ).encode()
+
+
+OPEN = open_with()
 
 WAY = [State.CONNECT, State.OPEN_SENT, State.OPEN_CONFIRM, State.ESTABLISHED]
 

@@ -1,11 +1,16 @@
 """What a peer is told: only what it can take, and only what has changed."""
 
 from ipaddress import IPv4Address, IPv6Address, ip_network
+from random import Random
 
-from announcer.bgp.outgoing import Outgoing, Route, Terms
+import pytest
+
+from announcer.bgp.outgoing import GRACEFUL_SHUTDOWN, Outgoing, Route, Terms
 from announcer.bgp.wire.framing import HEADER_BYTES, MAX_BYTES
-from announcer.bgp.wire.prefixes import Family
+from announcer.bgp.wire.prefixes import Family, family_of
 from announcer.bgp.wire.received import read_update
+from announcer.bgp.wire.routes import COMMUNITY_ROOM, announce, end_of_routes, withdraw
+from tests.seed import chosen_seed
 
 V4, V6 = ip_network("198.18.1.0/32"), ip_network("2001:2:0:1::/128")
 OWN4, OWN6 = IPv4Address("198.18.0.1"), IPv6Address("2001:2::1")
@@ -87,3 +92,51 @@ def test_a_route_that_goes_while_the_peer_asks_for_all_again_is_withdrawn():
     outgoing.change({V4: None})
     assert counts(outgoing.messages()) == [(0, 1), (1, 0), (0, 0)]
     assert set(outgoing.advertised) == {other}
+
+
+def test_communities_may_fill_their_room():
+    assert Route(communities=frozenset(range(COMMUNITY_ROOM // 4))).fits
+
+
+def test_only_a_route_in_graceful_shutdown_is_a_last_resort():
+    outgoing, _ = begun({V4: Route(communities=frozenset({GRACEFUL_SHUTDOWN})), V6: Route()})
+    assert [prefix for prefix, path in outgoing.advertised.items() if path.last_resort] == [V4]
+
+
+@pytest.mark.parametrize("extended", [False, True])
+def test_only_ipv4_routes_may_have_a_next_hop_of_the_other_family(extended):
+    link_local = IPv6Address("fe80::1")
+    agreed = terms(own={Family.IPV4: OWN4, Family.IPV6: link_local}, next_hops_v6=extended)
+    assert agreed.next_hop(Family.IPV4, None) == (link_local if extended else OWN4)
+    assert agreed.next_hop(Family.IPV4, OWN6) == (OWN6 if extended else None)
+    assert agreed.next_hop(Family.IPV6, OWN4) is None
+
+
+def test_after_any_changes_a_peer_gets_the_difference_to_what_a_new_session_would_get():
+    rng, (outgoing, _) = Random(chosen_seed()), begun({})
+    for _ in range(300):
+        before = dict(outgoing.advertised)
+        own = {family_of(each): each + rng.randrange(2) for each in (OWN4, OWN6) if rng.random() < 0.8}
+        routes = {each: Route(as_path_prepend=rng.randrange(2)) for each in (V4, V6) if rng.random() < 0.8}
+        asked = [family for family in Family if rng.random() < 0.2]
+        outgoing.set_own(own)
+        outgoing.want(routes)
+        for family in asked:
+            outgoing.again(family)
+        fresh, _ = begun(routes, own=own)
+        after, expected = fresh.advertised, list(map(end_of_routes, asked))
+        for prefix in before.keys() - after.keys():
+            expected += withdraw([prefix], family_of(prefix))
+        for prefix, path in after.items():
+            if path != before.get(prefix) or family_of(prefix) in asked:
+                expected += announce(path, [prefix], family_of(prefix), four_byte_asn=True)
+        assert sorted(outgoing.messages()) == sorted(expected)
+        assert (outgoing.advertised, outgoing.not_advertised) == (after, routes.keys() - after.keys())
+        assert outgoing.take_news() == {prefix: prefix in after for prefix in before.keys() ^ after.keys()}
+
+
+def test_without_a_session_nothing_is_sent_or_reported():
+    outgoing, _ = begun({V4: Route(), V6: Route()}, own={Family.IPV4: OWN4})
+    outgoing.begin(None)
+    outgoing.set_own({})
+    assert (list(outgoing.messages()), outgoing.not_advertised, outgoing.take_news()) == ([], set(), {})

@@ -10,7 +10,7 @@ from announcer.bgp.wire.framing import KEEPALIVE, encode_notification
 from announcer.bgp.wire.notification import Code, Notification
 from announcer.bgp.wire.opening import GracefulRestart, Open
 from announcer.bgp.wire.prefixes import Family
-from tests.unit.announcer.bgp.pair import START, Side, in_state
+from tests.unit.announcer.bgp.pair import START, Side, in_state, open_with
 
 HELPER = GracefulRestart(restarting=False, time_s=120, kept=frozenset())
 OPEN = Open(
@@ -24,7 +24,7 @@ def started(number=1, restart_s=20, **config):
     return side
 
 
-def rejected_for(side, seconds, began=START):
+def rejected_for(side, seconds, began=START, greeting=OPEN):
     """The router closes each connection for so long, and accepts the next. Returns the times of all attempts."""
     session, now, times = side.session, began, []
     while True:
@@ -32,7 +32,7 @@ def rejected_for(side, seconds, began=START):
         session.connected(side.own, side.own[Family.IPV4], now)
         times.append(now - began)
         if now >= began + seconds:
-            session.receive(OPEN + KEEPALIVE, now)
+            session.receive(greeting + KEEPALIVE, now)
             assert session.state is State.ESTABLISHED
             return times
         session.closed("connection reset by peer", now)
@@ -99,4 +99,9 @@ def test_a_router_that_closes_once_and_is_then_down_has_refused_no_restart():
     side.session.connected(side.own, side.own[Family.IPV4], START)
     side.session.closed("closed", START)
     rejected_for(side, 0, START + 12)
+    assert not side.session.restart_refused
+
+
+def test_a_router_without_graceful_restart_has_refused_no_restart():
+    rejected_for(side := started(), 12, greeting=open_with())
     assert not side.session.restart_refused

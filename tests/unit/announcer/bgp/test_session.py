@@ -11,20 +11,23 @@ from announcer.bgp.ownaddresses import Missing
 from announcer.bgp.session import (
     ADDRESS_GRACE_S,
     CONNECT_WAIT_S,
+    GATHER_S,
     OPEN_WAIT_S,
     RETRY_S,
+    SHORT_HOLD_S,
     Changed,
     Close,
     Connect,
     Oddity,
     PeerConfig,
     State,
+    silence_limit_s,
 )
 from announcer.bgp.wire.framing import KEEPALIVE, Kind, encode_notification, frame
 from announcer.bgp.wire.notification import Cease, Code, Notification, cease
 from announcer.bgp.wire.opening import Open, decode_open
 from announcer.bgp.wire.prefixes import Family
-from tests.unit.announcer.bgp.pair import LATER, OPEN, START, UP, Pair, Side, in_state
+from tests.unit.announcer.bgp.pair import LATER, OPEN, START, UP, Pair, Side, in_state, open_with
 
 UPDATE = frame(Kind.UPDATE, bytes(4))
 REFRESH = frame(Kind.ROUTE_REFRESH, b"\0\x01\0\x01")
@@ -94,6 +97,7 @@ def test_every_event_in_every_state(state, event):
     assert [(one.code, one.subcode) for one in side.notifications()] == ([told] if told else [])
     ended = position >= 3 and side.session.state is State.IDLE
     assert (Close() in side.outputs) == (ended or (state, event) in {(_C, "stop"), (_C, "expired")})
+    assert any(isinstance(one, Changed) for one in side.outputs) == (side.session.state is not state)
 
 
 def test_two_speakers_meet_and_stay_together():
@@ -118,7 +122,7 @@ def test_the_shorter_hold_time_counts_and_none_means_for_ever():
     pair = Pair(PeerConfig(my_as=64512, peer_as=64500, hold_time_s=0)).start()
     pair.cut = True
     pair.run(100_000)
-    assert pair.states == UP
+    assert (pair.states, silence_limit_s(0)) == (UP, 0)
 
 
 def test_a_configured_keepalive_is_never_longer_than_a_third_of_the_hold_time():
@@ -227,6 +231,8 @@ def test_a_silent_peer_is_given_up_and_tried_again():
     assert CONNECT_WAIT_S < pauses[0] <= CONNECT_WAIT_S + RETRY_S[0]
     side = in_state(State.OPEN_SENT)
     assert side.session.next_deadline() == START + OPEN_WAIT_S
+    side.session.handle_timer(START + OPEN_WAIT_S)
+    assert f"OPEN from the peer for {OPEN_WAIT_S:.0f} s" in side.session.last_error
 
 
 def test_a_session_that_stood_long_comes_back_soon_and_one_that_never_stands_does_not():
@@ -407,3 +413,70 @@ def test_a_new_keepalive_time_needs_no_new_session():
     session.set_timers(keepalive_s=1, longest_pause_s=1)
     pair.run(60)
     assert (session.sent[Kind.OPEN], session.sent[Kind.KEEPALIVE] >= 30) == (1, True)
+
+
+def opened(message, **config):
+    """A side that has received the peer's OPEN."""
+    side = Side(1, PeerConfig(**({"my_as": 64512, "peer_as": 64500} | config)))
+    side.session.start(START)
+    side.session.connected(side.own, side.own[Family.IPV4], START)
+    side.session.receive(message, START)
+    side.pump()
+    return side
+
+
+@pytest.mark.parametrize(
+    ("config", "fields", "subcodes"),
+    [
+        ({"peer_as": None}, {"asn": 0}, [2]),
+        ({"peer_as": None}, {"asn": 64512}, [2]),
+        ({"peer_as": None}, {"asn": 1}, []),
+        ({"families": V6}, {}, [0]),
+        ({}, {"router_id": IPv4Address("198.18.0.1")}, []),
+    ],
+)
+def test_which_open_of_an_external_peer_is_refused(config, fields, subcodes):
+    side = opened(open_with(**fields), **config)
+    assert side.notifications() == [Notification(Code.OPEN, each) for each in subcodes]
+
+
+def test_the_open_and_the_first_keepalive_each_restart_the_hold_timer():
+    session = opened(OPEN).session
+    for now in (START + 89, START + 2 * 89):
+        session.handle_timer(now)
+        session.receive(KEEPALIVE, now)
+    assert session.state is State.ESTABLISHED
+
+
+@pytest.mark.parametrize(("hold_s", "count"), [(SHORT_HOLD_S - 1, 4), (SHORT_HOLD_S, 3)])
+def test_a_short_hold_time_has_one_more_keepalive(hold_s, count):
+    pair = Pair(PeerConfig(my_as=64512, peer_as=64500, hold_time_s=hold_s)).start()
+    pair.run(50 * hold_s)
+    assert count <= pair.left.session.sent[Kind.KEEPALIVE] / 50 <= count / 0.75
+
+
+@pytest.mark.parametrize(("my_as", "as_path"), [(64512, (64512,)), (64500, ())])
+def test_the_first_routes_have_the_latest_next_hop_and_the_path_for_this_peer(my_as, as_path):
+    session, moved = opened(OPEN, my_as=my_as).session, IPv4Address("198.18.0.9")
+    session.outgoing.want({ip_network("198.19.200.1/32"): Route()})
+    session.addresses_changed({Family.IPV4: moved}, None, START)
+    session.receive(KEEPALIVE, START)
+    assert [(one.next_hop, one.as_path) for one in session.outgoing.advertised.values()] == [(moved, as_path)]
+
+
+def test_a_batch_of_changes_is_timed_from_its_first():
+    session = in_state(State.ESTABLISHED).session
+    for now in (START, START + GATHER_S / 2):
+        session.routes_changed(now)
+        session.handle_timer(now)
+        assert session.next_deadline() == START + GATHER_S
+    session.handle_timer(LATER)
+    assert session.take_outputs() == []
+
+
+def test_an_update_a_refresh_marker_and_a_refresh_of_an_unknown_family_get_no_answer():
+    session = in_state(State.ESTABLISHED).session
+    marker, unknown = (frame(Kind.ROUTE_REFRESH, bytes.fromhex(each)) for each in ("00010101", "00190046"))
+    session.receive(UPDATE + marker + unknown, START)
+    assert session.take_outputs() == []
+    assert session.next_deadline() > LATER
