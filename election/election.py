@@ -171,12 +171,11 @@ class Election:
         self._lost.set(node, prefixes)
         was_eligible = node in self._eligible
         self._refresh({node})
-        if was_eligible and node in self._eligible:
-            for address in tuple(self._owned.get(node, ())):
-                if self._lost.concerns(node, address):
-                    self._elect(address, self._entries[address])
-            if before - prefixes:
-                self._compete(node)
+        for address in tuple(self._owned.get(node, ())):
+            if self._lost.concerns(node, address):
+                self._elect(address, self._entries[address])
+        if was_eligible and node in self._eligible and before - prefixes:
+            self._compete(node)
         return self._changed()
 
     def lost(self, node: str) -> AbstractSet[Network]:

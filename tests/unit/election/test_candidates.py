@@ -326,3 +326,9 @@ def test_policy_local_is_named_before_a_lost_segment() -> None:
         made.set_lost(node, frozenset({SEGMENT}))
     local = Reason.NO_LOCAL_ENDPOINTS
     assert made.ranking(VIP).excluded == {"a": Reason.SEGMENT_LOST, "b": local, "c": local}
+
+
+def test_under_v09_a_node_that_only_an_endpoint_names_gives_up_a_lost_segment():
+    made = election(Order.V09, service(("x", READY)), members=None)
+    assert made.owner(VIP) == "x"
+    assert (made.set_lost("x", {ip_network(VIP)}), made.owner(VIP)) == ({VIP}, None)
