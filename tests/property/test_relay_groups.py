@@ -46,13 +46,46 @@ def test_a_shortlist_always_has_the_group():
         former = tuple(sorted(some(rng.choice([0, 16]))))
         shortlist, nodes, uncounted = Shortlist(rule, former), frozenset(), frozenset()
         for _ in range(30):
-            nodes ^= some(rng.choice([1, 3, 40]))
+            before, nodes = nodes, nodes ^ some(rng.choice([1, 3, 40]))
+            assert shortlist.leaving(nodes) == rule.candidates_among(before - nodes), SEED
             uncounted = rng.choice([uncounted, uncounted, frozenset(), some(40)])
-            shortlist.update(nodes, uncounted)
+            if rng.random() < 0.5 or not shortlist.loses_only_others(nodes, uncounted):
+                shortlist.update(nodes, uncounted)
             admitted = nodes if rule.nodes is None else nodes & rule.nodes
             present = [node for node in former if node in nodes]
             naive = naive_group(rule.text, rule.size, admitted, uncounted, weights, rule.candidates, present)
             assert shortlist.group() == naive, SEED
+        for node in sorted(nodes)[:5]:
+            circle = sorted({*naive, node}, key=lambda each: relay.digest(each, rule.text))
+            assert shortlist.next_hop(naive, node) == relay.next_hop(circle, node), SEED
+
+
+@pytest.mark.parametrize("limited", [False, True])
+def test_a_shortlist_foresees_whom_it_lists_and_loses_the_others_cheaply(limited):
+    names, nobody = [f"n{number}" for number in range(20)], frozenset()
+    for case in range(10):
+        rule = GroupRule(f"{SEED}/{case}", SMALL, frozenset(names[3:]) if limited else None)
+        shortlist, nodes, surprises = Shortlist(rule), nobody, []
+        for node in names:
+            foreseen = shortlist.would_list(node)
+            shortlist.update(nodes := nodes | {node}, nobody)
+            surprises += [foreseen] * (foreseen != (node in shortlist.listed))
+        # The first node for which there is no room may be foreseen in vain.
+        assert surprises in ([], [True]), SEED
+        assert shortlist.loses_only_others(frozenset(shortlist.listed), nobody)
+
+
+def test_an_update_returns_about_how_many_hashes_it_has_computed(monkeypatch):
+    hashed, digests, digest = set(), relay.digests, relay.digest
+    monkeypatch.setattr(relay, "digests", lambda nodes, text: hashed.update(nodes) or digests(nodes, text))
+    monkeypatch.setattr(relay, "digest", lambda node, text: hashed.add(node) or digest(node, text))
+    rng, names = random.Random(SEED), [f"n{number}" for number in range(40)]
+    shortlist, nodes = Shortlist(GroupRule(str(SEED), SMALL)), frozenset()
+    for _ in range(200):
+        hashed.clear()
+        nodes ^= frozenset(rng.sample(names, rng.choice([1, 20])))
+        count = shortlist.update(nodes, frozenset())
+        assert len(hashed) <= count <= 2 * len(hashed) + 1, SEED
 
 
 def test_a_node_that_returns_to_a_small_cluster_costs_no_hash():
@@ -62,6 +95,14 @@ def test_a_node_that_returns_to_a_small_cluster_costs_no_hash():
     for now in (nodes - {"n1", "n2"}, nodes - {"n1"}, nodes):
         assert shortlist.update(now, nobody) == 0
         assert shortlist.group() == naive_group(str(SEED), SMALL, now), SEED
+
+
+def test_a_spare_that_returns_does_not_overtake_a_node_that_came_meanwhile():
+    ranked = naive_group(str(SEED), LARGE, {f"n{number}" for number in range(LARGE)})
+    shortlist, nodes, newcomer = Shortlist(GroupRule(str(SEED), SMALL)), frozenset(), {ranked[SMALL]}
+    for toggled in (set(ranked) - newcomer, ranked[SMALL + 1 :], newcomer, [ranked[SMALL + 1]], ranked[:1]):
+        shortlist.update(nodes := nodes.symmetric_difference(toggled), frozenset())
+    assert shortlist.group() == ranked[1 : SMALL + 1], SEED
 
 
 def check(cluster, machine):

@@ -1,6 +1,7 @@
 """The buckets of spreading, and a model of the rules that follow them. tests/lab/support/relay/spread_cases.py uses the kernel."""
 
 from collections import Counter
+from dataclasses import replace
 from functools import cache
 from itertools import islice
 
@@ -15,6 +16,7 @@ from election.relay import LARGE
 from election.spread import (
     BUCKETS,
     PARTS,
+    Bucket,
     Pods,
     SpreadRule,
     buckets,
@@ -86,6 +88,16 @@ def test_groups_have_one_order_whatever_the_weights_and_members(one, other, part
         assert len(first.group) == 1 + min(len(one), LARGE)
         assert {"x", first.target} <= set(first.group)
         assert [n for n in first.group if n in second.group] == [n for n in second.group if n in first.group]
+
+
+def test_a_large_group_does_not_depend_on_who_gets_new_connections():
+    held = dict.fromkeys(NAMES, 1)
+    for one, other in zip(buckets(held, held, 0, "x"), buckets({"n1": 1}, held, 0, "x"), strict=True):
+        assert one.group == other.group
+
+
+def test_a_target_asks_the_first_of_its_group_before_its_own_successor():
+    assert hops(Bucket("b", ("a", "b", "c")), "b") == (None, "a", "c")
 
 
 def searches(owner, view_of, part, left=64):
@@ -182,6 +194,14 @@ def test_under_local_the_best_nodes_with_endpoints_count(reached, eligible, main
     assert holders(RULE, set(reached)).keys() == set(reached) - {"e"}
 
 
+def test_a_cordoned_node_is_preferred_to_one_with_the_maintenance_label():
+    assert weights(RULE, set("ab"), "ab", "ab", cordoned="b") == {"b": 1}
+
+
+def test_under_local_a_node_serves_while_one_of_its_endpoints_answers():
+    assert list(filter(RULE.serves, "abcde")) == list("abc")
+
+
 def service(key, nodes, *, local=True, spread=True, **fields):
     endpoints = tuple(EndpointView(node, True, True, count) for node, count in sorted(Counter(nodes).items()))
     return ServiceView(key, (), local, endpoints, spread=spread, **fields)
@@ -194,6 +214,7 @@ def counting(*elected, routed=()):
 
 def test_under_cluster_the_advertised_nodes_count_alike():
     scope = Scope(frozenset("bc"), Reason.NO_MATCHING_ADVERTISEMENT)
+    assert SpreadRule().among({"a"}) == [Pods("a", 1, 1, 1)]
     assert counting(service("x", "aab", local=False)) == ("x", dict.fromkeys("abcd", 1))
     assert counting(service("x", "aab", local=False, scope=scope)) == ("x", {"b": 1, "c": 1})
     assert counting(routed=[service("x", "aab", routed=frozenset("ad"))]) == ("x", {"a": 2})
@@ -206,4 +227,21 @@ def test_a_node_counts_for_a_shared_address_if_it_serves_all_spread_services():
     assert counting(service("x", "c", local=False), service("y", "ab")) == ("xy", {"a": 1, "b": 1})
     assert counting(service("x", "a"), service("y", "b")) == ("x", {"a": 1})
     assert counting(service("x", ""), service("y", "b")) == ("y", {"b": 1})
+    assert counting(service("x", "a"), service("y", "b"), service("z", "a")) == ("xz", {"a": 1})
+    assert counting(service("x", "")) == ("x", {})
+    routed = [service(key, "abc", routed=frozenset(node)) for key, node in ("xa", "yb")]
+    assert counting(routed=routed) == ("xy", {"a": 1, "b": 1})
     assert spread_of([service("x", "a"), service("y", "a", affinity=True)], []).by_client
+
+
+@pytest.mark.parametrize("ready", [False, True])
+def test_ready_and_terminating_endpoints_serve_and_all_may_hold_connections(ready):
+    endpoints = (
+        EndpointView("a", ready, not ready, 2),
+        EndpointView("a", False, False),
+        EndpointView(None, False, False),
+    )
+    mixed = replace(service("y", ""), endpoints=endpoints)
+    assert spread_of([service("x", ""), mixed], []).rule.pods == (Pods("a", 2 * ready, 2, 3),)
+    for shared in ([mixed, service("z", "ab")], [service("x", "ab"), mixed]):
+        assert spread_of(shared, []).rule.pods == (Pods("a", int(ready), 1, 3), Pods("b", 0, 0, 1))

@@ -6,6 +6,7 @@ from ipaddress import ip_address, ip_network
 
 import pytest
 
+from election.candidates import Rule, differing_nodes
 from election.election import Election
 from election.model import EndpointView, NodeView, Reason, ServiceView
 from election.order import Order
@@ -328,7 +329,32 @@ def test_policy_local_is_named_before_a_lost_segment() -> None:
     assert made.ranking(VIP).excluded == {"a": Reason.SEGMENT_LOST, "b": local, "c": local}
 
 
+def test_a_shared_address_names_the_reason_that_is_nearest_to_a_ready_endpoint():
+    made = election(Order.CURRENT, service(key="a/empty"), service(("a", DEAD), local=True), members="a b")
+    assert list(map(made.ranking(VIP).reason, "ab")) == [Reason.NO_READY_ENDPOINT, Reason.NO_LOCAL_ENDPOINTS]
+
+
+def test_no_advertisement_bars_an_unknown_service():
+    assert election(Order.CURRENT).barred("default/web", "a") is None
+
+
+@pytest.mark.parametrize(
+    ("prefix", "served"),
+    [(None, True), ("198.18.0.0/24", False), ("198.18.0.0/23", True), ("198.18.1.0/24", True)],
+)
+def test_another_node_serves_a_prefix_unless_it_has_lost_all_of_it(prefix, served):
+    made = election(Order.CURRENT, members="a b")
+    made.set_lost("b", {ip_network("198.18.0.0/24")})
+    assert made.others_serve("a", prefix and ip_network(prefix)) == served
+
+
 def test_under_v09_a_node_that_only_an_endpoint_names_gives_up_a_lost_segment():
     made = election(Order.V09, service(("x", READY)), members=None)
     assert made.owner(VIP) == "x"
     assert (made.set_lost("x", {ip_network(VIP)}), made.owner(VIP)) == ({VIP}, None)
+
+
+def test_two_rules_differ_in_the_nodes_that_only_one_allows():
+    everyone, one, other = (Rule("text", nodes, {}) for nodes in (None, frozenset("ab"), frozenset("bc")))
+    assert differing_nodes(one, other) == set("ac")
+    assert differing_nodes(one, everyone) is differing_nodes(everyone, one) is None
