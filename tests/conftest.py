@@ -33,6 +33,7 @@ pytest.register_assert_rewrite(
     "tests.property.reconcile_world",
     "tests.simulation.gossip.rings",
     "tests.unit.announcer.bgp.pair",
+    "tests.unit.announcer.claims_bench",
     "tests.unit.announcer.healprobes_bench",
     "tests.unit.gossip.lane_bench",
     "tests.unit.pages",

@@ -3,11 +3,11 @@
 from ipaddress import IPv4Interface
 
 from announcer.layer2.claims import steps
-from announcer.layer2.claims.states import Announce
+from announcer.layer2.claims.states import Announce, State
 from announcer.layer2.wire import arp
 from announcer.layer2.wire.frame import Said
 from announcer.layer2.wire.signed import Kind, name_hash
-from tests.unit.announcer.claims_bench import ETH0, OTHER, STEP_S, VIP, Bench, trailer
+from tests.unit.announcer.claims_bench import ETH0, OTHER, STEP_S, VIP, Bench, TwoLinks, trailer
 
 
 def test_ten_thousand_claims_keep_the_pace() -> None:
@@ -138,3 +138,25 @@ def test_another_turn_has_nothing_asked_for_or_announced_again() -> None:
     bench.want()
     bench.run(5.0)
     assert (bench.outputs, bench.order) == ([], [])
+
+
+def test_a_long_rest_allows_one_burst_and_the_other_claims_wait_only_for_the_rate_limit() -> None:
+    vips = many(1, 2 * steps.STEPS_AT_ONCE)
+    bench = TwoLinks().enter(State.ASKING, tuple(vips))
+    assert sum(bool(bench.probes(vip)) for vip in vips) <= steps.STEPS_AT_ONCE + 1
+    assert bench.now < bench.book.next_deadline() < bench.now + 2 / steps.STEPS_PER_S
+    for vip in vips:
+        bench.book.drop(vip)
+    assert bench.book.next_deadline() is None
+
+
+def test_a_priority_applies_only_to_the_first_series_of_probes() -> None:
+    bench = Bench(witness=False)
+    bench.meet()
+    bench.run(0.1)
+    ordinary, urgent = many(1, 2)
+    bench.turns.give([urgent], 1)
+    for vip in (ordinary, urgent):
+        bench.book.want(vip, bench.now, known=True)
+    bench.run(0.2)
+    assert (bench.order[:2], bench.order[-2:]) == ([urgent, ordinary], [ordinary, urgent])

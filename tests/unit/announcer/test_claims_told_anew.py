@@ -11,7 +11,7 @@ from announcer.layer2.claims.reannouncements import (
     REANNOUNCE_S,
     REANNOUNCED_AT_ONCE,
 )
-from announcer.layer2.claims.states import Reannounce
+from announcer.layer2.claims.states import Reannounce, State
 from announcer.layer2.messages import Add, Introduce, Members
 from announcer.layer2.segment.interfaces import InterfaceView
 from announcer.layer2.wire import arp
@@ -19,7 +19,7 @@ from announcer.layer2.wire.frame import Said
 from announcer.layer2.wire.signed import Kind, Signer
 from tests.unit.announcer.bench import ASKER, HOME, VIP
 from tests.unit.announcer.bench import Bench as Responder
-from tests.unit.announcer.claims_bench import ETH0, OTHER, STEP_S, Bench
+from tests.unit.announcer.claims_bench import ETH0, OTHER, SECOND, STEP_S, Bench, TwoLinks
 
 
 def test_everything_is_announced_again_when_a_cut_may_have_ended_four_times_a_second_at_most() -> None:
@@ -142,3 +142,35 @@ def test_a_member_heard_for_the_first_time_is_told_if_the_ring_held_it_alive_bef
         bench.say(hello)
         bench.step(REANNOUNCE_S)
     assert [frame.sender_ip for frame in bench.sent] == ([VIP] * 2 if alive else []), "one round"
+
+
+def test_the_return_of_a_gateway_counts_once_any_address_is_announced() -> None:
+    bench = TwoLinks().enter(State.CONFLICTED)
+    bench.book.gateway_back(2, bench.now)
+    bench.book.repeat([], bench.now)
+    assert bench.book.next_deadline() > bench.now
+    bench.enter(State.ANNOUNCING, (SECOND,)).book.gateway_back(2, bench.now)
+    assert bench.watch() == [Reannounce]
+
+
+def test_a_repeat_does_not_wait_for_the_delay_of_a_gateway() -> None:
+    bench = TwoLinks().enter(State.ANNOUNCING, (SECOND,))
+    bench.neighbours.ring.set_alive([OTHER], alive=False)
+    bench.book.gateway_back(2, bench.now)
+    bench.book.repeat([SECOND], bench.now)
+    assert bench.watch() == [Reannounce]
+
+
+@pytest.mark.parametrize("stop", [lambda b: b.book.drop(SECOND), lambda b: b.book.fence(b.now)])
+def test_a_pending_repeat_ends_when_the_address_is_no_longer_answered_for(stop) -> None:
+    bench = TwoLinks().enter(State.ANNOUNCING, (SECOND,))
+    bench.book.repeat([SECOND], bench.now)
+    stop(bench)
+    assert Reannounce not in bench.watch()
+
+
+def test_a_second_healed_partition_does_not_postpone_the_announcement() -> None:
+    bench = TwoLinks()
+    bench.book.partition_healed(bench.now)
+    bench.book.partition_healed(bench.now + STEP_S)
+    assert bench.book.next_deadline() == bench.now

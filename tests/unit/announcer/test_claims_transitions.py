@@ -8,16 +8,21 @@ from announcer.layer2.claims.book import HANDOVER_S
 from announcer.layer2.claims.machine import ClaimMachine
 from announcer.layer2.claims.states import ANYONE, Reason, State
 from announcer.layer2.claims.transitions import TRANSITIONS
-from announcer.layer2.segment.interfaces import InterfaceView
 from announcer.layer2.wire.frame import BROADCAST, REQUEST, Said
-from announcer.layer2.wire.signed import Kind, name_hash
+from announcer.layer2.wire.signed import Kind
 from tests.seed import chosen_seed
-from tests.unit.announcer.claims_bench import ETH0, OTHER, OTHER_MAC, STRANGER_MAC, VIP, Bench, trailer
+from tests.unit.announcer.claims_bench import (
+    ETH0,
+    ETH1,
+    OTHER,
+    OTHER_MAC,
+    STRANGER_MAC,
+    THIRD,
+    VIP,
+    Bench,
+    trailer,
+)
 
-THIRD = name_hash("n3")
-"""A member that is never heard."""
-ETH1 = InterfaceView(3, "eth1", bytes.fromhex("020000000003"), ETH0.addresses)
-"""A second interface on the segment."""
 LISTED = {(old, new, reason) for old, row in TRANSITIONS.items() for new in row for reason in row[new]}
 
 

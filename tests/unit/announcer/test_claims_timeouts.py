@@ -1,0 +1,210 @@
+"""How long a claim waits for a successor, a rival or a conflicting host."""
+
+import pytest
+
+from announcer.layer2.claims.book import (
+    CONTEST_S,
+    EXCHANGED_S,
+    HANDOVER_S,
+    LET_GO_S,
+    MARKED_BACK_OFF_S,
+    UNKNOWN_S,
+)
+from announcer.layer2.claims.claim import BACK_OFF_S
+from announcer.layer2.claims.machine import OFFER_S
+from announcer.layer2.claims.reannouncements import REANNOUNCE_S
+from announcer.layer2.claims.states import ANYONE, Announce, Reannounce, Reason, Silence, State
+from announcer.layer2.segment.membertable import UNHEARD_S
+from announcer.layer2.wire.frame import REQUEST, gratuitous
+from announcer.layer2.wire.signed import Kind
+from tests.unit.announcer.claims_bench import (
+    ETH0,
+    ETH1,
+    OTHER,
+    SECOND,
+    STRANGER_MAC,
+    THIRD,
+    VIP,
+    TwoLinks,
+    trailer,
+)
+
+MARGIN_S = 0.001
+PROBE = trailer(Kind.QUESTION)
+LOWER, HIGHER = trailer(Kind.ANNOUNCEMENT), trailer(Kind.ANNOUNCEMENT, first=True)
+
+
+def outputs_after(bench, seconds):
+    """The types of the outputs at a later moment, before which there must be none."""
+    bench.take()
+    assert bench.watch(seconds - MARGIN_S) == []
+    return bench.watch(2 * MARGIN_S)
+
+
+@pytest.mark.parametrize("links", [(ETH0,), ()], ids=["up", "down"])
+def test_a_handover_times_out_from_its_first_request(links):
+    bench = TwoLinks().enter(State.ANNOUNCING)
+    bench.book.hand_over(VIP, THIRD, bench.now, waited_s=HANDOVER_S - 2.0)
+    bench.plug(*links)
+    bench.book.heard_unknown_speaker(3, bench.now)
+    bench.run(1.0)
+    bench.book.hand_over(VIP, THIRD, bench.now)
+    bench.run(1.0 - MARGIN_S)
+    assert VIP in bench.book
+    bench.run(OFFER_S + MARGIN_S)
+    assert bench.last().reason is Reason.SUCCESSOR_UNHEARD
+    assert sum(isinstance(output, Announce) for output in bench.outputs) == 1
+    assert not bench.answering()
+
+
+def test_a_new_successor_extends_the_timeout_while_the_links_are_down():
+    bench = TwoLinks().enter(State.HANDING_OVER)
+    bench.plug()
+    bench.run(HANDOVER_S - 1.0)
+    bench.book.hand_over(VIP, THIRD, bench.now)
+    assert outputs_after(bench, HANDOVER_S)
+    assert VIP not in bench.book
+
+
+def test_a_hello_on_any_interface_of_the_address_postpones_the_timeout():
+    bench = TwoLinks().enter(State.HANDING_OVER)
+    bench.now += HANDOVER_S
+    bench.meet(3)
+    bench.now += UNHEARD_S - 1.0
+    assert bench.watch(1.0 - MARGIN_S) == []
+    assert Silence in bench.watch(OFFER_S + MARGIN_S)
+
+
+def test_the_successor_has_its_time_from_its_first_probe_even_beyond_the_timeout():
+    bench = TwoLinks().enter(State.HANDING_OVER)
+    bench.now += UNHEARD_S
+    assert bench.book.asked(VIP, PROBE, bench.now)
+    bench.watch(LET_GO_S / 2)
+    assert {sent.kind for sent in bench.sent} == {Kind.OFFER}
+    assert bench.book.asked(VIP, PROBE, bench.now)
+    assert Silence in outputs_after(bench, LET_GO_S / 2)
+    assert bench.last().reason is Reason.NOT_TAKEN
+    assert bench.sent == []
+
+
+@pytest.mark.parametrize(("stall_s", "state"), [(0.0, State.HANDING_OVER), (UNHEARD_S, State.IDLE)])
+def test_a_stall_withdraws_the_permission_to_take_over(stall_s, state):
+    bench = TwoLinks().enter(State.HANDING_OVER)
+    assert bench.book.asked(VIP, PROBE, bench.now)
+    bench.now += stall_s
+    bench.book.fence(bench.now)
+    assert not bench.book.asked(VIP, PROBE, bench.now)
+    bench.watch(2 * LET_GO_S)
+    assert bench.states() == [State.ASKING, state]
+
+
+def test_a_probe_during_a_shutdown_has_a_new_nonce():
+    bench = TwoLinks().enter(State.ANNOUNCING)
+    earlier = bench.book.recent_nonces(VIP)
+    bench.book.hand_over(VIP, ANYONE, bench.now)
+    bench.run(0.0)
+    [nonce] = bench.book.nonces(VIP, OTHER)
+    assert nonce not in earlier
+
+
+@pytest.mark.parametrize("state", [State.ASKING, State.HELD, State.CONFLICTED])
+def test_an_address_that_is_not_answered_for_needs_no_handover(state):
+    bench = TwoLinks().enter(state)
+    bench.book.hand_over(VIP, OTHER, bench.now)
+    assert VIP not in bench.book
+
+
+@pytest.mark.parametrize(
+    ("successor", "happen"),
+    [
+        (ANYONE, lambda book, now: book.offered(VIP, trailer(Kind.OFFER), now)),
+        (OTHER, lambda book, now: book.announced(VIP, HIGHER, now)),
+        (THIRD, lambda book, now: book.announced(VIP, HIGHER, now)),
+        (OTHER, lambda book, now: (book.asked(VIP, PROBE, now), book.announced(VIP, LOWER, now))),
+    ],
+)
+def test_an_address_that_was_just_received_can_be_taken_over_before_the_first_offer(successor, happen):
+    bench = TwoLinks().enter(State.ASKING)
+    bench.book.answered(VIP, OTHER, bench.now, go=True)
+    bench.book.hand_over(VIP, successor, bench.now)
+    happen(bench.book, bench.now)
+    bench.take()
+    assert bench.last().reason is Reason.TAKEN_OVER
+
+
+def test_an_unsigned_frame_ends_no_handover_while_signatures_arrive_on_one_interface():
+    bench = TwoLinks().enter(State.HANDING_OVER)
+    bench.plug(ETH0, ETH1._replace(index=4, name="eth2"))
+    bench.book.announced_unsigned(gratuitous(REQUEST, mac=STRANGER_MAC, address=VIP))
+    assert bench.watch() == []
+
+
+def test_each_periodic_offer_of_a_second_owner_is_answered():
+    bench = TwoLinks().enter(State.ANNOUNCING)
+    for _ in range(2):
+        bench.book.offered(VIP, trailer(Kind.OFFER), bench.now)
+        assert bench.watch(OFFER_S) == [Reannounce]
+
+
+def test_a_claim_pauses_for_a_higher_ranked_prober_whatever_other_timers_run():
+    bench = TwoLinks().enter(State.HELD, (SECOND,)).enter(State.ASKING)
+    bench.book.asked(VIP, trailer(Kind.QUESTION, first=True), bench.now)
+    assert outputs_after(bench, CONTEST_S)
+    assert bench.probes()
+
+
+def test_a_rival_that_announces_twice_gets_a_second_defence_after_a_pause():
+    bench = TwoLinks().enter(State.ANNOUNCING)
+    for _ in range(2):
+        bench.book.announced(VIP, LOWER, bench.now)
+    assert outputs_after(bench, REANNOUNCE_S) == [Reannounce]
+
+
+def test_a_rival_does_not_delay_an_offer():
+    bench = TwoLinks().enter(State.HANDING_OVER)
+    bench.run(OFFER_S - MARGIN_S)
+    for _ in range(2):
+        bench.book.announced(VIP, LOWER._replace(name=THIRD), bench.now)
+    bench.watch(2 * MARGIN_S)
+    assert {sent.kind for sent in bench.sent} == {Kind.OFFER}
+
+
+def conflict(bench, *, marked=False):
+    """Let a foreign host reply, and run until the next probe. Return the pause."""
+    bench.book.answered_unsigned(bench.reply(STRANGER_MAC), bench.now, marked=marked)
+    pause = bench.book.next_deadline() - bench.now
+    bench.watch(pause + MARGIN_S)
+    return pause
+
+
+@pytest.mark.parametrize("marked", [False, True])
+def test_the_back_off_stays_short_only_while_the_host_may_be_a_speaker(marked):
+    bench = TwoLinks()
+    bench.now += EXCHANGED_S
+    bench.enter(State.ASKING)
+    assert conflict(bench, marked=marked) == pytest.approx(BACK_OFF_S[0])
+    for longest in (MARKED_BACK_OFF_S if marked else BACK_OFF_S[1], BACK_OFF_S[1]):
+        assert max(conflict(bench, marked=marked) for _ in range(10)) == pytest.approx(longest)
+        bench.now += EXCHANGED_S
+
+
+@pytest.mark.parametrize("marked", [False, True])
+def test_only_the_first_unmarked_conflict_waits_for_the_mac_of_an_unheard_member(marked):
+    bench = TwoLinks().enter(State.ASKING)
+    bench.neighbours.ring.set_alive([THIRD], alive=True)
+    end = bench.now + (0.0 if marked else UNKNOWN_S)
+    while bench.now < end:
+        assert 0 < conflict(bench) < UNKNOWN_S
+        assert bench.states() == []
+    conflict(bench, marked=marked)
+    assert State.CONFLICTED in bench.states()
+    assert {sent.interface for sent in bench.sent if sent.kind is Kind.HELLO} == {2, 3}
+    conflict(bench)
+    assert State.CONFLICTED in bench.states()
+
+
+def test_a_foreign_host_cannot_block_an_address_that_was_announced_before_a_stall():
+    bench = TwoLinks().enter(State.ANNOUNCING)
+    bench.book.fence(bench.now)
+    conflict(bench)
+    assert State.CONFLICTED not in bench.states()
