@@ -4,8 +4,18 @@ from collections import Counter
 
 import pytest
 
-from announcer.layer2.claims.healprobes import KEPT_S, MEMBERS_PER_ROUND, PROBE_S, REBOOTED_S, RESTARTED_S
+from announcer.layer2.claims.healprobes import (
+    JOINS_WITHIN_S,
+    KEPT_S,
+    MAX_LEFT,
+    MEMBERS_PER_ROUND,
+    PROBE_S,
+    REBOOTED_S,
+    RESTARTED_S,
+    SILENT,
+)
 from announcer.layer2.wire.signed import name_hash
+from tests.unit.announcer.claims_bench import ETH0, ETH1
 from tests.unit.announcer.healprobes_bench import NAMES, Bench, mac
 
 N2 = NAMES[0]
@@ -101,3 +111,99 @@ def test_questions_keep_their_distance(bench: Bench) -> None:
     bench.reunion.handle_timer(bench.now)
     bench.reunion.handle_timer(bench.now + PROBE_S / 2)
     assert len(bench.neighbours.sender.frames) == 1
+
+
+@pytest.mark.parametrize(
+    ("history", "healed"),
+    [
+        (["starts", 1.0, "another starts"], False),
+        (["starts", JOINS_WITHIN_S + 1, "starts"], False),
+        (["another starts", JOINS_WITHIN_S - 1, "starts", 2.0, "another starts"], False),
+        (["starts", "dies"], True),
+        (["dies", "another dies", "starts"], True),
+        (["dies", KEPT_S + 1, "another dies", "starts"], False),
+        (["dies", "joins", "starts"], False),
+        (["leaves", REBOOTED_S + 1, "starts"], False),
+    ],
+)
+def test_whether_the_join_of_an_unheard_member_shows_a_healed_partition(
+    bench: Bench, history: list[str | float], healed: bool
+) -> None:
+    probes, name = bench.reunion, name_hash("n99")
+    events = {
+        "starts": lambda: probes.started(name, bench.now),
+        "dies": lambda: probes.gone([name], bench.now),
+        "leaves": lambda: probes.gone([name], bench.now, left=True),
+        "joins": lambda: probes.back([N2, name], bench.now),
+        "another starts": lambda: probes.started(N2, bench.now),
+        "another dies": lambda: probes.gone([N2], bench.now),
+    }
+    for event in history:
+        if isinstance(event, str):
+            events[event]()
+        else:
+            bench.now += event
+    assert probes.back([name], bench.now) == healed
+
+
+def test_a_member_that_left_long_ago_and_is_still_probed_does_not_count_as_new(bench: Bench) -> None:
+    bench.reunion.gone([N2], bench.now, left=True)
+    bench.now += REBOOTED_S + 1
+    bench.reunion.started(N2, bench.now)
+    assert bench.reunion.back([N2], bench.now)
+
+
+def test_the_records_of_leaves_starts_and_deaths_are_bounded(bench: Bench) -> None:
+    probes, names = bench.reunion, [number.to_bytes(4, "big") for number in range(MAX_LEFT + 1)]
+    probes.gone(names, bench.now, left=True)
+    assert [probes.back([name], bench.now) for name in names[-2:]] == [False, True]
+    for name in names:
+        probes.started(name, bench.now)
+    assert [probes.back([name], bench.now) for name in names[-2:]] == [False, True]
+    probes.gone(names, bench.now)
+    for name in names[:2]:
+        probes.started(name, bench.now)
+    assert [probes.back([name], bench.now) for name in names[:2]] == [False, True]
+
+
+@pytest.mark.parametrize("replies", [0, 2])
+def test_single_lost_probes_after_a_leave_are_no_silence(bench: Bench, replies: int) -> None:
+    bench.reunion.gone([N2], bench.now, left=True)
+    for pause in (*[0.0] * replies, RESTARTED_S):
+        bench.rounds(SILENT)
+        assert not bench.reunion.answered(N2, bench.now + pause)
+
+
+def test_a_hello_ends_a_silence_again_after_a_real_reply(bench: Bench) -> None:
+    bench.reunion.gone([N2], bench.now)
+    for _ in range(2):
+        bench.rounds(SILENT + 1)
+        assert bench.reunion.greeted(N2, bench.now)
+        bench.reunion.answered(N2, bench.now)
+
+
+def test_the_first_probe_has_jitter_and_a_further_death_does_not_postpone_it(bench: Bench) -> None:
+    bench.reunion.gone([N2], bench.now)
+    due = bench.reunion.next_deadline()
+    assert bench.now < due < bench.now + PROBE_S
+    bench.reunion.gone(NAMES, due)
+    assert bench.reunion.next_deadline() == due
+
+
+def test_a_lone_node_probes_each_of_a_few_members_in_every_round_on_every_interface(bench: Bench) -> None:
+    members = bench.neighbours.members
+    bench.neighbours.set_interfaces({2: ETH0, 3: ETH1}, bench.now)
+    members.record(3, N2, members.on(2)[N2]._replace(mac=mac(99)), welcome=False)
+    bench.neighbours.sender.frames.clear()
+    for _ in range(2):
+        bench.reunion.gone(NAMES[:2], bench.now)
+        assert sorted(bench.rounds(1)) == [mac(2), mac(3), mac(99)]
+        assert bench.reunion.next_deadline() == pytest.approx(bench.now + PROBE_S)
+
+
+def test_a_member_that_stayed_away_too_long_is_forgotten_without_delaying_others(bench: Bench) -> None:
+    bench.reunion.gone([N2], bench.now)
+    bench.now += KEPT_S + 1
+    bench.reunion.gone(NAMES[1:2], bench.now)
+    assert bench.rounds(1) == [mac(3)]
+    assert not bench.reunion.greeted(N2, bench.now)

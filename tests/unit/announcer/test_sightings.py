@@ -22,3 +22,11 @@ def test_replayed_frames_cause_a_bounded_number_of_reports():
     assert len(sightings.take()) == MAX_REPORTS
     sightings.announced(VIP, b"n2", 1.0 + WINDOW_S)
     assert len(sightings.take()) == 1
+
+
+def test_each_window_begins_with_its_first_report_and_has_the_full_limit():
+    sightings = Sightings()
+    for start in (1.0, 1.0 + WINDOW_S):
+        for number in range(MAX_REPORTS + 1):
+            sightings.announced(VIP, (b"n2", b"n3")[number % 2], start + number / MAX_REPORTS)
+        assert len(sightings.take()) == MAX_REPORTS

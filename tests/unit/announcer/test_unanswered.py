@@ -25,5 +25,10 @@ def test_somebody_who_is_heard_ends_the_wait_of_all_on_that_interface() -> None:
     vain.discard(b"unknown")
     assert vain.take(ETH0) == [b"aaaa", b"cccc"]
     assert vain.take(ETH0) == []
+    vain.discard(b"cccc")
+    vain.add(b"aaaa", ETH0)
+    vain.discard(b"aaaa")
+    assert vain.homes() == [ETH1]
     vain.clear()
+    vain.discard(b"dddd")
     assert vain.take(ETH1) == []
