@@ -143,6 +143,8 @@ def test_a_death_moves_only_what_the_dead_node_owned(
 ) -> None:
     election = Election(order)
     election.set_members(members)
+    for name in members:
+        election.set_node(NodeView(name))
     for view in services:
         election.set_service(view)
     before = dict(election.owners())
