@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pickle
 import random
 from ipaddress import ip_address, ip_network
 from typing import Any
@@ -11,7 +12,7 @@ from typing_extensions import override
 
 from controller.allocator import Allocator, PoolUsage, Terms
 from controller.errors import AllocationError, IncompatiblePoolsError
-from controller.space import capacity
+from controller.space import Space, capacity
 from tests.unit.controller.builders import pool
 
 HTTP = Terms(ports=frozenset({("TCP", 80)}))
@@ -256,3 +257,40 @@ def test_a_full_pool_names_the_port_that_keeps_a_service_from_sharing() -> None:
         'no available IPs; port TCP/80 is already in use on "198.18.1.0" by d/a, which has the same sharing key'
     )
     assert take(made, "d/c", terms=shared(81)) == ["198.18.1.0"]
+
+
+def test_all_services_on_an_address_lose_it_with_its_pool() -> None:
+    made = allocator(pool("p", "198.18.1.0"))
+    assert take(made, "a", terms=shared(1)) == take(made, "b", terms=shared(2))
+    made.set_pools([], "resources")
+    assert (made.address_of("a"), made.address_of("b")) == (None, None)
+
+
+def test_usage_adds_the_networks_of_each_family_that_a_pool_has() -> None:
+    (usage,) = allocator(pool("p", "2001::/126", "2002::/127", avoid_buggy=True)).usage()
+    assert {name: each.capacity for name, each in usage.families.items()} == {"IPv6": 6}
+
+
+def test_the_address_of_all_routers_is_skipped_in_every_64() -> None:
+    made = allocator(pool("p", "2001:2:0:1::/64"))
+    assert made.allocate("a", 6, HTTP) == ip_address("2001:2:0:1::1")
+
+
+def test_only_an_address_that_a_space_has_given_out_returns_to_it() -> None:
+    space = Space([network := ip_network("198.18.1.0/29")], avoid_buggy=True)
+    assert space.first_free({network[1]}) == network[2]
+    for address in (network[0], network[5], ip_address("203.0.113.1")):
+        space.give_back(address)
+    assert space.first_free({network[1]}) == network[2]
+    space.give_back(network[1])
+    assert space.first_free(()) == network[1]
+
+
+def test_a_service_that_comes_and_goes_takes_no_more_memory() -> None:
+    made, sizes = allocator(pool("p", "198.18.1.0/30")), set()
+    take(made, "a", "b")
+    for _ in range(5):
+        made.release("a")
+        take(made, "a")
+        sizes.add(len(pickle.dumps(made)))
+    assert len(sizes) == 1

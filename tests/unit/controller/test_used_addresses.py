@@ -313,3 +313,14 @@ def test_a_service_of_another_class_gets_advice_that_fits_a_gateway():
     (event,) = core.step().events
     assert "If a Gateway or an operator owns the Service" in event.message
     assert "metallb.io/loadBalancerIPs" in event.message
+
+
+@pytest.mark.parametrize(
+    "use",
+    [{"type": "ClusterIP", "externalIPs": [B, "2001:2::1"]}, {**OTHER, "ingress": [A], "ports": ["UDP/53"]}],
+    ids=["the second address of both", "another class on other ports"],
+)
+def test_a_clash_is_found(use):
+    server = Server(resources(pool("lan", A, B, "2001:2::1")), dual("holder"))
+    server.put(service("user", **use))
+    assert set(server.core.warnings) == {"default/holder", "default/user"}
