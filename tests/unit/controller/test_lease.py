@@ -13,8 +13,10 @@ from controller.lease import (
     POLL_S,
     QUIET_S,
     RENEW_S,
+    RETRY_S,
     WRITE_S,
     Candidate,
+    Claim,
     Read,
     Record,
     Watch,
@@ -173,3 +175,80 @@ def test_never_two_write_whatever_is_late_lost_or_restarted():
                 race.start(rng.choice("abc"))
         race.rng, race.errors = None, {}
         assert len(race.run(60)) == 1
+
+
+def sent(candidate):
+    """The time of its next request, and the request."""
+    now = max(0.0, candidate.next_deadline())
+    candidate.handle_timer(now)
+    return now, *candidate.take_outputs()
+
+
+def lead(candidate):
+    candidate.receive_read(Record("", "1"), sent(candidate)[0])
+    sent(candidate)
+    candidate.receive_claimed("2")
+    return candidate
+
+
+def pause_after(error, candidate):
+    now, _ = sent(candidate)
+    candidate.request_failed(error, now)
+    return candidate.next_deadline() - now
+
+
+@pytest.mark.parametrize(
+    ("record", "now", "ends"),
+    [
+        (Record("a_1", "3"), WRITE_S + 1, False),
+        (Record("b_1", "3"), WRITE_S - 1, True),
+        (Record(), WRITE_S - 1, False),
+        (Record(), WRITE_S, True),
+    ],
+)
+def test_a_term_ends_once_another_may_have_written_and_the_next_has_the_next_number(record, now, ends):
+    leader = lead(Candidate("a", "1", required=True))
+    first = leader.term
+    leader.receive_read(record, now)
+    assert leader.term == (None if ends else first)
+    if ends:
+        assert lead(leader).term == first + 1
+
+
+@pytest.mark.parametrize("status", [403, 404, 409, 500])
+def test_only_a_renewal_that_was_not_refused_is_repeated_without_a_read(status):
+    leader, other = lead(Candidate("a", "1", required=True)), Candidate("b", "1", required=True)
+    other.receive_read(Record(), sent(other)[0])
+    for each in (leader, other):
+        pause_after(ApiError(status, "", ""), each)
+    assert (sent(leader)[1], sent(other)[1]) == (Claim("2") if status == 500 else Read(), Read())
+
+
+@pytest.mark.parametrize(("status", "barred"), [(403, True), (404, True), (500, False)])
+def test_only_a_lease_that_is_inaccessible_lets_a_controller_lead_without_it(status, barred):
+    candidate = Candidate("a", "1", required=False)
+    assert pause_after(ApiError(status, "", ""), candidate) == (BARRED_S if barred else RETRY_S)
+    assert candidate.unguarded == barred
+
+
+@pytest.mark.parametrize("succeed", [lead, lambda each: each.receive_read(Record("b_1"), sent(each)[0])])
+def test_the_backoff_starts_again_after_a_success(succeed):
+    candidate = Candidate("a", "1", required=True)
+    first = [pause_after(AWAY, candidate) for _ in range(3)]
+    succeed(candidate)
+    assert [pause_after(AWAY, candidate) for _ in range(3)] == first
+
+
+@pytest.mark.parametrize(
+    ("record", "then"),
+    [(Record("b_1", "3"), Watch("3")), (Record("a_2", "3"), Watch("3")), (Record(), Read())],
+    ids=["renewed", "taken by a later process of its Pod", "deleted"],
+)
+def test_a_watch_that_has_worked_is_opened_again_while_the_lease_exists(record, then):
+    standby = Candidate("a", "1", required=True)
+    standby.receive_read(Record("b_1", "1"), sent(standby)[0])
+    assert sent(standby)[1] == Watch("1")
+    standby.receive_watched(Record("b_1", "2"), RENEW_S)
+    standby.watch_ended(RENEW_S)
+    standby.receive_read(record, sent(standby)[0])
+    assert sent(standby)[1] == then
