@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from ipaddress import ip_address
+
 import pytest
 from msgspec.structs import replace
 
-from cluster.annotations import RESERVED
+from cluster.annotations import FORMER, RESERVED
 from cluster.config.model import Config
 from cluster.config.orphans import GRACE_S
 from cluster.config.reading import Refusal
 from cluster.objects import LoadBalancerIngress
+from controller.grace import AllocationGrace
 from tests.unit.controller.builders import dual, kept, patched, pool, resources, service
 from tests.unit.controller.simulated import Cluster
 
@@ -229,3 +232,40 @@ def test_the_deletion_of_another_pool_does_not_prolong_the_period():
     cluster.after(GRACE_S - 1)
     cluster.apply(resources())
     assert cluster.after(1) == []
+
+
+def waits(grace, *current):
+    return grace.outcome(service(), [*map(ip_address, current)], "in no pool")
+
+
+def expired():
+    grace = AllocationGrace(GRACE_S)
+    assert [fact.name for _ in range(3) for fact in waits(grace, A0).facts] == ["waitingForPool"]
+    assert [grace.due(now, paused=False) for now in (0, GRACE_S)] == [[], ["default/web"]]
+    return grace
+
+
+@pytest.mark.parametrize("reconciled", [False, True])
+@pytest.mark.parametrize("reset", [AllocationGrace.restart, lambda grace: grace.forget("default/web")])
+def test_after_its_period_a_service_waits_again_only_if_it_or_a_range_is_new(reset, reconciled):
+    grace = expired()
+    if reconciled:
+        assert (waits(grace, A0), waits(grace)) == (None, None)
+    reset(grace)
+    assert waits(grace)
+
+
+def test_a_second_period_is_whole_and_begins_when_the_pools_are_no_longer_refused():
+    for paused in (False, True):
+        grace = expired()
+        assert not waits(grace, A0)
+        assert waits(grace, B0)
+        assert not grace.due(5 * GRACE_S, paused=paused)
+        assert bool(grace.due(6 * GRACE_S, paused=False)) != paused
+
+
+def test_a_service_that_is_no_load_balancer_any_more_forgets_its_former_address():
+    cluster = without_pools(Cluster(resources(A), service()))
+    cluster.put(replace(cluster.services["web"], spec=service(type="ClusterIP").spec))
+    cluster.after(0)
+    assert FORMER not in cluster.services["web"].metadata.annotations
