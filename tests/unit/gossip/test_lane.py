@@ -1,5 +1,6 @@
 """The fast lane's rules one by one, at a node fed by hand."""
 
+import itertools
 from dataclasses import replace
 from typing import Any
 
@@ -49,6 +50,13 @@ def test_the_circle_goes_round() -> None:
     assert (
         list(circle.after("n3")) == [name for name in order[order.index("n3") :] + order if name != "n3"][:19]
     )
+
+
+def test_the_next_names_follow_every_change_of_the_circle() -> None:
+    circle = Circle()
+    for change, name in itertools.product((circle.add, circle.remove), "abcde"):
+        change(name)
+        assert circle.next_after("me", 2) == set(list(circle.after("me"))[:2])
 
 
 def test_each_is_watched_by_three_and_watches_three() -> None:

@@ -1,12 +1,13 @@
 """When ticks come, whatever pings come meanwhile."""
 
 import heapq
+import itertools
 import math
 import random
 
 import pytest
 
-from gossip.fastlane.rhythm import Rhythm
+from gossip.fastlane.rhythm import _JITTER, _PULL, Rhythm
 from gossip.fastlane.watch import Watch
 
 PACE_S = 0.1
@@ -103,3 +104,32 @@ def test_misses_are_due_a_pace_apart_and_later_delays_do_not_add_up():
         watch.missed(missed_at, proven=True)
     watch.reached_indirectly()
     assert watch.next_miss_at(PACE_S) == math.inf
+
+
+@pytest.mark.parametrize(("woken_at", "skipped"), [(-1.5, 0), (-0.5, 0), (0.5, 1), (1.5, 2), (3.5, 2)])
+def test_a_rest_ends_at_the_next_heartbeat(woken_at, skipped):
+    rhythm = Rhythm(PACE_S, random.Random(1))
+    assert not rhythm.skipped
+    due = rhythm.begin(5.0)
+    assert 5.0 <= due < 5.0 + PACE_S
+    assert rhythm.rest(2) == rhythm.rest(2) == pytest.approx(due + 2 * PACE_S)
+    assert rhythm.wake(due + woken_at * PACE_S) == pytest.approx(due + skipped * PACE_S)
+    assert rhythm.skipped == skipped
+
+
+@pytest.mark.parametrize(
+    ("rest", "pinged_at", "off"), [(0, 0.2, 0.2), (0, 0.8, -0.2), (2, 0.8, -0.2), (2, 2.2, 0.2)]
+)
+def test_a_ping_pulls_the_nearest_heartbeat_towards_itself(rest, pinged_at, off):
+    rhythm = Rhythm(PACE_S, random.Random(1))
+    rhythm.ticked(began := rhythm.begin(5.0))
+    due = rhythm.rest(rest)
+    rhythm.met(began + pinged_at * PACE_S)
+    assert (rhythm.ticked(due) - due) / PACE_S == pytest.approx(1 + _PULL * off, abs=2 * _JITTER)
+
+
+def test_jitter_is_small_and_goes_both_ways():
+    rhythm = Rhythm(PACE_S, random.Random(1))
+    (times,) = ticks([rhythm], [0.0], 20.0, 0.0)
+    jitter = [(second - first) / PACE_S - 1 for first, second in itertools.pairwise(times)]
+    assert (min(jitter), max(jitter)) == pytest.approx((-_JITTER, _JITTER), rel=0.2)
