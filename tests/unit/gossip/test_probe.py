@@ -2,7 +2,8 @@
 
 import pytest
 
-from gossip.config import SwimConfig
+from gossip.awareness import Awareness
+from gossip.config import SMALL_RING, SwimConfig
 from gossip.errors import RejectReason
 from gossip.member import MemberState
 from gossip.outputs import (
@@ -14,10 +15,17 @@ from gossip.outputs import (
     SendDatagram,
     StreamPurpose,
 )
+from gossip.partners import PARTNERS
+from gossip.probe import _IDLE_TICKS, _MOVED, Prober
+from gossip.transmit import Transmitter
 from gossip.wire.address import Endpoint
 from gossip.wire.messages import Ack, Dead, IndirectPing, Nack, Ping, Suspect, encode
+from gossip.wire.packet import PacketCodec
 from gossip.wire.stream import encode_push_pull
-from tests.unit.gossip.helpers import PORT, SOURCE, Bench, address, alive, of, state
+from tests.unit.gossip.helpers import PORT, SOURCE, Bench, address, alive, entropy, of, state
+from tests.unit.gossip.lane_bench import FAST, META
+from tests.unit.gossip.monitor_bench import MonitorBench
+from tests.unit.gossip.table_bench import Table
 
 NO_TCP = SwimConfig(disable_tcp_pings=True)
 
@@ -196,8 +204,9 @@ def test_a_relayed_ack_counts() -> None:
     assert not of(MemberSuspect, bench.wait(0.2))
 
 
-def test_an_answer_by_tcp_counts() -> None:
-    bench = Bench(members=["b"])
+@pytest.mark.parametrize("config", [None, FAST], ids=["plain", "heartbeats"])
+def test_an_answer_by_tcp_counts(config: SwimConfig | None) -> None:
+    bench = Bench(config, members=["b"])
     _, ping = bench.until_sent(Ping)
     (opened,) = of(OpenStream, bench.wait(0.6))
     bench.node.receive_stream(opened.stream, encode(Ack(ping.seq)), now=bench.now)
@@ -332,3 +341,116 @@ def test_a_join_is_followed_by_another_exchange_soon() -> None:
 
 def test_a_refused_join_is_not() -> None:
     assert purposes_after_join(Bench(members=["b"]), None) == []
+
+
+@pytest.mark.parametrize("delay_s", [0.2, 0.7])
+def test_an_ack_ends_its_probe_and_only_a_direct_one_measures_the_round_trip(delay_s):
+    bench = Bench(SwimConfig(gossip_interval_s=3600.0, retransmit_mult=100), members="bc")
+    bench.hear(Suspect(1, "me", "b"), Suspect(2, "me", "b"))
+    timers = bench.node.deadlines()
+    _, ping = bench.until_sent(Ping)
+    opened = of(OpenStream, bench.wait(delay_s))
+    assert bench.hear(Ack(ping.seq), Nack(ping.seq)) == [CloseStream(each.stream) for each in opened]
+    assert (bench.node.deadlines(), bench.node.health_score(), bench.node.counters.probes) == (timers, 1, 1)
+    rtt_s = bench.node.members()[ping.node].rtt_s or 0
+    assert rtt_s == bench.node.counters.rtt.sum_s == pytest.approx(0 if opened else delay_s)
+
+
+def test_each_missing_nack_counts_against_our_own_health():
+    bench = Bench(NO_TCP, members="bcde")
+    _, ping = bench.until_sent(Ping)
+    bench.wait(0.6)
+    bench.hear(Nack(ping.seq), Nack(ping.seq + 1))
+    bench.wait(0.5)
+    assert bench.node.health_score() == 2
+
+
+@pytest.mark.parametrize(("stall_s", "next_s"), [(0.1, 0.5), (5.2, 5.7)])
+def test_probes_keep_their_period_after_a_delay_and_do_not_catch_up_after_a_stall(stall_s, next_s):
+    bench = Bench(SwimConfig(probe_interval_s=0.5, probe_timeout_s=0.2), members="bc")
+    bench.hear(Ack(bench.until_sent(Ping, within=0.5)[1].seq))
+    due = bench.now + 0.5
+    bench.now = due + stall_s
+    bench.wait_answered(0)
+    bench.until_sent(Ping)
+    assert (bench.now - due, bench.node.counters.probes) == (pytest.approx(next_s), 3)
+
+
+def test_every_round_probes_the_same_members_in_a_new_order():
+    bench = Bench(SwimConfig(suspicion_mult=100), members="bcdefgh")
+    bench.hear(Dead(1, "g", "b", fast=True), Dead(1, "h", "b"))
+    probed = [each.node for _, each in bench.messages(bench.wait_answered(18)) if isinstance(each, Ping)]
+    rounds = {tuple(probed[first : first + 6]) for first in (0, 6, 12)}
+    assert [sorted(each) for each in rounds] == [list("bcdefg")] * 3
+
+
+@pytest.mark.parametrize(
+    ("others", "trouble"), [(2, ""), (1, "lone"), (3, "plain"), (3, "filtered"), (3, "hung")]
+)
+def test_probes_are_rarer_only_while_heartbeats_cover_everybody(others, trouble):
+    ring = MonitorBench(others, probe_interval_s=0.13, misses_without_wire=20)
+    if trouble == "plain":
+        ring.revive(ring.before[0], meta=b"")
+    elif trouble in ("filtered", "hung"):
+        getattr(ring, trouble).add(ring.before[0])
+    ring.run(4)
+    before = ring.node.counters.probes
+    ring.run(12 * 1.3)
+    probes = ring.node.counters.probes - before
+    assert probes > 12 / _IDLE_TICKS + 1 if trouble else probes == 12 / _IDLE_TICKS
+
+
+@pytest.mark.parametrize("answered", [False, True])
+def test_a_relayed_ping_leaves_nothing_behind(answered):
+    bench = Bench(SwimConfig(retransmit_mult=100))
+    before = bench.node.sizes()
+    ((_, ping),) = bench.messages(bench.hear(IndirectPing(77, address(60), 999, "far", nack=True)))
+    assert not bench.wait(0.4)
+    assert bench.hear(Ack(ping.seq)) if answered else bench.wait(0.2)
+    assert bench.node.sizes() == before
+
+
+def test_a_relay_refuses_a_target_without_an_address():
+    assert [each.reason for each in Bench().hear(IndirectPing(77, b"", 999, "far"))] == [
+        RejectReason.MALFORMED
+    ]
+
+
+def prober_of(table):
+    context = table.context
+    transmitter = Transmitter(context, PacketCodec(context.config, None, entropy), table.queue, table.ring)
+    return Prober(context, transmitter, table.ring, Awareness(8), exchanges=None)
+
+
+@pytest.mark.parametrize(("share", "shift"), [(1, _MOVED), (-2 / _MOVED, 0)])
+def test_shifts_towards_a_heartbeat_do_not_add_up_or_reach_into_the_past(share, shift):
+    table = Table(*(Dead(1, name, name) for name in "bcd"), probe_interval_s=2.0)
+    prober, due = prober_of(table), table.now
+    prober.tick_near = lambda at, within_s: at + share * within_s
+    for ticks in (1, 2, 3):
+        prober.tick(due, due)
+        due = table.context.timers.next()
+        assert (due - table.now) / 2.0 == pytest.approx(ticks + shift)
+
+
+def test_a_large_ring_probes_partners_suspects_and_rarely_anybody_else():
+    names = [*"bcd", *(f"n{number}" for number in range(2 * SMALL_RING))]
+    joins = (alive(name, number, 2, META) for number, name in enumerate(names, 10))
+    table = Table(*joins, fast_lane=FAST.fast_lane, disable_tcp_pings=True)
+    *_, suspect = ranked = table.ring.partners.names(len(names))
+    table.apply(Suspect(2, suspect, "b"))
+    prober, probed, rounds = prober_of(table), [], 6
+    for _ in range(rounds * len(names)):
+        prober.tick(table.now, table.now)
+        probed.append(prober.target)
+        prober.acked(Ack(table.context.sequence), table.now)
+    assert probed.count(suspect) == rounds
+    assert 0 < len(set(probed) - {suspect, *ranked[:PARTNERS]}) <= rounds
+
+
+def test_an_ack_after_the_indirect_pings_is_not_taken_for_a_direct_one():
+    prober = prober_of(table := Table(disable_tcp_pings=True))
+    prober.tick(table.now, table.now)
+    assert prober.direct
+    prober.direct_timeout(table.now)
+    assert not prober.direct
