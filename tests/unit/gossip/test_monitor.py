@@ -183,7 +183,7 @@ def test_an_accused_member_is_monitored_until_any_probe_reaches_it():
     ring = MonitorBench()
     name, leaver = ring.after[1:3]
     ring.down = {name}
-    ring.run(0.1)
+    ring.run(0.13)
     assert accuse(ring, name).names(Ping) == [name]
     ring.tell(leaver, Dead(1, leaver, leaver))
     ring.probed(name, WireAnswer.ANSWERED)
@@ -318,7 +318,7 @@ def test_a_node_rests_only_if_it_is_punctual_and_everything_is_answered(trouble,
 def test_an_alert_counts_towards_a_stall_only_if_the_node_sends_every_heartbeat(rests):
     ring = resting() if rests else MonitorBench()
     ring.hung, ring.wire = {ring.before[1]}, WireAnswer.SILENT
-    ring.run(0.1)
+    ring.run(0.13)
     ring.alert(ring.before[1])
     assert ring.run(1).names(SendEcho) == sorted([ring.before[0], ring.before[2]])
     assert misses_until_suspected(ring) == CONFIG.misses + CONFIG.paces(_STALL_S) - (not rests)
