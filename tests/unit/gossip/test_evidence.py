@@ -143,6 +143,6 @@ def test_a_full_history_drops_only_members_without_a_recent_silence():
     timeouts = Timeouts(FastLaneConfig())
     for number in range(_MEMBERS_MAX - 1):
         timeouts.refuted(f"n{number}", 0)
-    for name in ("recent", "new"):
-        timeouts.refuted(name, 2 * _MEMORY_S)
+    timeouts.refuted("recent", _MEMORY_S / 2)
+    timeouts.refuted("new", _MEMORY_S + 1)
     assert len(timeouts) == 2

@@ -84,6 +84,12 @@ def test_only_a_likely_partner_answers_a_declarations_author(others, rank, accus
     assert set(log.names(Dead)) == {*[ranked[rank]] * acknowledged, *ranked[:PARTNERS] * forwarded}
 
 
+def test_a_declaration_goes_to_all_even_if_no_packet_arrives():
+    ring = MonitorBench(FLOOD_ABOVE, agreement=1)
+    kill(ring)
+    assert ring.run(1.4 * ACK_WITHIN).names(Dead) == sorted(ring.after)
+
+
 def test_forwarded_declarations_reach_each_partner_twice_in_rounds():
     ring = MonitorBench(FLOOD_ABOVE)
     ranked = ranking(ring)

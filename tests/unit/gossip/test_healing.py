@@ -31,7 +31,8 @@ def test_each_dead_member_is_pinged_in_its_own_period_until_it_is_given_up():
     ring.revive(ring.after[0])
     assert [pinged_dead(ring, 0.51) for _ in range(4)] == [[first], [second]] * 2
     ring.now += _SELDOM_FOR_S
-    assert not pinged_dead(ring)
+    ring.step()
+    assert not ring.node.sizes()["members asked after"]
 
 
 def test_answers_start_a_state_exchange_at_once_but_at_a_limited_rate():
