@@ -1,8 +1,11 @@
 """Which answers of the speakers count."""
 
-import pytest
+import math
 
-from reporter.speakers import Ask, MemberList, Speakers
+import pytest
+from msgspec.structs import replace
+
+from reporter.speakers import FOLLOWED, GAP_S, OVERDUE_S, RETRY_S, Ask, MemberList, Speakers
 
 
 def member_list(node, *dead):
@@ -36,3 +39,97 @@ def test_speakers_that_agree_share_one_set_of_live_nodes(speakers):
     for node in ("n1", "n2", "n3"):
         speakers.receive_member_list(Ask(node, "a", 1.0), member_list(node), 1.1)
     assert len({id(each.member_list.alive) for each in speakers.voters(())}) == 1
+
+
+def ring(size):
+    made, names = Speakers("n1"), [f"n{number + 1}" for number in range(size)]
+    made.set_nodes(dict.fromkeys(names, "a"))
+    made.follow(0.0)
+    return made, names
+
+
+def tell(speakers, node, alive, dead=(), **fields):
+    told = replace(member_list(node, *dead), alive=frozenset(alive), **fields)
+    speakers.receive_member_list(Ask(node, "a", 1.0), told, 1.1)
+
+
+@pytest.mark.parametrize("size", range(2, FOLLOWED + 4))
+@pytest.mark.parametrize("dead", [False, True])
+def test_a_vote_needs_most_of_the_other_polled_speakers_in_recent_answers(size, dead):
+    speakers, names = ring(size)
+    node = max(names, key=lambda name: name not in speakers.followed)
+    call = speakers.call_dead if dead else speakers.call_alive
+    lists = ({*names} - {node}, [node, "stranger"]) if dead else (names,)
+    others = [name for name in speakers.followed if name != node]
+    for votes, name in enumerate([node, *others]):
+        tell(speakers, name, *lists, gateway=True)
+        assert (call(node, 1.0), call(node, 1.05)) == (votes > len(others) / 2, False)
+        assert speakers.accused() == ({node} if dead and votes else set())
+
+
+@pytest.mark.parametrize("size", range(1, FOLLOWED + 1))
+@pytest.mark.parametrize("gateway", [False, True])
+def test_a_speaker_needs_a_majority_or_of_two_nodes_its_gateway(size, gateway):
+    speakers, names = ring(size)
+    for count in range(1, size + 1):
+        alive = {*names[:count]}
+        tell(speakers, "n1", {*alive, "stranger"}, gateway=gateway)
+        assert speakers.count_credible() == (count > size / 2 or (size == 2 and gateway))
+        (voter,) = speakers.voters(())
+        assert voter.needs == {name for name in names if size != 2 and len(alive - {name}) <= size / 2}
+
+
+def test_new_nodes_and_addresses_apply_to_the_answers_so_far():
+    speakers, names = ring(5)
+    for name in names[:2]:
+        tell(speakers, name, names[:2])
+    speakers.set_nodes(dict.fromkeys(names[:3], "new"))
+    tell(speakers, "n5", names)
+    speakers.failed(Ask("n4", "a", 1.0), "gone", 1.1)
+    assert (speakers.count_credible(), sorted(speakers.followed)) == (2, names[:3])
+    assert speakers.ask(["n1"], 2.0) == [Ask("n1", "new", 2.0)]
+
+
+@pytest.mark.parametrize("fault", ["accused", "failed", "cut off"])
+def test_a_faulty_speaker_is_replaced_by_one_whose_old_answer_does_not_count(fault):
+    speakers, names = ring(FOLLOWED + 1)
+    (spare,), (faulty, witness, *_) = {*names} - {*speakers.followed}, speakers.followed
+    tell(speakers, spare, names)
+    tell(speakers, witness, names)
+    assert speakers.follow(1.1) == []
+    if fault == "failed":
+        speakers.failed(Ask(faulty, "a", 1.0), "refused", 1.1)
+    else:
+        tell(speakers, *((witness, names, [faulty]) if fault == "accused" else (faulty, [faulty])))
+    assert speakers.follow(2.0) == [Ask(spare, "a", 2.0, "")]
+    assert (faulty in speakers.followed, speakers.count_credible()) == (False, 1)
+
+
+def test_polls_and_other_requests_are_paced_separately(speakers):
+    (ask,) = speakers.ask(["n1"], 1.0)
+    speakers.failed(ask, "refused", 1.0)
+    assert (speakers.ask(["n1"], 1.0 + OVERDUE_S / 2), speakers.next_poll()) == ([], math.inf)
+    (ask,) = speakers.ask(["n1"], now := 1.0 + OVERDUE_S)
+    speakers.receive_member_list(ask, member_list("n1"), now)
+    assert (speakers.ask(["n1"], now), speakers.next_poll()) == ([ask], math.inf)
+    speakers.failed(Ask("n1", "a1", 0.0, ""), "late", now)
+    assert ("n1" in speakers.silent(), speakers.next_poll()) == (False, now + RETRY_S)
+    (poll,) = speakers.follow(now := now + RETRY_S)
+    speakers.receive_member_list(poll, member_list("n1"), now)
+    assert speakers.next_poll() == now + GAP_S
+    speakers.failed(poll, "refused", now)
+    assert speakers.silent()["n1"] == "refused"
+
+
+def test_the_answer_of_another_nodes_speaker_is_a_failure(speakers):
+    speakers.receive_member_list(Ask("n1", "a1", 1.0), member_list("n2"), 1.1)
+    assert ("n2" in speakers.silent()["n1"], speakers.any_answered) == (True, False)
+    assert all(speakers.silent().values())
+
+
+def test_one_speaker_is_enough_for_resets_and_a_longer_grace_period():
+    speakers, names = ring(3)
+    tell(speakers, "n1", names, resets=True, grace_s=9.0)
+    tell(speakers, "n2", names, grace_s=1.0)
+    assert (speakers.any_answered, speakers.any_resets(), speakers.grace_s()) == (True, True, 9.0)
+    assert (speakers.boot("n1", 1.0), speakers.boot("n1", 1.05)) == ("boot", None)
