@@ -101,6 +101,14 @@ def test_of_the_nodes_address_only_the_ports_count_that_no_unmarked_pod_serves()
     assert published(one, two, spared, etcd, forwarded, *slices) == (MarkedAddress(OWN, (80, 443), True),)
 
 
+def test_both_addresses_of_a_node_get_the_ports_of_its_pods_with_host_network():
+    both = OWN, "2001:2::1"
+    one, own = marked("a", *both, hostNetwork=True), replace(node("n1", OWN), addresses=both)
+    forwarded = replace(marked("f", OWN), addresses=(), host_ports=(81,))
+    found = published(own, one, forwarded, serving(one, 80, 81))
+    assert found == tuple(MarkedAddress(each, (80,), True) for each in both)
+
+
 def test_a_slice_gives_no_port_to_a_pod_of_another_namespace():
     one = marked("a", OWN, hostNetwork=True)
     forged = serving(marked("a", OWN, namespace="e"), 22)
@@ -149,3 +157,11 @@ def test_forty_full_nodes_fit_and_beyond_that_only_the_largest_namespace_loses(g
     listed = {each.address for text in found.values() for each in MarkedNode.parse(text).addresses}
     assert len(msgspec.json.encode(found)) < 2**20
     assert (listed >= modest, len(listed) == 40 * 2 * (greedy + 10)) == (True, complete)
+
+
+@pytest.mark.parametrize(("nodes", "each"), [(1, 1000), (100, 1)])
+def test_keys_and_values_stay_within_the_size_limit(monkeypatch, nodes, each):
+    monkeypatch.setattr(addresses, "MAX_BYTES", 20_000)
+    names, address = [f"{number:0253}" for number in range(nodes)], MarkedAddress(OWN, (80,))
+    found = addresses.data({name: [addresses.Entry(name, "b", "d", address)] * each for name in names})
+    assert 0 < sum(len(key + text) for key, text in found.items()) <= addresses.MAX_BYTES

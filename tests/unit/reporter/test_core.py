@@ -78,6 +78,12 @@ def test_before_its_start_the_core_only_shows_the_apis_error():
     assert bench.start().seen(ObstacleGone) == [ObstacleGone(Obstacle.API)]
 
 
+def test_an_idle_core_sleeps():
+    bench = Bench().start()
+    bench.run(bench.core.next_deadline() - bench.now)
+    assert bench.core.next_deadline() == bench.now + IDLE_S
+
+
 INPUTS = {
     "policy": (lambda bench: bench.core.set_policy("", bench.now), True),
     "second policy": (lambda bench: bench.core.set_publication_policy("", bench.now), True),
@@ -134,13 +140,46 @@ def test_a_write_is_repeated_only_if_it_would_be_sent_now(bench, fields, change,
     assert (unsent.core.take_write(unsent.now) == write) == (decision == "WANTED")
 
 
-def test_a_removal_is_withdrawn_when_the_node_dies_again(bench):
+def test_each_death_and_return_withdraws_the_last_write_and_ends_all_backoff(bench):
     bench.change("p3", **MARKED)
+    for nodes in [(), ("n3",)] * 2:
+        write = bench.write(0)
+        assert bench.core.retry_decision(write, bench.now) is RetryDecision.WANTED
+        bench.cut(*nodes).run(3)
+        assert bench.core.retry_decision(write, bench.now) is RetryDecision.WITHDRAWN
+        for _ in range(10):
+            end(bench, write, throttle.NO_ANSWER)
+
+
+def test_a_return_is_told_after_the_answer_to_its_last_removal(bench):
+    bench.change("p3", **MARKED)
+    bench.add_pod("other", "n3", **MARKED)
+    late = bench.write(0)
     bench.cut().run(1)
-    write = bench.write()
-    assert bench.core.retry_decision(write, bench.now) is RetryDecision.WANTED
-    bench.cut("n3").run(1)
-    assert bench.core.retry_decision(write, bench.now) is RetryDecision.WITHDRAWN
+    writes = [late, bench.write(0), bench.write(0)]
+    for name in "p3", "other":
+        bench.change(name, **RESTORED)
+    for write in writes:
+        end(bench, write)
+        bench.run(IDLE_S)
+    assert bench.seen(Unmarked) == [Unmarked("n3", 2)]
+
+
+def test_a_mark_from_before_the_death_returns_after_a_pause_if_a_reporter_removes_it():
+    bench = Bench()
+    bench.change("p3", **MARKED)
+    reported(bench, "n3").change("p3", **RESTORED, unmarked=True)
+    assert not bench.write(PAUSE_S[0] - FAST_S)
+    assert bench.write().kind == "pod"
+
+
+def test_replicas_mark_in_different_orders():
+    orders = set()
+    for seed in range(3):
+        bench = reported(Bench(seed=seed), "n3")
+        bench.add_slice("t", "p1", *(bench.add_pod(name, "n3") for name in "abcdefgh"))
+        orders.add(tuple(drain(bench)))
+    assert len(orders) == 3
 
 
 def test_the_configmaps_limits_delay_no_mark_but_a_429_of_a_mark_pauses_everything(bench):
@@ -212,11 +251,14 @@ def test_a_failure_that_is_over_leaves_no_trace_in_the_next(bench, status):
 
 
 @pytest.mark.parametrize("name", ["p3", "s"])
-def test_a_namespace_without_work_is_planned_again_when_it_changes(bench, name):
-    before = bench.stored[name]
-    bench.delete(name)
+def test_a_namespace_without_work_is_planned_again_when_it_changes(name):
+    bench = Bench()
     bench.add_slice("only", bench.add_pod("last", "n3"))
+    before = bench.stored[name]
+    reported(bench, "n3").delete(name)
     assert not bench.core.take_write(bench.now)
+    bench.change("n2")
+    bench.run(0)
     steps = bench.core.view.steps
     assert (bench.core.take_write(bench.now), bench.core.view.steps) == (None, steps)
     bench.put(before)
@@ -242,9 +284,11 @@ def test_two_nodes_with_two_namespaces_and_services_leave_and_return_together():
         bench.change(name, **MARKED)
     assert sorted(drain(bench)) == [("slice", "a", "b"), ("slice", "a", "b"), ("slice", "p3")]
     bench.cut().run(1)
-    bench.change("t", states=bytes(3))
-    assert sorted(drain(bench)) == [*marks[2:], ("slice", "a", "b")]
-    bench.change("t", states=bench.stored["u"].states)
+    for name in "tu":
+        bench.change(name, states=bytes([0, 0, 1]))
+    assert sorted(drain(bench)) == [*marks[2:], ("slice", "a", "b"), ("slice", "a", "b")]
+    for name in "tu":
+        bench.change(name, states=bytes([1, 1, 1]))
     assert sorted(drain(bench)) == marks[:2]
     bench.run(FAST_S)
     assert not bench.seen(Unmarked)

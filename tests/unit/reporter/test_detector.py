@@ -33,14 +33,9 @@ def result(bench):
     return bench.core.detector.step(["n3"], bench.now)
 
 
-def hung(seconds):
-    """The ring has called n3 dead for so long, and it has just answered another probe."""
-    bench = Bench().start()
-    bench.dead = {"n3"}
-    bench.run(seconds)
-    wait_for(bench, Probe)
-    bench.run(2 * ROUND_TRIP_S)
-    return bench
+def hear(bench, *nodes):
+    for node in nodes:
+        bench.core.receive_answer(Probe(node, node, 7472), bench.now)
 
 
 def test_a_silent_node_is_dead_after_three_quick_probes_and_is_later_probed_slowly():
@@ -50,14 +45,30 @@ def test_a_silent_node_is_dead_after_three_quick_probes_and_is_later_probed_slow
     assert (bench.times(Reconnect), bench.times(Reported)) == (times[:1], [near(times[2])])
     for at, pause_s in zip(times, pauses(bench, "n3"), strict=False):
         assert pause_s == near(FAST_S if at - times[0] < PROMPT_S else SLOW_S)
-    assert bench.times(Ask, node="n3") == []
     assert probed(bench, "n2")[0] == times[1]
     assert HEARD_S - 2 * SLOW_S <= min(pauses(bench, "n2")) <= max(pauses(bench, "n2")) < HEARD_S
 
 
+def test_a_majority_that_answers_at_once_saves_none_of_the_three_probes():
+    bench = Bench().start()
+    hear(bench, "n3")
+    wait_for(bench.cut("n3"), Probe)
+    hear(bench, "n1", "n2")
+    assert wait_for(bench, Reported) == near(2 * FAST_S)
+    bench.run(SLOW_S)
+    assert bench.times(Ask, node="n3") == []
+
+
+def test_the_speakers_must_agree_again_after_the_last_probe():
+    bench = Bench().start().cut("n3")
+    bench.run(1.5 * FAST_S)
+    bench.mute.add("n2")
+    assert wait_for(bench, Reported, SLOW_S) is None
+
+
 def test_a_suspect_that_answers_is_probed_ever_more_rarely_and_costs_one_reconnect():
     bench = Bench().start()
-    bench.dead = {"n3"}
+    bench.dead, bench.delay_s["n3"] = {"n3"}, FAST_S / 4
     bench.run(8 * PATIENT_S)
     found = [round(each, 6) for each in pauses(bench, "n3")]
     assert (found[0], found[-1], found) == (SLOW_S, PATIENT_S, sorted(found))
@@ -71,7 +82,9 @@ def test_a_suspect_that_answers_is_probed_ever_more_rarely_and_costs_one_reconne
 
 
 def test_a_mark_makes_the_probes_of_a_suspect_frequent_again():
-    bench = hung(3)
+    bench = Bench().start()
+    bench.dead = {"n3"}
+    bench.run(3)
     bench.change("p3", **MARKED)
     bench.run(PATIENT_S + SLOW_S)
     assert pauses(bench, "n3")[0] == near(SLOW_S)
@@ -86,7 +99,7 @@ def test_a_slow_node_gets_twice_its_delay_to_answer(delay_s, from_the_start):
     if not from_the_start:
         bench.mute = {"n2", "n3"}
         bench.run(delay_s)
-        bench.core.receive_answer(Probe("n3", "n3", 7472), bench.now)
+        hear(bench, "n3")
         bench.cut("n3")
     assert 2 * delay_s < wait_for(bench, Reported) < 2 * delay_s + 2 * FAST_S
     assert probed(bench, "n2")[0] > probed(bench, "n3")[0] + 2 * delay_s
@@ -100,6 +113,8 @@ def test_late_evidence_must_settle(missing, late_s, settle_s):
     getattr(bench.start().cut("n3"), missing).add("n2")
     assert wait_for(bench, Reported, late_s) is None
     assert settle_s < wait_for(bench.cut("n3"), Reported) < settle_s + 3 * SLOW_S
+    evidence_at = bench.times(Probe if missing == "silent" else Ask, node="n2")[0]
+    assert evidence_at < probed(bench, "n3")[-1] < bench.now, "a last probe follows the evidence"
 
 
 @pytest.mark.parametrize(("missing", "valid_s"), [("silent", HEARD_S), ("mute", FRESH_S)])
@@ -161,6 +176,30 @@ def test_a_return_needs_recent_answers_of_the_node_its_speaker_the_ring_and_a_ma
     getattr(bench, missing).update(nodes)
     bench.run(valid_s + PATIENT_S)
     assert not bench.run(PATIENT_S, lambda: result(bench).returned)
+
+
+def test_the_answer_of_its_speaker_does_not_replace_that_of_the_node():
+    bench = Bench().start().cut("n3")
+    wait_for(bench, Reported)
+    bench.cut().silent.add("n3")
+    bench.run(SLOW_S)
+    bench.core.receive_member_list(Ask("n3", "n3", bench.now), bench.member_list("n3"), bench.now)
+    for nodes, returned in (["n1", "n2"], {}), (["n3"], {"n3": "boot"}):
+        hear(bench, *nodes)
+        assert result(bench).returned == returned
+
+
+def test_a_routine_probe_also_asks_the_speaker_of_a_node_without_pods():
+    bench = Bench()
+    bench.delete("p3")
+    assert bench.start().times(Ask, node="n3", after=None) == probed(bench, "n3") != []
+
+
+def test_a_new_slice_brings_the_probes_of_all_its_nodes_forward():
+    bench = Bench().start()
+    bench.add_slice("t", bench.add_pod("a", "n2"), bench.add_pod("b", "n3"))
+    wait_for(bench, Probe)
+    assert {each.node for each in bench.seen(Probe)} == {"n2", "n3"}
 
 
 def test_nodes_that_rejoin_the_ring_are_probed_soon():

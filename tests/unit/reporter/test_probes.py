@@ -140,6 +140,19 @@ def test_all_pods_are_tried_in_turn_before_they_count_as_unreachable(namespaces)
     assert {name for _ in range(5) for name in node.targets()} == {*pods}
 
 
+def test_large_namespaces_take_turns_too():
+    node = Node(*(f"{chr(0x100 + number // 3)}{number}" for number in range(6 * SEARCHED_PODS)))
+    assert len({name[0] for name in node.targets() + node.targets()}) == 2 * SEARCHED_PODS
+
+
+def test_few_refusing_pods_are_kept_and_a_new_pod_is_tried_first():
+    node = Node(*(f"a{number}" for number in range(SEARCHED_PODS + KNOWN_PODS)))
+    node.rounds(1, RESET)
+    node.serve("a-new")
+    found = node.targets()
+    assert (len(found), "a-new" in found) == (SEARCHED_PODS + KNOWN_PODS, True)
+
+
 def test_a_target_that_begins_to_refuse_is_replaced_soon_and_may_return():
     first, *others = (f"a{number}" for number in range(KNOWN_PODS + 1))
     node = Node(first, *others)
@@ -157,6 +170,10 @@ CHANGES = {
     "a deleted Pod": (lambda node: node.delete("a0"), True),
     "a deleted slice": (lambda node: node.delete("s-a0"), True),
     "a terminating endpoint": (lambda node: node.change("s-a0", states=bytes([TERMINATING])), True),
+    "a refusal": (
+        lambda node: node.probes.receive_answer(Probe("n1", "b", 80, "b", "b"), node.now, RESET),
+        True,
+    ),
     "a return": (lambda node: node.probes.recheck("n1"), True),
     "a full namespace": (lambda node: node.serve("a-more"), False),
     "the same Pod": (lambda node: node.change("b"), False),
@@ -224,6 +241,7 @@ def test_many_nodes_take_turns():
     probes.set_nodes({str(number): "a" for number in range(2 * NODES_AT_ONCE)})
     first, second = ({*probes.routine((), at)} for at in (0.0, ROUTINE_S))
     assert len(first) == len(second - first) == NODES_AT_ONCE
+    assert probes.unreachable(["1", "2"]) == (["1", "2"], [])
 
 
 def test_the_test_for_a_proxy_needs_an_own_address_and_its_result_lasts_until_the_next():
