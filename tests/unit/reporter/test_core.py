@@ -20,7 +20,7 @@ from reporter.core import (
 )
 from reporter.delivery import RetryDecision
 from reporter.detector import FAST_S
-from reporter.objects import Meta, Pod
+from reporter.objects import Meta, Pod, Service
 from reporter.obstacles import FAILING_S, GRACE_S
 from reporter.probes import Probe
 from reporter.reports import PAUSE_S, NodeReport
@@ -171,6 +171,13 @@ def test_a_mark_from_before_the_death_returns_after_a_pause_if_a_reporter_remove
     reported(bench, "n3").change("p3", **RESTORED, unmarked=True)
     assert not bench.write(PAUSE_S[0] - FAST_S)
     assert bench.write().kind == "pod"
+
+
+def test_the_endpoints_of_a_marked_pod_do_not_wait_for_sticky_sessions(bench):
+    bench.core.set_service(Service(Meta("s", "d"), publishes_unready=False, sticky=True), None, bench.now)
+    assert drain(bench) == []
+    bench.change("p3", **MARKED)
+    assert drain(bench) == [("slice", "p3")]
 
 
 def test_replicas_mark_in_different_orders():

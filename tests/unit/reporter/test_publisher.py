@@ -10,7 +10,7 @@ from reporter import addresses
 from reporter.core import URGENT
 from reporter.delivery import RetryDecision
 from reporter.objects import ConfigMap, Meta
-from reporter.publisher import APART_S, GATHER_S, OVERRULE_S, RETRY_S, Publisher
+from reporter.publisher import APART_S, BYTES_PER_S, GATHER_S, OVERRULE_S, RETRY_S, Publisher
 from reporter.view import ClusterView
 from tests.seed import chosen_seed
 from tests.unit.reporter.core_bench import MARKED, RESTORED, Bench
@@ -120,6 +120,26 @@ def test_foreign_data_is_overwritten_ever_later_until_this_replica_has_news(benc
             store(bench, take_after(bench, pause_s))
         bench.add_pod(name, "n2", **MARKED)
         store(bench, take_after(bench, APART_S))
+
+
+@pytest.mark.parametrize(("size", "wait_s"), [(1, OVERRULE_S[0]), (3 * BYTES_PER_S, 3)])
+def test_a_new_replica_waits_before_it_overwrites_and_longer_for_a_large_configmap(size, wait_s):
+    bench = Bench(0).start()
+    bench.change("map", data={"foreign": "x" * size})
+    take_after(bench, wait_s)
+
+
+def test_changes_that_concern_no_marked_pod_schedule_nothing(bench):
+    bench.add_pod("b", "n2", "e", **MARKED)
+    store(bench, take(bench))
+    bench.delete("b")
+    store(bench, take(bench))
+    take(bench, 2 * APART_S)
+    bench.run(bench.core.next_deadline() - bench.now)
+    before = bench.core.next_deadline()
+    bench.change("n1")
+    bench.add_slice("t", bench.add_pod("b", "n2", "e"))
+    assert bench.core.next_deadline() == before
 
 
 def test_news_lasts_through_a_conflict_until_either_replica_has_stored_it(bench):

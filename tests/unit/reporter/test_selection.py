@@ -3,6 +3,7 @@
 import random
 
 import pytest
+from msgspec.structs import replace
 
 from reporter import planner, writes
 from reporter.marks import Mark
@@ -84,6 +85,11 @@ def test_a_mark_is_removed_only_while_the_readiness_gates_are_true(gates, status
     others = [{"type": "a/gate", "status": status}] if status else []
     one = marked(readinessGates=[{"conditionType": "a/gate"}] * gates, others=others)
     assert removable(view_of([one], []), one, "b.1") == expected
+
+
+def test_an_unknown_boot_is_not_the_same_boot():
+    one = replace(marked(), mark=marked().mark._replace(boot=""))
+    assert not removable(view_of([one], []), one, "")
 
 
 def test_a_terminating_endpoint_is_not_made_ready_again():
