@@ -202,8 +202,8 @@ def test_the_configmaps_limits_delay_no_mark_but_a_429_of_a_mark_pauses_everythi
     assert {core.retry_decision(each, bench.now) for each in (write, publication)} == {RetryDecision.HELD}
 
 
-@pytest.mark.parametrize(("cost", "repeat"), [("pods", True), ("endpoints", False)])
-def test_a_namespace_is_charged_for_its_own_planning(bench, monkeypatch, cost, repeat):
+@pytest.mark.parametrize("cost", ["pods", "endpoints"])
+def test_a_namespace_is_charged_for_its_own_planning(bench, monkeypatch, cost):
     monkeypatch.setattr(throttle, "STEPS", 100)
     bench.core.view.steps += 1000
     bench.add_slice("t", "p3", service="d/s")
@@ -213,9 +213,10 @@ def test_a_namespace_is_charged_for_its_own_planning(bench, monkeypatch, cost, r
     if cost == "pods":
         for number in range(100):
             bench.add_pod(f"job{number}", "n3")
+        assert bench.core.retry_decision(write, bench.now) is RetryDecision.WANTED
     else:
         bench.change("t", states=bytes([1] * 1000))
-    assert bench.core.retry_decision(write, bench.now) if repeat else bench.write(0)
+        assert bench.write(0)
     assert bench.core.retry_decision(write, bench.now) is RetryDecision.HELD
 
 
@@ -241,9 +242,8 @@ def test_each_result_is_counted_and_a_repeated_error_is_shown_until_a_success(
     assert bench.core.write_counts == {("pod", result): 2}
     bench.add_pod("listed", "n3", **MARKED)
     bench.run(FAST_S)
-    assert [code for code, each in bench.core.obstacles.shown.items() if "why" in each.message] == [
-        obstacle
-    ] * bool(obstacle)
+    shown = [code for code, each in bench.core.obstacles.shown.items() if "why" in each.message]
+    assert shown == ([obstacle] if obstacle else [])
     end(bench, write)
     bench.run(FAST_S)
     assert not bench.core.obstacles.shown
