@@ -25,6 +25,7 @@ from controller.reasons import (
     used_by,
     why_none_fits,
 )
+from controller.space import is_router_anycast
 from controller.usage import FamilyUsage as FamilyUsage  # noqa: PLC0414 - released under this name
 from controller.usage import PoolUsage as PoolUsage  # noqa: PLC0414 - released under this name
 
@@ -247,7 +248,9 @@ class Allocator(Ledger):
         if best is None:
             free = (each for each in self._spared if each.version == version and each not in self._taken)
             best = min(
-                (each for each in free if self._pools.find(each) is state), key=by_number, default=None
+                (each for each in free if self._pools.find(each) is state and not is_router_anycast(each)),
+                key=by_number,
+                default=None,
             )
         if best is None:
             self._pools.full[version].add(state.pool.name)

@@ -48,12 +48,12 @@ class Space:
         """The first address that is not in `used`; None if there is none."""
         while self._returned:
             address = self._at(self._returned[0])
-            if address not in used and not _is_routers(address):
+            if address not in used and not is_router_anycast(address):
                 return address
             self._noted.discard(heapq.heappop(self._returned))
         while self._cursor < self._size:
             address = self._at(self._cursor)
-            barred = _is_routers(address) or (self._avoid_buggy and is_buggy(address))
+            barred = is_router_anycast(address) or (self._avoid_buggy and is_buggy(address))
             if address not in used and not barred:
                 return address
             self._cursor += 1
@@ -71,7 +71,7 @@ class Space:
         return self._networks[index].network_address + (position - self._starts[index])
 
 
-def _is_routers(address: Address) -> bool:
+def is_router_anycast(address: Address) -> bool:
     """Whether `address` is the Subnet-Router anycast address of a /64 (RFC 4291 2.6.1).
 
     Nodes with IPv6 forwarding answer for that address themselves, so automatic allocation skips it.

@@ -189,3 +189,12 @@ def test_an_error_names_the_present_external_ips_also_after_a_change_of_the_pool
     assert named(refusal(allocator)) == [B, C]
     allocator.set_pools(POOLS)
     assert named(refusal(allocator)) == [B, C]
+
+
+def test_a_spared_anycast_address_of_routers_does_not_go_out(allocator):
+    anycast = SIX - 1
+    allocator.set_pools([pool("p", anycast, SIX)])
+    allocator.spare([anycast, SIX])
+    assert allocator.allocate("a", 6, PLAIN) == SIX
+    with pytest.raises(AllocationError):
+        allocator.allocate("b", 6, PLAIN)
