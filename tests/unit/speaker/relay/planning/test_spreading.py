@@ -1,0 +1,209 @@
+"""The bucket maps: their contents, their slots, and the order in which they are computed."""
+
+import random
+import sys
+
+import pytest
+
+from announcer.relay.messages import HOP_BITS, BucketMap, NeighbourNumber, SpreadAddress
+from election import spread
+from election.spread import Pods, Spread, SpreadRule
+from speaker.relay.planning import spreading
+from speaker.relay.planning.spreading import LINGER_S, SpreadPlanner
+from speaker.relay.topology import Link
+from tests.seed import chosen_seed
+from tests.unit.speaker.relay.common import ALL, VIP, VIP6
+from tests.unit.speaker.relay.planning.planner_bench import LINK, LINK6, Rules, kinds, proven
+
+LINKS = (LINK, LINK6, Link(3, 4), Link(3, 6))
+
+
+def weighted(count):
+    return SpreadRule(None, (Pods("n1", 1, 1, 1), Pods("n2", count, count, count)))
+
+
+class Maps(SpreadPlanner):
+    def __init__(self):
+        super().__init__("n1")
+        self.rules = Rules()
+        self.set_proven(proven(ALL, LINKS))
+        self.set_nodes(frozenset(ALL), frozenset())
+
+    def set(self, address, rule, namespace="a", links=(LINK,)):
+        # The address counts for the namespace that sorts first.
+        how = rule and Spread(rule, frozenset({f"{namespace}/web", "z/web"}), by_client=False)
+        self.set_address(address, links, how)
+
+    def work(self, allowed=sys.maxsize):
+        pending, finished = self.pending, self.step(allowed)
+        commands = self.rules.apply(self.take_commands())
+        assert pending or not (commands or finished)
+        assert finished or not any(each.hops for each in commands if isinstance(each, BucketMap))
+        return commands + (self.work() if self.pending and allowed == sys.maxsize else [])
+
+    def entry(self, address, link=LINK):
+        return self.rules.entries[SpreadAddress, (link.interface, address.packed)]
+
+    def hops(self, address, link=LINK):
+        """The addresses of each bucket's three hops."""
+        via = {each.number: each.via for each in self.rules.of(NeighbourNumber)} | {0: None}
+        hops = self.rules.entries[BucketMap, (link.version, self.entry(address, link).number)].hops
+        return [
+            [via[each >> HOP_BITS * hop & 2**HOP_BITS - 1] for hop in range(3)]
+            for each in memoryview(hops).cast("I")
+        ]
+
+
+@pytest.mark.parametrize(
+    ("rule", "weights"),
+    [
+        (SpreadRule(), dict.fromkeys(ALL, 1)),
+        (SpreadRule(None, (Pods("n2", 0, 0, 1), Pods("n3", 0, 0, 2))), {"n2": 1, "n3": 2}),
+        (SpreadRule(frozenset({"n1"})), {"n1": 1}),
+    ],
+)
+def test_a_map_has_the_elected_hops_although_the_neighbours_change_while_it_is_computed(rule, weights):
+    maps, moved = Maps(), proven(ALL, offset=8)
+    maps.set(VIP, rule)
+    assert BucketMap not in kinds(maps.work(1))
+    maps.set_proven(moved)
+    maps.work()
+    buckets = [each for part in range(spread.PARTS) for each in spread.buckets(weights, weights, part, "n1")]
+    assert maps.hops(VIP) == [[moved[LINK].get(node) for node in spread.hops(each, "n1")] for each in buckets]
+    maps.set_proven(dict(moved))
+    maps.set_nodes(frozenset(ALL), frozenset())
+    assert not maps.pending
+    maps.set_nodes(frozenset({*ALL, "unverified"}), frozenset())
+    assert not maps.work()
+
+
+def check_entries(maps, state, lingering):
+    """What holds at any moment, because the entries may be committed at any time."""
+    used = set()
+    for address, (rule, links) in state.items():
+        entries = {link: maps.entry(address, link) for link in links}
+        used |= {(link.version, each.number) for link, each in entries.items() if each.number}
+        assert (address in maps, maps.rule_of(address)) == (bool(links), rule if links else None)
+        assert all(each.lingering == (address in lingering) for each in entries.values())
+        assert bool(maps.targets(address)) == any(each.number for each in entries.values())
+        if address in lingering:
+            assert (maps.shares(address), maps.lacks_map(address)) == ({}, False)
+        elif not maps.lacks_map(address):
+            assert all(each.awaiting_map == (not each.number) for each in entries.values())
+    assert used <= {each[:2] for each in maps.rules.of(BucketMap)}
+    return used
+
+
+@pytest.mark.parametrize("limit", [1, 2, 3, 5, 20])
+def test_after_any_history_every_address_has_its_maps_or_all_slots_are_in_use(monkeypatch, limit):
+    monkeypatch.setattr(spreading, "MAX_MAPS", limit)
+    monkeypatch.setattr(spread, "BUCKETS", spread.PARTS)
+    monkeypatch.setattr(spread, "buckets", lambda *_: [spread.Bucket("n1", ("n1",))])
+    rng, maps, state, lingering, nodes = random.Random(chosen_seed() + limit), Maps(), {}, set(), ALL
+    for _ in range(300):
+        address = rng.choice([VIP, VIP, VIP6]) + rng.randrange(4)
+        links = rng.sample([each for each in LINKS if each.version == address.version], rng.randrange(3))
+        rule = rng.choice([None, *map(weighted, range(1, 5))])
+        maps.set(address, rule, rng.choice("ab"), links)
+        (lingering.discard if rule else lingering.add)(address)
+        rule = (rule or state.get(address, [None])[0]) if links else None
+        state[address] = rule, links if rule else []
+        if rng.random() < 0.2:
+            maps.set_proven(proven(nodes := ["n1", *rng.sample(ALL, 3)], LINKS))
+        if rng.random() < 0.3:
+            continue
+        maps.work(rng.choice([0, 1, 12, sys.maxsize]))
+        used = check_entries(maps, state, lingering)
+        if maps.pending:
+            continue
+        assert len(used) == len(maps.rules.of(BucketMap))
+        assert not any(each.awaiting_map for each in maps.rules.of(SpreadAddress))
+        for address, (rule, links) in state.items():
+            if maps.lacks_map(address):
+                assert used >= {(address.version, number + 1) for number in range(limit)}
+            elif rule and address not in lingering:
+                assert maps.shares(address) == dict.fromkeys(
+                    links, spread.shares(spread.holders(rule, set(nodes)))
+                )
+    for address in state:
+        maps.set(address, None, links=())
+    maps.work()
+    assert not maps
+    assert not maps.rules.entries
+
+
+def test_each_address_lingers_from_the_time_at_which_its_spreading_ended():
+    maps, addresses = Maps(), [VIP, VIP + 1, VIP + 2]
+    for now, address in zip((10, 10, 20), addresses, strict=True):
+        maps.set_time(now)
+        maps.set(address, SpreadRule())
+        maps.set(address, None)
+    for now, left in ((9, addresses), (10, addresses[2:]), (20, [])):
+        maps.set_time(now + LINGER_S)
+        assert [each for each in addresses if each in maps] == left
+
+
+def play(maps, history):
+    """`a12` gives the address 1 of the namespace a the rule 2. The rule 0 ends spreading, and a dot does all work."""
+    for word in history.split():
+        if word == ".":
+            maps.work()
+        else:
+            maps.set(VIP + int(word[1]), weighted(int(word[2])) if word[2] != "0" else None, word[0])
+    return maps
+
+
+@pytest.mark.parametrize(
+    ("limit", "history", "mapped"),
+    [
+        pytest.param(2, "a11 a22 . a10 a33", "23", id="a lingering map gives way"),
+        pytest.param(2, "a11 b22 . a10 b33", "12", id="but not within its share"),
+        pytest.param(4, "a11 a22 a33 b44 b55 . b50 a30 a66", "1245", id="a share precedes a surplus"),
+        pytest.param(3, "a11 a22 b33 . a20 b44", "134", id="a surplus precedes a lingering surplus"),
+        pytest.param(2, "a11 a22 . b33 c44", "13", id="more namespaces than slots"),
+        pytest.param(2, "a11 a21 a33 . a24", "123", id="a shared map stays in use"),
+        pytest.param(2, "a11 a22 b32 . c44", "123", id="the best claim counts"),
+        pytest.param(2, "a11 b21 . a12 b23", "12", id="an outdated map gives way to a share"),
+    ],
+)
+def test_the_slots_go_to_the_best_claims(monkeypatch, limit, history, mapped):
+    monkeypatch.setattr(spreading, "MAX_MAPS", limit)
+    maps = play(Maps(), f"{history} .")
+    assert "".join(str(number) for number in range(10) if maps.targets(VIP + number)) == mapped
+
+
+def test_a_changed_map_keeps_its_slot():
+    maps = play(Maps(), "a11 a21 . a12 . a23 .")
+    assert kinds(play(maps, "a14 a25").work()) == [BucketMap, BucketMap]
+
+
+@pytest.mark.parametrize(
+    ("history", "later", "order"),
+    [
+        ("a11 a22 a33 b44 b55 c66", "", "146253"),
+        ("a11 a22", "b33 c44", "1342"),
+        ("a11 a22 b22 a22 b33", "", "132"),
+        ("a11 a22 b33 b43 a43", "", "1342"),
+    ],
+)
+def test_the_namespaces_get_one_whole_map_each_in_turn(history, later, order):
+    maps, done = play(Maps(), history), {}
+    maps.work(1)
+    play(maps, later)
+    while maps.pending:
+        maps.work(1)
+        done |= {str(number): None for number in range(10) if maps.targets(VIP + number)}
+    assert "".join(done) == order
+
+
+def test_neighbours_beyond_the_last_number_get_no_share_until_one_is_free(monkeypatch):
+    monkeypatch.setattr(spreading, "HOP_BITS", 2)
+    maps = Maps()
+    maps.set_proven({})
+    maps.set_nodes(frozenset({*ALL, "n5"}), frozenset())
+    maps.set(VIP, SpreadRule())
+    for lost, without in (("", "n5"), ("n4", "n4"), ("n3", "n3"), ("n2", "n2")):
+        maps.set_proven(proven({*ALL, "n5"} - {lost}))
+        maps.work()
+        assert maps.targets(VIP) == {*ALL, "n5"} - {without}
+        assert sorted(each.number for each in maps.rules.of(NeighbourNumber)) == [1, 1, 2, 2, 3, 3]
