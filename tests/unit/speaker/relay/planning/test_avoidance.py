@@ -1,5 +1,6 @@
 """Which endpoints on unreachable nodes are avoided, for how long, and which of their flows are deleted."""
 
+import pickle
 from ipaddress import ip_address
 
 import pytest
@@ -129,3 +130,6 @@ def test_the_limit_counts_what_the_first_service_s_namespace_avoids_now(monkeypa
     for address in addresses * 2:
         table.set(DEAD, address=address, a=[LOST, LOST_TOO], **{f"b{address}": []})
     assert [len(table.describe(each.packed)) for each in addresses] == [2, 1, 0]
+    for address in addresses:
+        table.set(DEAD, address=address)
+    assert pickle.dumps(table) == pickle.dumps(Table()), "something is left in memory"

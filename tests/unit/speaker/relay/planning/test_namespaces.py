@@ -86,10 +86,20 @@ def test_an_edit_spares_the_flows_of_a_newly_listed_endpoint_unless_the_death_is
 
 def test_one_udp_port_keeps_a_service_from_dropping_on_a_disputed_node():
     index = Index()
-    index.set_probe_results(dead("n2", disputed=["n2"]))
+    index.set_probe_results(dead("n2", "n3", disputed=["n2"]))
     index.set(VIP, [(53, "TCP"), (53, "UDP")], a=ALL)
-    assert index.rules.of(Avoided)
-    assert not index.rules.of(Dropped)
+    assert index.rules.of(Dropped) == {Dropped(VIP.packed, pod_ip("n3").packed)}
+
+
+def test_without_endpoints_no_node_is_a_false_positive():
+    index, names = Index(), [f"n{number}" for number in range(3000)]
+    assert not index.hosts_among(names)
+    index.set(VIP, a=ALL)
+    index.set(VIP, a=[])
+    index.take_touched(())
+    index.set(VIP, a=[], b=[])
+    assert not index.take_touched(names)
+    assert not index.hosts_among(names)
 
 
 def test_an_address_may_have_exactly_the_most_endpoints(monkeypatch):
@@ -118,3 +128,20 @@ def test_a_step_ends_at_its_limit_and_gives_each_namespace_about_the_same_part()
     assert index.work(9 * each) == 9 * each
     assert list(Counter(entry.endpoint for entry in index.rules.of(Avoided)).values()) == [5, 5]
     assert index.work() == 10 * each
+
+
+def test_addresses_on_other_nodes_do_not_use_up_the_search_for_endpoints_to_probe(monkeypatch):
+    monkeypatch.setattr("speaker.relay.probing.endpoints.MAX_READ", 1)
+    index = Index()
+    index.set(VIP, a=["n3"])
+    index.set(VIP + 1, a=["n2"])
+    assert index.endpoints_on("n2", "a")
+
+
+def test_a_service_may_be_deleted_before_the_decider_has_followed():
+    index = Index()
+    index.set(VIP, a=ALL)
+    views = index.bench.view.cluster_views(VIP)
+    index.bench.remove_service(f"s{int(VIP)}", "a")
+    index.set_address(VIP.packed, views, [], 0.0)
+    assert not index.has_endpoint_on("n2")

@@ -33,7 +33,7 @@ def networks(*interfaces, elected=True, router="peerAddress: 198.18.4.254"):
         config=router and config(peer(), peer(router, "b", "myASN: 64512, peerASN: 64500")),
         is_elected=lambda _: elected,
         interfaces=lambda _: (),
-        in_use=lambda: {OUTSIDE, OUTSIDE + 1, OUTSIDE + 5},
+        in_use=lambda: {OUTSIDE, OUTSIDE + 1, OUTSIDE + 2, OUTSIDE + 5},
     )
     found = Networks(view)
     found.set_segments(SEGMENTS, USED, {each: NAMES[each] for each in (LARGEST, SMALLER, *interfaces)})
@@ -69,7 +69,7 @@ def test_a_secondary_network_stays_until_its_last_address_goes_or_it_is_unusable
         found.assign(OUTSIDE + offset, routed=False, spread=False)
     found.forget(OUTSIDE + 1)
     assert [found.set_segments(SEGMENTS, USED, NAMES) for _ in range(2)] == [True, False]
-    assert found.client_of(link) == (OUTSIDE + 2).packed
+    assert found.client_of(link) == (OUTSIDE + 3).packed
     found.unusable = [link]
     assert found.set_segments(SEGMENTS, USED, NAMES)
     assert not found.paths

@@ -1,5 +1,6 @@
 """The numbers of the nodes and of the client lists."""
 
+import pickle
 import random
 
 from announcer.relay.messages import FULL_LIST_SIZE, ClientList, ClientListSize, Origin, OwnNumber
@@ -14,6 +15,9 @@ def test_a_node_whose_number_is_taken_gets_the_next_free_one(monkeypatch):
     monkeypatch.setattr(origins, "NODE_NUMBERS", range(5))
     names = [name for name in map(str, range(100, 200)) if origins.node_numbers([name]) == {name: 3}][:4]
     assert origins.node_numbers(reversed(names)) == dict(zip(names, (3, 4, 0, 1), strict=True))
+    table = origins.Origins(names[1])
+    assert table.set_names(names) == [OwnNumber(4)]
+    assert table.number_of(names[3]) == 1
 
 
 def test_after_any_history_each_listed_neighbour_s_number_leads_to_its_first_link(monkeypatch):
@@ -68,3 +72,10 @@ def test_a_namespace_whose_list_is_taken_gets_the_next_free_one_or_else_shares_i
 
     monkeypatch.setattr(clientlists, "CLIENT_LISTS", 3)
     assert numbers(*[name for name in range(50) if numbers(name) == [1]][:4]) == [1, 2, 0, 1]
+
+
+def test_a_namespace_without_addresses_leaves_nothing_in_memory():
+    lists = clientlists.ClientLists()
+    for services in (["a/web"], []):
+        lists.set_address(VIP.packed, services)
+    assert pickle.dumps(lists) == pickle.dumps(clientlists.ClientLists())

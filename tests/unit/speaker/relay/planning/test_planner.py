@@ -20,7 +20,7 @@ from announcer.relay.messages import (
 from announcer.relay.ruleset.ttl import SMALL_GROUP
 from announcer.relay.segments import LocalSegment
 from election.relay import SMALL
-from speaker.relay.planning import formerowners, planner, spreading
+from speaker.relay.planning import avoidance, formerowners, planner, spreading
 from speaker.relay.probing.verdicts import ProbeResults
 from speaker.relay.topology import Link
 from tests.seed import chosen_seed
@@ -123,6 +123,53 @@ def test_unchanged_inputs_queue_no_work():
     assert not bench.step()
 
 
+def test_a_change_of_peers_queues_only_the_routed_addresses():
+    plan = settled(VIP, ROUTED).planner
+    plan.touch_routed()
+    assert (plan.interfaces(VIP), plan.interfaces(ROUTED)) == (["eth0"], None)
+
+
+def test_origins_follow_the_names_and_the_verified_neighbours():
+    bench = serving()
+    bench.planner.set_names(ALL)
+    bench.lose("n2", "n3")
+    bench.settle()
+    assert {each.number for each in bench.rules.of(messages.Origin)} == {
+        bench.planner.origins.number_of("n4")
+    }
+
+
+def test_the_clock_ends_what_lingers_after_an_edit():
+    bench = settled(VIP, spread=True)
+    bench.planner.namespaces.set_probe_results(dead("n2"))
+    assert bench.planner.behind
+    bench.settle()
+    bench.set_service("s0", VIP, on=["n1"])
+    bench.settle()
+    for now, kind in ((avoidance.PROXY_LAG_S, Avoided), (spreading.LINGER_S, BucketMap)):
+        assert bench.rules.of(kind)
+        bench.planner.set_time(now)
+        bench.settle()
+        assert not bench.rules.of(kind)
+
+
+def test_a_new_link_has_the_neighbours_that_are_verified_already_and_a_router_brings_routed_addresses():
+    bench = serving(VIP, ROUTED)
+    bench.planner.set_probe_results(ProbeResults(proven(ALL, [Link(3, 4)])))
+    bench.planner.set_segments([*bench.segments, SECOND], [SECOND], {ETH0: "eth0"})
+    bench.settle()
+    groups = {(each.interface, each.by_way_of, len(each.members)) for each in bench.planner.groups(ROUTED)}
+    assert groups == {("eth1", "", len(ALL)), ("eth0", "eth1", 1)}
+
+
+@pytest.mark.parametrize("spread", [False, True])
+def test_only_an_address_that_is_not_spread_uses_a_spare_interface(spread):
+    bench = serving(VIP, spread=spread)
+    bench.planner.set_segments(bench.segments, bench.segments, {4: "eth2"})
+    bench.settle()
+    assert ("eth2" in bench.planner.interfaces(VIP)) != spread
+
+
 def test_queries_leave_out_a_lost_interface_before_its_addresses_are_planned_again():
     bench = settled(VIP, spread=True)
     plan = bench.planner
@@ -170,6 +217,10 @@ def test_the_dependencies_follow_the_verified_neighbours():
 # The order of work
 
 
+def test_a_planner_without_any_entry_replaces_the_earlier_rules():
+    assert planner.Planner(Bench().view).step(may_commit=True) == [Commit(1, replace=True)]
+
+
 def test_changes_that_affect_no_group_are_committed_too():
     bench = settled(VIP)
     bench.planner.set_probe_results(ProbeResults(proven(ALL, [LINK])))
@@ -196,6 +247,20 @@ def test_groups_change_together_then_each_avoided_address_and_then_the_services(
         *(DeleteFlows, DeleteFlows),
         *(ServiceAddress, ServiceAddress, Commit),
     ]
+
+
+@pytest.mark.usefixtures("short_steps")
+def test_a_step_ends_with_its_budget_and_new_results_do_not_hasten_the_first_commit():
+    bench = serving(VIP, VIP + 1, VIP + 2)
+    assert kinds(bench.step()).count(ServiceAddress) == 1
+    bench.lose("n2")
+    assert commits(bench, ServiceAddress) == [ServiceAddress, ServiceAddress, Commit]
+
+
+def test_a_step_plans_fewer_addresses_in_a_larger_cluster(monkeypatch):
+    monkeypatch.setattr(planner, "WORK_PER_SLICE", 300)
+    small, large = (serving(*(VIP + each for each in range(10)), count=count).step() for count in (4, 50))
+    assert kinds(small).count(ServiceAddress) > kinds(large).count(ServiceAddress)
 
 
 def test_a_changed_service_does_not_delay_the_commit_of_a_death():
@@ -267,10 +332,13 @@ def test_closed_connections_are_deleted_after_the_commit_that_ends_a_dead_node_s
 
 
 def holds(bench, lost, awaited):
-    """Whether packets of unknown connections are dropped after these results."""
+    """Whether packets of unknown connections to VIP are dropped after these results."""
     bench.lose(*lost, awaited=awaited)
     bench.settle()
-    return bool(bench.rules.of(InGrace))
+    held = bench.rules.of(InGrace)
+    bench.planner.touch([VIP])
+    assert not bench.settle(), "planning it again changes nothing"
+    return InGrace(VIP.packed) in held
 
 
 def others(bench):
@@ -281,6 +349,8 @@ def others(bench):
 @pytest.mark.parametrize("last", [0, 1])
 def test_an_address_is_held_until_the_last_of_its_lost_nodes_is_given_up(spread, last):
     bench = settled(VIP, count=9, spread=spread)
+    bench.set_service("other", VIP6, on=ALL, spread=True)
+    bench.settle()
     *members, outside = (others(bench)[place] for place in (0, 1, SMALL))
     assert holds(bench, [outside], [outside]) == spread
     assert not holds(bench, [], [])
@@ -306,3 +376,12 @@ def test_lost_members_are_replaced_only_after_their_grace_period_or_if_one_membe
         holds(bench, lost, awaited)
         assert len(bench.members_of(VIP)) == SMALL
         outcome(bench)
+
+
+def test_an_unverified_node_s_grace_period_does_not_end_a_member_s():
+    bench = settled(VIP, count=9)
+    member, *_, unverified = others(bench)
+    holds(bench, [unverified], [])
+    for awaited in ([member], [member, unverified], [member]):
+        assert holds(bench, [member, unverified], awaited)
+        assert len(bench.members_of(VIP)) == SMALL - 1

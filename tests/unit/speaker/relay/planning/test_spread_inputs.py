@@ -20,6 +20,9 @@ def test_only_valid_tcp_and_udp_ports_are_listed():
     assert {each[1:3] for each in bench.rules.of(ServicePort)} == {(IPPROTO_TCP, 1), (IPPROTO_UDP, 65535)}
     assert bench.rules.of(OtherPort) == {OtherPort(VIP.packed, IPPROTO_UDP, 65535)}
     assert bench.rules.of(PortsListed)
+    bench.remove_service("a")
+    bench.settle()
+    assert not bench.rules.of(ServicePort | OtherPort | PortsListed)
 
 
 def test_a_node_is_no_target_from_its_speaker_s_refusal_until_it_agrees_or_its_node_is_deleted():

@@ -74,7 +74,28 @@ def test_a_map_has_the_elected_hops_although_the_neighbours_change_while_it_is_c
     maps.set_nodes(frozenset(ALL), frozenset())
     assert not maps.pending
     maps.set_nodes(frozenset({*ALL, "unverified"}), frozenset())
-    assert not maps.work()
+    assert not maps.step(sys.maxsize)
+    assert not maps.take_commands()
+    assert maps.entry(VIP).without_endpoint == (rule.pods is not None)
+
+
+def test_every_map_follows_the_nodes_and_a_lost_neighbour_renumbers_no_other():
+    maps = Maps()
+    maps.set(VIP, SpreadRule())
+    maps.set(VIP6, SpreadRule(), links=[LINK6])
+    maps.work()
+    maps.set_nodes(frozenset(ALL), frozenset({"n2"}))
+    maps.work()
+    assert maps.targets(VIP) == maps.targets(VIP6) == {"n1", "n3", "n4"}
+    maps.set_proven(proven(ALL[:3], LINKS))
+    assert [each.present for each in maps.take_commands()] == [False] * len(LINKS)
+
+
+def test_a_step_ends_with_its_budget_even_if_no_map_changes():
+    maps = play(Maps(), "a11 a22 .")
+    maps.set_nodes(frozenset(ALL[:3]), frozenset())
+    maps.work(1)
+    assert maps.pending
 
 
 def check_entries(maps, state, lingering):
@@ -163,6 +184,8 @@ def play(maps, history):
         pytest.param(2, "a11 a22 . b33 c44", "13", id="more namespaces than slots"),
         pytest.param(2, "a11 a21 a33 . a24", "123", id="a shared map stays in use"),
         pytest.param(2, "a11 a22 b32 . c44", "123", id="the best claim counts"),
+        pytest.param(3, "a11 a22 a33 . b44 b55 c66 d77", "146", id="a share is at least one map"),
+        pytest.param(3, "a11 a21 a32 a42 . a13 a23 a34 a45 a56", "1234", id="one namespace"),
         pytest.param(2, "a11 b21 . a12 b23", "12", id="an outdated map gives way to a share"),
     ],
 )
@@ -178,6 +201,31 @@ def test_a_changed_map_keeps_its_slot():
 
 
 @pytest.mark.parametrize(
+    ("limit", "history", "counts"),
+    [
+        (1, "a11 a21 . a12 a22 a13 a23 .", [3, 3]),
+        (1, "a11 a21 . a12 a22 . a13 .", [2, 2]),
+        (2, "a11 a21 . a12 a23 .", [2, 3]),
+        (2, "a11 a21 . a22 a13 .", [3, 2]),
+        (2, "a11 a22 . a12 a33 .", [2, 2, 3]),
+        (3, "a11 a21 a32 a42 . a13 a33 a24 a45 .", [3, 4, 3, 5]),
+    ],
+)
+def test_at_the_limit_addresses_that_shared_a_map_get_their_new_ones(monkeypatch, limit, history, counts):
+    monkeypatch.setattr(spreading, "MAX_MAPS", limit)
+    maps = play(Maps(), history)
+    for number, count in enumerate(counts, 1):
+        assert maps.shares(VIP + number) == {LINK: spread.shares({"n1": 1, "n2": count})}
+
+
+def test_one_step_gives_out_all_slots_that_are_due(monkeypatch):
+    monkeypatch.setattr(spreading, "MAX_MAPS", 4)
+    maps = play(Maps(), "a11 a22 a33 a44 . b55 b66 b76")
+    maps.work(0)
+    assert [maps.entry(VIP + number).awaiting_map for number in range(1, 8)] == [False] * 4 + [True] * 3
+
+
+@pytest.mark.parametrize(
     ("history", "later", "order"),
     [
         ("a11 a22 a33 b44 b55 c66", "", "146253"),
@@ -190,6 +238,7 @@ def test_the_namespaces_get_one_whole_map_each_in_turn(history, later, order):
     maps, done = play(Maps(), history), {}
     maps.work(1)
     play(maps, later)
+    assert BucketMap in kinds(maps.work(1))
     while maps.pending:
         maps.work(1)
         done |= {str(number): None for number in range(10) if maps.targets(VIP + number)}
