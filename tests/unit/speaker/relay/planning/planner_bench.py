@@ -46,6 +46,7 @@ class Rules:
     def apply(self, commands):
         for each in commands:
             if isinstance(each, messages.Entry | BucketMap):
+                assert None not in each, each
                 key = type(each), _key(each)
                 if each.hops if isinstance(each, BucketMap) else each.present:
                     assert self.entries.get(key) != each or isinstance(each, BucketMap), each

@@ -385,3 +385,11 @@ def test_an_unverified_node_s_grace_period_does_not_end_a_member_s():
     for awaited in ([member], [member, unverified], [member]):
         assert holds(bench, [member, unverified], awaited)
         assert len(bench.members_of(VIP)) == SMALL - 1
+
+
+def test_the_next_hops_follow_each_node_through_its_grace_period_and_its_return():
+    bench = settled(*ADDRESSES, count=SMALL + 1)
+    for node in others(bench):
+        for lost, awaited in (([node], [node]), ([node], []), ([], [])):
+            holds(bench, lost, awaited)
+            outcome(bench)

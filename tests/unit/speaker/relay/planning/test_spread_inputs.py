@@ -5,6 +5,7 @@ from types import SimpleNamespace
 
 from announcer.relay.messages import OtherPort, PortsListed, ServicePort
 from cluster.limits import MAX_PORTS
+from speaker.decide.views import MAINTENANCE_LABEL
 from speaker.relay.planning.spreadtargets import SpreadTargets
 from tests.unit.speaker.builders import our_meta, view
 from tests.unit.speaker.relay.common import ALL, VIP
@@ -21,8 +22,19 @@ def test_only_valid_tcp_and_udp_ports_are_listed():
     assert bench.rules.of(OtherPort) == {OtherPort(VIP.packed, IPPROTO_UDP, 65535)}
     assert bench.rules.of(PortsListed)
     bench.remove_service("a")
+    # The planner may run before the Decider has followed the deletion.
+    bench.planner.touch([VIP])
+    bench.rules.apply(bench.planner.step(may_commit=True))
     bench.settle()
     assert not bench.rules.of(ServicePort | OtherPort | PortsListed)
+
+
+def test_the_first_spread_address_leaves_out_a_node_in_maintenance():
+    bench = Bench()
+    bench.set_node("n2", {MAINTENANCE_LABEL: "true"})
+    bench.set_service("web", VIP, on=ALL, spread=True)
+    bench.settle()
+    assert bench.planner.shares(VIP)["eth0"].keys() == {"n1", "n3", "n4"}
 
 
 def test_a_node_is_no_target_from_its_speaker_s_refusal_until_it_agrees_or_its_node_is_deleted():

@@ -67,7 +67,9 @@ def test_a_map_has_the_elected_hops_although_the_neighbours_change_while_it_is_c
     maps.set(VIP, rule)
     assert BucketMap not in kinds(maps.work(1))
     maps.set_proven(moved)
-    maps.work()
+    assert maps.step(sys.maxsize)
+    assert maps.rules.apply(maps.take_commands())
+    assert not maps.pending
     buckets = [each for part in range(spread.PARTS) for each in spread.buckets(weights, weights, part, "n1")]
     assert maps.hops(VIP) == [[moved[LINK].get(node) for node in spread.hops(each, "n1")] for each in buckets]
     maps.set_proven(dict(moved))
@@ -186,6 +188,8 @@ def play(maps, history):
         pytest.param(2, "a11 a22 b32 . c44", "123", id="the best claim counts"),
         pytest.param(3, "a11 a22 a33 . b44 b55 c66 d77", "146", id="a share is at least one map"),
         pytest.param(3, "a11 a21 a32 a42 . a13 a23 a34 a45 a56", "1234", id="one namespace"),
+        pytest.param(1, "a11 a21 . a12 a23", "1", id="no address gets the map of another rule"),
+        pytest.param(2, "a39 a11 a21 . a12 a22 b44", "34", id="a map gives way while it is rewritten"),
         pytest.param(2, "a11 b21 . a12 b23", "12", id="an outdated map gives way to a share"),
     ],
 )
@@ -207,6 +211,7 @@ def test_a_changed_map_keeps_its_slot():
         (1, "a11 a21 . a12 a22 . a13 .", [2, 2]),
         (2, "a11 a21 . a12 a23 .", [2, 3]),
         (2, "a11 a21 . a22 a13 .", [3, 2]),
+        (3, "b39 a11 a21 . a12 a23 .", [2, 3, 9]),
         (2, "a11 a22 . a12 a33 .", [2, 2, 3]),
         (3, "a11 a21 a32 a42 . a13 a33 a24 a45 .", [3, 4, 3, 5]),
     ],
@@ -218,9 +223,32 @@ def test_at_the_limit_addresses_that_shared_a_map_get_their_new_ones(monkeypatch
         assert maps.shares(VIP + number) == {LINK: spread.shares({"n1": 1, "n2": count})}
 
 
+def test_free_slots_are_given_at_once(monkeypatch):
+    monkeypatch.setattr(spreading, "MAX_MAPS", 2)
+    maps = Maps()
+    maps.set(VIP, SpreadRule(), links=LINKS[::2])
+    assert not maps.lacks_map(VIP)
+
+
+def test_an_outdated_map_does_not_give_way_to_a_surplus_before_its_successor_is_ready(monkeypatch):
+    monkeypatch.setattr(spreading, "MAX_MAPS", 3)
+    maps = play(Maps(), "b39 a11 a21 . a12 a23")
+    maps.work(0)
+    assert maps.entry(VIP + 1).number
+
+
+def test_after_a_change_of_many_nodes_each_step_computes_one_part_of_the_same_map():
+    maps = play(Maps(), "b11")
+    maps.set(VIP, SpreadRule())
+    maps.work()
+    maps.set_proven(proven([f"n{number}" for number in range(3, 30)], [LINK]))
+    assert [kinds(maps.work(1)).count(BucketMap) for _ in range(4)] == [0, 1, 0, 1]
+
+
 def test_one_step_gives_out_all_slots_that_are_due(monkeypatch):
     monkeypatch.setattr(spreading, "MAX_MAPS", 4)
     maps = play(Maps(), "a11 a22 a33 a44 . b55 b66 b76")
+    maps.set(VIP6, SpreadRule(), "only-ipv6", [LINK6])
     maps.work(0)
     assert [maps.entry(VIP + number).awaiting_map for number in range(1, 8)] == [False] * 4 + [True] * 3
 
