@@ -237,6 +237,14 @@ def test_an_outdated_map_does_not_give_way_to_a_surplus_before_its_successor_is_
     assert maps.entry(VIP + 1).number
 
 
+def test_an_outdated_map_follows_the_nodes_while_it_is_in_use(monkeypatch):
+    monkeypatch.setattr(spreading, "MAX_MAPS", 2)
+    maps = play(Maps(), "a39 b49 a11 a21 . a12 a23 .")
+    maps.set_nodes(frozenset(ALL), frozenset({"n2"}))
+    maps.work()
+    assert (maps.lacks_map(VIP + 1), maps.targets(VIP + 1)) == (True, {"n1"})
+
+
 def test_after_a_change_of_many_nodes_each_step_computes_one_part_of_the_same_map():
     maps = play(Maps(), "b11")
     maps.set(VIP, SpreadRule())
@@ -271,6 +279,14 @@ def test_the_namespaces_get_one_whole_map_each_in_turn(history, later, order):
         maps.work(1)
         done |= {str(number): None for number in range(10) if maps.targets(VIP + number)}
     assert "".join(done) == order
+
+
+def test_a_map_that_is_outdated_when_it_is_finished_waits_for_its_next_turn():
+    maps = play(Maps(), "a11 b22")
+    for offset in range(2 * spread.PARTS):
+        maps.set_proven(proven(ALL, offset=offset))
+        maps.work(1)
+    assert maps.targets(VIP + 2)
 
 
 def test_neighbours_beyond_the_last_number_get_no_share_until_one_is_free(monkeypatch):
