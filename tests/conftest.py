@@ -37,6 +37,7 @@ pytest.register_assert_rewrite(
     "tests.unit.announcer.healprobes_bench",
     "tests.unit.gossip.lane_bench",
     "tests.unit.pages",
+    "tests.unit.speaker.relay.planning.planner_bench",
     "tests.unit.speaker.states",
     "tests.unit.vipring.migrate.announcing",
 )

@@ -51,6 +51,16 @@ def record(mutants):
     return hits
 
 
+def caches(mutants):
+    """The cached functions in the mutants' files. A result from an earlier test would hide a trigger, or a mutant."""
+    modules = map(_module, {mutant.function.path for mutant in mutants})
+    return [each for module in modules for each in vars(module).values() if hasattr(each, "cache_clear")]
+
+
+def _module(path):
+    return importlib.import_module(path.removesuffix(".py").replace("/", "."))
+
+
 def _expression(text, *arguments):
     node = ast.parse(text, mode="eval").body
     return changed(node, args=[*node.args, *arguments]) if arguments else node
@@ -83,7 +93,7 @@ def _install(function, rewrite):
 
 
 def _loaded(function):
-    found = importlib.import_module(function.path.removesuffix(".py").replace("/", "."))
+    found = _module(function.path)
     for name in function.name.split("."):
         found = vars(found)[name]
     if isinstance(found, property):

@@ -24,6 +24,7 @@ class Runner:
         self._mutants = mutants
         self._report = report
         self._budget_s = budget_s
+        self._caches = []
         self._items = []
         self._seconds = {}
         self._hits = {}
@@ -35,6 +36,7 @@ class Runner:
             raise session.Interrupted("the tests could not be collected")
         # Tests on an event loop can fail on a busy machine, which would count as a kill.
         self._items = [item for item in session.items if "anyio_backend" not in item.fixturenames]
+        self._caches = patching.caches(self._mutants)
         self._find_triggers()
         for _, group in itertools.groupby(self._mutants, lambda mutant: mutant.function):
             mutants = list(group)
@@ -127,6 +129,8 @@ class Runner:
         os.dup2(silent, 2)
         resource.setrlimit(resource.RLIMIT_AS, (MEMORY_BYTES, MEMORY_BYTES))
         for test, following in itertools.pairwise([*tests, tests[-1]]):
+            for cached in self._caches:
+                cached.cache_clear()
             # These signals end an endless loop, and an endless wait.
             signal.setitimer(signal.ITIMER_PROF, 2 + 5 * self._seconds.get(test, 60))
             signal.alarm(BLOCKED_S)
