@@ -255,6 +255,8 @@ class NodeProbes:
             return
         if target.misses:
             self._unpinged, self._recount = None, True
+        # A node of the wide sample counts only after a fresh reply, even if it has missed no ping.
+        self._recount |= not self._majority
         rebooted = target.state is State.SILENT and self._may_have_rebooted(target, now)
         target.misses, target.echo_pending, target.answered_at = 0, False, now
         target.echo_lost &= reply.kind is not Kind.ECHO

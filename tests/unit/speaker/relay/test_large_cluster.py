@@ -232,6 +232,17 @@ def test_only_the_larger_part_resets_connections(own_part, resets):
     assert {each.node for each in cluster.resets} == (set(cluster.sides) if resets else set())
 
 
+def test_deaths_in_the_sample_alone_do_not_cost_the_majority():
+    cluster = large(BYSTANDER)
+    dead = sorted(probed(cluster, BYSTANDER))[: SAMPLE_ABSENT + 1]
+    cluster.set_service("web", VIP, on=[BYSTANDER, *dead])
+    for name in dead:
+        cluster[name].powered = False
+        cluster.report(name, DEAD)
+    cluster.run(1)
+    assert cluster[BYSTANDER].kernel.dropped == {(VIP, pod_ip(name)) for name in dead}
+
+
 def test_an_isolated_quarter_practically_never_finds_a_majority():
     def at_least(hits, draws):
         return sum(comb(249, k) * comb(750, draws - k) for k in range(hits, draws + 1)) / comb(999, draws)
