@@ -38,6 +38,7 @@ pytest.register_assert_rewrite(
     "tests.unit.gossip.lane_bench",
     "tests.unit.pages",
     "tests.unit.speaker.relay.planning.planner_bench",
+    "tests.unit.speaker.relay.probing.probes_bench",
     "tests.unit.speaker.states",
     "tests.unit.vipring.migrate.announcing",
 )

@@ -1,9 +1,25 @@
 """Which endpoints of a node are tried, and on which port."""
 
+from types import SimpleNamespace
+
 import pytest
 
-from cluster.objects import Endpoint, EndpointConditions, EndpointPort, EndpointSlice, ObjectMeta
-from speaker.relay.probing.endpoints import CONTROLLER, MAX_ENDPOINTS, endpoints_to_try
+from cluster.objects import (
+    Endpoint,
+    EndpointConditions,
+    EndpointPort,
+    EndpointSlice,
+    ObjectMeta,
+    Service,
+    ServiceSpec,
+)
+from speaker.relay.probing.endpoints import (
+    CONTROLLER,
+    MAX_ENDPOINTS,
+    MAX_READ,
+    endpoints_to_try,
+    trusted_slices,
+)
 from tests.unit.speaker.relay.simulated import endpoint, pod_ip
 
 POD = pod_ip("n2")
@@ -22,6 +38,8 @@ def piece_of(endpoints, ports=((80,),), labels=(CONTROLLER,), kind="IPv4"):
         ([(53, "UDP"), (8080, None)], [8080]),
         ([(53, "UDP")], [53]),
         ([(None, "TCP"), (0, "TCP"), (65_536, "TCP")], []),
+        ([(1, "TCP")], [1]),
+        ([(65_535, "TCP")], [65_535]),
         ([], []),
     ],
 )
@@ -54,3 +72,19 @@ def test_an_address_that_no_pod_can_have_is_never_tried(address):
 def test_only_the_slices_of_kubernetes_own_controller_count():
     others = [{"labels": ()}, {"labels": [(CONTROLLER[0], "staff")]}, {"kind": "FQDN"}]
     assert not endpoints_to_try("n2", [piece_of([endpoint("n2")], **other) for other in others])
+
+
+def test_useless_slices_are_skipped_and_a_pod_without_conditions_is_serving():
+    pods = [endpoint("n2"), Endpoint([str(POD + 1)], node_name="n2")]
+    no_ports = EndpointSlice(ObjectMeta(labels=dict([CONTROLLER])), endpoints=pods, ports=None)
+    slices = [piece_of(pods, kind="FQDN"), no_ports, piece_of(None), piece_of(pods)]
+    assert endpoints_to_try("n2", slices) == [(POD.packed, 80), ((POD + 1).packed, 80)]
+
+
+@pytest.mark.parametrize(("endpoints", "count"), [(None, MAX_READ), ([endpoint("n2")] * (MAX_READ // 2), 2)])
+def test_the_scan_of_full_or_empty_slices_is_bounded(endpoints, count):
+    view = SimpleNamespace(
+        services={"web": Service(ObjectMeta(), spec=ServiceSpec(selector={"app": "web"}))},
+        slices=lambda _: [piece_of(endpoints)] * 2 * count,
+    )
+    assert len(list(trusted_slices(view, ["deleted", "web"]))) == count
