@@ -109,7 +109,7 @@ def test_every_address_of_a_node_without_a_speaker_is_pinged_soon_after_it_gets_
 
 @pytest.mark.parametrize(("lost", "least_s"), [("n1", SILENT_S), (RELAY_PROBES, RELAY_PROBE_RETRY_S)])
 def test_failing_probes_back_off_to_the_steady_interval(lost, least_s):
-    network = Network().run(100)
+    network = Network(links=ROUTED if lost == "n1" else (LAN,)).run(100)
     network.lost.add(lost)
     network.record(0).until(network.times)
     found = gaps(network.run(PATIENT_S + GRACE_S + 1).record(10 * STEADY_S).times())
@@ -257,6 +257,17 @@ def test_a_secondary_network_can_be_removed_while_its_probe_is_unanswered():
 def test_path_probes_that_are_lost_with_the_relay_probe_do_not_count():
     network = with_paths(RELAY_PROBES, ("n1", CLIENTS[SECOND]))
     network.report(LEFT, "n1")
-    network.run(2).lost.remove(RELAY_PROBES)
+    assert len(network.run(2).record(2 * WATCH_S).times(RELAY_PROBES)) <= len(DUAL)
+    network.lost.remove(RELAY_PROBES)
     network.until_state(State.PROVEN)
     assert not network.results.filtering
+
+
+def test_the_second_network_to_fail_takes_as_many_misses_as_the_first():
+    paths = pathproofs.PathProbes()
+    for links in [SECOND], [SECOND, THIRD]:
+        paths.set_links(links)
+        for misses in range(1, pathproofs.MISSES + 1):
+            paths.sent()
+            assert paths.count_misses() == (misses == pathproofs.MISSES)
+    assert [paths.answered(each) for each in ([SECOND], [SECOND, THIRD], [THIRD])] == [True, True, False]

@@ -10,7 +10,9 @@ from speaker.relay.probing.nodeprobes import (
     STEADY_S,
 )
 from speaker.relay.probing.selection import ALL_UP_TO, LINGER_S, LINK_SAMPLE, RESTART_S, Needs
+from speaker.relay.probing.targets import assumed_target, working_links
 from speaker.relay.probing.verdicts import State
+from speaker.relay.topology import NodeAddresses, Place
 from tests.unit.speaker.relay.common import GRACE_S
 from tests.unit.speaker.relay.probing.probes_bench import (
     ALIVE,
@@ -26,6 +28,7 @@ from tests.unit.speaker.relay.probing.probes_bench import (
     THIRD,
     Network,
     address,
+    names,
     node,
 )
 
@@ -205,8 +208,12 @@ def test_probes_linger_after_the_last_reason_for_them(event):
         assert not probed_after(LINGER_S + 1)
         network.need_briefly(name)
     else:
-        network.set_nodes(n200=node("n200", ROUTED))
-    assert [probed_after(each) for each in (2 * RETRY_S, LINGER_S - 0.5, 1)] == [True, True, False]
+        network.run(1).set_nodes(n200=node("n200", ROUTED))
+    assert [probed_after(each) for each in (2 * RETRY_S, LINGER_S - 0.5, 1)] == [
+        True,
+        event != "other Node",
+        False,
+    ]
 
 
 def test_a_node_that_outlives_its_speaker_is_assumed_to_relay_after_its_last_probe():
@@ -269,3 +276,33 @@ def test_probes_shrink_to_the_sample_when_the_ring_starts():
 
 def test_all_nodes_are_needed_by_default():
     assert len(Network(ALL_UP_TO).probed) == ALL_UP_TO
+
+
+def test_an_unprobed_member_relays_again_when_it_returns():
+    network = Large()
+    for state in DEAD, ALIVE:
+        network.report(state, network.idle[0])
+        assert (network.idle[0] in network.relaying) == state.present
+
+
+def test_an_assumption_does_not_show_that_a_link_works():
+    assert not working_links([assumed_target(Place("n1", address("n1"), LAN), 0, relays=True, answers=True)])
+
+
+@pytest.mark.parametrize("firewall", [False, True])
+def test_a_node_that_was_not_probed_is_dead_only_if_it_would_have_answered_until_now(firewall):
+    member, left, long_dead, unseen = nodes = Large().idle[:4]
+    network = Large(unseen=[unseen], lost=names(ALL_UP_TO) if firewall else nodes)
+    network.report(LEFT, left)
+    network.report(DEAD, long_dead)
+    network.need_briefly(*nodes)
+    assert bool(network.relaying) != firewall
+    results = network.cut(member).run(1).results
+    assert (results.avoided, results.dead) == ({*nodes}, set() if firewall else {member, left})
+
+
+def test_members_without_an_address_are_not_sampled():
+    network, added = Large(), names(2 * ALL_UP_TO)[ALL_UP_TO:]
+    network.set_nodes(**dict.fromkeys(added, NodeAddresses(frozenset(), None)))
+    network.report(ALIVE, *added)
+    assert network.probes.has_majority()

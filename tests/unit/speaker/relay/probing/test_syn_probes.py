@@ -22,6 +22,7 @@ from tests.unit.speaker.relay.probing.probes_bench import (
     ALIVE,
     DEAD,
     DUAL,
+    LAN,
     LEFT,
     PATIENT_S,
     QUICK_S,
@@ -31,7 +32,7 @@ from tests.unit.speaker.relay.probing.probes_bench import (
     gaps,
 )
 
-PODS = [EndpointAddress(bytes([198, 19, 64, number]), 80) for number in range(2 * SYNS_A_ROUND)]
+PODS = [EndpointAddress(bytes([198, 19, 64, number]), 80) for number in range(3 * SYNS_A_ROUND)]
 A, B, C = PODS[:3]
 N1 = frozenset(["n1"])
 
@@ -152,6 +153,8 @@ def test_syns_end_with_the_last_endpoint(left, failing_s):
     network.record(GRACE_S + 1)
     assert (syns(network), network.pods.next_deadline(), network.states()) == ([], None, {State.SILENT})
     assert result(network) == NamespaceResults(N1, N1 if left == [] and failing_s > PATIENT_S else set())
+    network.set_endpoints("n1", "a", [B])
+    assert syns(network.run(0)) == [B]
 
 
 @pytest.mark.parametrize("end", ["time", "ring", "new Pod"])
@@ -193,7 +196,7 @@ def test_long_failing_pods_are_tried_afresh_on_every_node_that_should_now_be_in_
     assert len(syns(network)) == 2 * 4
 
 
-@pytest.mark.parametrize("links", [DUAL, ROUTED])
+@pytest.mark.parametrize("links", [(LAN,), ROUTED])
 def test_replies_to_pings_end_the_syns_and_the_next_failure_is_judged_afresh(links):
     network = Network(links=links).run(1)
     for name in "n1", "n2":
@@ -205,7 +208,7 @@ def test_replies_to_pings_end_the_syns_and_the_next_failure_is_judged_afresh(lin
     assert (list(network.pods.nodes), network.pods.next_deadline()) == ([], None)
     assert result(network) == result(network, "b") == NamespaceResults()
     assert bool(result(network, "other").avoided) == (links == ROUTED)
-    assert network.run(WATCH_S).states() == {State.ALIVE if links == ROUTED else State.PROVEN}
+    assert network.run(WATCH_S).states("n2") == {State.ALIVE if links == ROUTED else State.PROVEN}
     network.lost = {A, B}
     assert not result(network.cut("n1", "n2").run(PATIENT_S / 2)).dead
     assert (result(network.run(1)).dead, result(network).disputed) == ({"n1", "n2"}, set())
@@ -215,7 +218,7 @@ def test_replies_to_pings_end_the_syns_and_the_next_failure_is_judged_afresh(lin
 def test_syns_are_sent_in_rounds():
     network = firewalled(**{str(pod): [pod] for pod in PODS}).run(QUICK_S)
     rounds = Counter(at for at, _, probe in network.sent if probe.endpoint)
-    assert (list(rounds.values()), gaps(rounds)) == ([SYNS_A_ROUND] * 2, [RETRY_S])
+    assert (list(rounds.values()), gaps(rounds)) == ([SYNS_A_ROUND] * 3, [RETRY_S] * 2)
 
 
 def test_a_stall_extends_the_timeout_of_each_unanswered_syn_once():
@@ -232,3 +235,32 @@ def test_a_grace_period_that_runs_out_in_a_stall_waits_for_another_syn():
     network.until(lambda: result(network).dead)
     network.now += 2 * GRACE_S
     assert network.until(lambda: not result(network).in_grace) == pytest.approx(RETRY_S + SILENT_S)
+
+
+def test_syns_end_for_all_nodes_that_are_no_longer_probed():
+    network = firewalled()
+    network.set_endpoints("n2", "a", [C])
+    network.cut("n2").run(1).probes.set_versions([], network.now)
+    network.wake()
+    assert (list(network.pods.nodes), network.pods.next_deadline()) == ([], None)
+
+
+def test_syns_that_were_missed_long_before_the_rings_verdict_do_not_count():
+    network = firewalled(ALIVE, lost=[A]).run(30)
+    network.report(DEAD, "n1")
+    assert network.until(lambda: result(network).dead) == pytest.approx(ENDPOINT_MISSES * RETRY_S)
+
+
+def test_a_reply_clears_the_misses_of_the_other_pods():
+    network = firewalled(lost=[A], a=[A, B]).run(1)
+    network.set_endpoints("n1", "a", [A, C])
+    assert syns(network.record(SILENT_S))[0] == A
+
+
+def test_pods_die_with_their_node_but_not_of_a_few_lost_syns_after_their_return():
+    network = firewalled(lost=[A]).run(QUICK_S + GRACE_S)
+    assert (result(network).dead, result(network).in_grace) == (N1, set())
+    network.lost.remove(A)
+    network.until(lambda: not result(network).dead)
+    network.lost.add(A)
+    assert result(network.run(SILENT_S + QUICK_S)) == NamespaceResults(N1)

@@ -264,6 +264,7 @@ def test_new_addresses_inherit_only_the_failure_of_the_whole_node(down):
 def test_each_address_keeps_its_history_when_the_own_segments_vanish():
     network = Network(links=(LAN6, LAN), lost=[address("n2")]).run(1).cut("n1").run(GRACE_S - 1)
     network.probes.set_segments([], network.now)
+    assert network.states("n2") == {State.PROBING}
     assert (network.results.dead, network.results.in_grace, network.results.proven) == ({"n1"}, {"n1"}, {})
     assert network.cut("n2").run(2 * QUICK_S).results.dead == {"n1", "n2"}
 
