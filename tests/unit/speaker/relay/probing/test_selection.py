@@ -10,7 +10,7 @@ from speaker.relay.probing.nodeprobes import (
     STEADY_S,
 )
 from speaker.relay.probing.selection import ALL_UP_TO, LINGER_S, LINK_SAMPLE, RESTART_S, Needs
-from speaker.relay.probing.targets import assumed_target, working_links
+from speaker.relay.probing.targets import Target, assumed_target, working_links
 from speaker.relay.probing.verdicts import State
 from speaker.relay.topology import NodeAddresses, Place
 from tests.unit.speaker.relay.common import GRACE_S
@@ -68,13 +68,14 @@ def test_the_number_of_probed_nodes(options, count):
     assert len(Large(**options).probed) == count
 
 
-def test_a_small_segment_is_probed_fully_and_a_large_one_by_a_sample():
-    network = Large(ALL_UP_TO + SAMPLE)
-    network.set_nodes(**{name: node(name, (LAN, SECOND)) for name in network.idle})
+@pytest.mark.parametrize("first", [LAN, None])
+def test_a_small_segment_is_probed_fully_and_a_large_one_by_a_sample(first):
+    network = Large(ALL_UP_TO + SAMPLE, (first,))
+    network.set_nodes(**{name: node(name, (first, SECOND)) for name in network.idle})
     assert len(network.probed) == SAMPLE + LINK_SAMPLE
     assert network.run(1).results.proven[SECOND].keys() == {*network.idle}
     name = min({*network.idle} - network.probed)
-    network.set_nodes(**{name: node(name)})
+    network.set_nodes(**{name: node(name, (first,))})
     assert network.probed == {*network.names} - {name}
     assert name not in network.results.proven[SECOND]
 
@@ -306,3 +307,16 @@ def test_members_without_an_address_are_not_sampled():
     network.set_nodes(**dict.fromkeys(added, NodeAddresses(frozenset(), None)))
     network.report(ALIVE, *added)
     assert network.probes.has_majority()
+
+
+@pytest.mark.parametrize("doubt", [{"misses": 1}, {"booting_until": 1}])
+def test_a_node_that_misses_pings_or_may_be_booting_is_not_healthy(doubt):
+    assert not Target(Place("n1", address("n1", None), None), 0, 0, State.ALIVE, **doubt).healthy
+
+
+def test_a_fresh_majority_takes_one_ping_to_each_node_of_the_sample():
+    network = Large(links=ROUTED)
+    network.need_briefly(*network.idle)
+    assert not network.run(1).probes.has_majority(network.now)
+    network.probes.ping_all(network.now)
+    assert (len(network.record(0).sent), network.probes.has_majority(network.now)) == (SAMPLE, True)
