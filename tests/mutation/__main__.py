@@ -46,7 +46,7 @@ def parse_arguments():
         type=float,
         default=math.inf,
         metavar="SECONDS",
-        help="the most CPU time for one mutant's tests; with it, more mutants survive",
+        help="the rough CPU time for one mutant's tests; with it, more mutants survive",
     )
     add("--again", action="store_true", help="take only the mutants that have survived in --out")
     add(

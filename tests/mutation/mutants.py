@@ -115,18 +115,36 @@ def _conditions(node, reached, tested):
     """Make a condition constant, or drop one of its parts."""
     branches = isinstance(node, ast.If | ast.IfExp)
     for test in [node.test] if branches else getattr(node, "ifs", []):
-        yield f"always true: `{_text(test)}`", test, ast.Constant(value=True), Trigger("false", test)
+        yield f"always true: `{_text(test)}`", test, _constant(test, value=True), Trigger("false", test)
         if branches and node.orelse:
-            yield f"always false: `{_text(test)}`", test, ast.Constant(value=False), Trigger("true", test)
+            yield f"always false: `{_text(test)}`", test, _constant(test, value=False), Trigger("true", test)
     if isinstance(node, ast.BoolOp):
         for part in node.values:
-            rest = [each for each in node.values if each is not part]
+            neutral = _constant(part, value=isinstance(node.op, ast.And))
+            rest = [
+                neutral if each is part else each
+                for each in node.values
+                if each is not part or _assigns(part)
+            ]
             decisive = Trigger("false" if isinstance(node.op, ast.And) else "true", part)
             boolean = tested or isinstance(part, ast.Compare) or _is_not(part)
-            assigns = any(isinstance(each, ast.NamedExpr) for each in ast.walk(part))
             new = changed(node, values=rest) if len(rest) > 1 else rest[0]
-            trigger = decisive if boolean and not assigns else reached
+            trigger = decisive if boolean else reached
             yield f"drop `{_text(part)}` from `{_text(node)}`", node, new, trigger
+
+
+def _constant(condition, *, value):
+    """A condition with a fixed result. Its assignments stay, because the code would crash without them."""
+    constant = ast.Constant(value)
+    return (
+        ast.BoolOp(ast.Or() if value else ast.And(), [condition, constant])
+        if _assigns(condition)
+        else constant
+    )
+
+
+def _assigns(node):
+    return any(isinstance(each, ast.NamedExpr) for each in ast.walk(node))
 
 
 def _replacements(node, reached):

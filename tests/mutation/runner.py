@@ -67,7 +67,7 @@ class Runner:
                 self._leave_out(failed)
 
     def _leave_out(self, test):
-        print(f"left out, because it fails without a mutant: {self._items[test].nodeid}", flush=True)
+        print(f"left out, because it does not pass without a mutant: {self._items[test].nodeid}", flush=True)
         self._hits[test] = set()
 
     def _ranked(self, ids):
@@ -93,10 +93,11 @@ class Runner:
             test = chosen.pop(0)
             if test not in self._passes:
                 self._passes[test] = bool(list(self._run([test], lambda: None)))
-            if self._passes[test]:
+            if not self._passes[test]:
+                self._leave_out(test)
+            elif not list(self._run([test], lambda: patching.apply(mutant))):
                 kills[test] += 1
                 return test
-            self._leave_out(test)
         return None
 
     def _run(self, tests, prepare):
