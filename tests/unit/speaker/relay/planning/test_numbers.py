@@ -76,6 +76,6 @@ def test_a_namespace_whose_list_is_taken_gets_the_next_free_one_or_else_shares_i
 
 def test_a_namespace_without_addresses_leaves_nothing_in_memory():
     lists = clientlists.ClientLists()
-    for services in (["a/web"], []):
+    for services in (["tenant/web"], []):
         lists.set_address(VIP.packed, services)
-    assert pickle.dumps(lists) == pickle.dumps(clientlists.ClientLists())
+    assert not [each for each in (b"tenant", VIP.packed) if each in pickle.dumps(lists)]

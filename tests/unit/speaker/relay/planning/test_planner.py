@@ -76,7 +76,7 @@ def outcome(bench):
         if node
         for link in [Link(INDEXES[interface], address.version)]
     }
-    entries = {each for each in bench.rules.entries.values() if not isinstance(each, numbered)}
+    entries = {(type(each), each) for each in bench.rules.entries.values() if not isinstance(each, numbered)}
     return entries, groups, [plan.shares(each) for each in ADDRESSES]
 
 
