@@ -91,3 +91,17 @@ def test_corrections_have_a_bounded_rate(tmp_path):
             assert 5 <= status_writes(bench) - 100 <= 11
 
     run_virtually(play)
+
+
+def test_controllers_of_two_classes_agree_on_a_pool(tmp_path):
+    async def play():
+        async with cluster(tmp_path / "kubeconfig") as bench, controller(bench, lb_class="example.com/b"):
+            for name in ("one", "two"):
+                await bench.service(name, loadBalancerClass="example.com/b")
+            await status_of(bench, POOL, lambda each: each["assignedIPv4"] == 3)
+            await anyio.sleep(CORRECTED_S)
+            bench.server.audit.reset()
+            await anyio.sleep(4 * AGAIN_S)
+            assert status_writes(bench) == 0
+
+    run_virtually(play)
