@@ -87,8 +87,9 @@ async def test_a_router_that_the_configuration_names_no_more_forgets_at_once(tmp
 async def test_routers_forget_a_speaker_that_stays_away(tmp_path):
     async with stage(NAMES, tmp_path) as on:
         await on.forwarding(NAMES)
-        on.speaker.end()
+        # The routers' timers start when the connection closes, which is before `end` returns.
         ended = time.monotonic()
+        on.speaker.end()
         for name in NAMES:
             await becomes(lambda name=name: on.in_kernel(name), set(), RESTART_S + 10)
             assert time.monotonic() - ended > RESTART_S - 1
