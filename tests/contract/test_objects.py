@@ -78,7 +78,7 @@ def test_bad_fields_are_named(api: Api, ns: str) -> None:
     fields = {cause["field"] for cause in status["details"]["causes"]}
     assert {"spec.type", "spec.ports[0].port"} <= fields
     assert status["message"].startswith('Service "broken" is invalid: ')
-    status = api.refused("POST", f"{ns}/services", service("5digit"), code=422, reason="Invalid")
+    status = api.refused("POST", f"{ns}/services", service("with.dot"), code=422, reason="Invalid")
     assert status["details"]["causes"][0]["field"] == "metadata.name"
 
 
