@@ -154,7 +154,7 @@ NEWEST_KUBERNETES ?= v1.38.0-rc.0
 NEWEST_GO ?= go1.27.3
 NEWEST_KUBE_TESTS = $(foreach name,contract chart reporter_install reporter_policy,tests/kube/test_$(name).py) tests/kube/test_relay.py::test_a_power_cut
 
-test-kube-newest: setup kube-tools  ## the contract tests, the chart, the reporter's policies and a power cut on the newest Kubernetes (15 minutes; Go first builds it, once)
+test-kube-newest: setup kube-tools  ## the contract tests, the chart, the reporter's policies and a power cut on the newest Kubernetes (10 minutes; Go first builds it, once)
 	assets=$$(GOTOOLCHAIN=$(NEWEST_GO) $(BIN)/python -m chaos.lab.kubernetes.programs release $(NEWEST_KUBERNETES)); \
 	  export KUBEBUILDER_ASSETS=$$assets; \
 	  $(BIN)/python -m chaos.lab.kubernetes.programs; \
