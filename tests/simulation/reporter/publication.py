@@ -7,7 +7,7 @@ from reporter.publisher import APART_S
 from tests.simulation.reporter.kubernetes import KINDS
 
 LAG_S = 1.5
-"""How old a reporter's view may be, unless it has just been stalled."""
+"""How old a reporter's view may be, unless it has just been stalled, or its watches are catching up after a cut."""
 
 
 def items(data):
@@ -80,7 +80,7 @@ class PublicationReferee:
         now = self.world.clock.now
         since = min(now, replica.stalled_since if now < replica.stalled_until + LAG_S else now) - LAG_S
         for item in items(write.body["data"]) - self._true:
-            if self._true_until.get(item, -math.inf) < since:
+            if self._true_until.get(item, -math.inf) < min(since, replica.view_time()):
                 self.faults.append(f"{now:.3f} s, {replica.node}: only a marked Pod's own address: {item}")
 
     def applied(self, replica):

@@ -376,7 +376,7 @@ class Replica:
 
     def _watched(self, kind, new, old):
         if self.core is not None:
-            self._backlog[kind].append((new, old))
+            self._backlog[kind].append((self.clock.now, new, old))
             self._later(self._latency(), self._deliver, kind)
 
     def _deliver(self, kind):
@@ -384,7 +384,11 @@ class Replica:
         if not self._connected():
             self._later(0.05, self._deliver, kind)
         elif self._backlog[kind]:
-            self._tell(kind, *self._backlog[kind].pop(0))
+            self._tell(kind, *self._backlog[kind].pop(0)[1:])
+
+    def view_time(self):
+        """When the oldest change happened that its watches have yet to deliver, or else the present."""
+        return min((each[0][0] for each in self._backlog.values() if each), default=self.clock.now)
 
     def _tell(self, kind, *versions):
         new, old = (each and _HELD[kind].of(each) for each in versions)
