@@ -40,7 +40,8 @@ def test_a_missing_program_is_named_with_its_package(tmp_path: Path) -> None:
 
 def test_by_default_no_router_has_a_timer_or_a_choice_of_paths_of_its_own() -> None:
     config = replace(CONFIG, neighbours=(replace(NODES, bfd=DEFAULT_BFD),))
-    for text in (bird.render(config), "\n".join(frr.commands(None, config))):
+    # The scan of the kernel's table is no timer of BGP or BFD.
+    for text in (bird.render(config).replace("scan time", ""), "\n".join(frr.commands(None, config))):
         assert "bfd" in text
         for word in ("time", "interval", "multiplier", "direct", "extended", "maximum", "relax", "restart"):
             assert word not in text
