@@ -19,7 +19,7 @@ from chaos.lab.errors import LabError
 PlaneOp = Literal["back_up", "restore", "restart_api"]
 LinkOp = Literal["disconnect", "connect", "silence_switch", "unplug_switch"]
 AgentOp = Literal["kill", "kill_children", "proxy_mode"]
-Op = Literal["power_off", "power_on", "pause", "throttle", AgentOp, LinkOp, PlaneOp]
+Op = Literal["power_off", "power_on", "pause", "freeze", "thaw", "throttle", AgentOp, LinkOp, PlaneOp]
 
 
 class Request(msgspec.Struct, frozen=True, omit_defaults=True):

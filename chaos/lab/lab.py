@@ -326,6 +326,16 @@ class Lab:
         self.plan.node(node)
         return (await self._connected().ask("pause", node=node, seconds=seconds)).at
 
+    async def freeze(self, node: str) -> float:
+        """Stop all processes of a node, while its kernel answers and forwards. Returns when, in monotonic seconds."""
+        self.plan.node(node)
+        return (await self._ask("freeze", node=node)).at
+
+    async def thaw(self, node: str) -> float:
+        """Undo `freeze`."""
+        self.plan.node(node)
+        return (await self._ask("thaw", node=node)).at
+
     async def restart_switch(self, seconds: float, *, keep_carrier: bool) -> float:
         """Cut all nodes off the data network at once. Returns after `seconds`: when it began, in monotonic seconds."""
         op: Op = "silence_switch" if keep_carrier else "unplug_switch"

@@ -1,4 +1,4 @@
-"""Segments with a fault: cut in two, behind a switch that suppresses ARP and NDP, with a host that answers everything."""
+"""Segments with a fault: a partition, a lossy cable, ARP and NDP suppression, or a host that answers everything."""
 
 from __future__ import annotations
 
@@ -25,6 +25,8 @@ from chaos.lab.network.switch import (
 )
 from chaos.lab.plan import STRANGER
 
+LOSS: Final = "bridge loss"
+"""The switch's table that `lose` adds."""
 _COUNTER: Final = re.compile(r"counter packets (\d+)")
 _PROGRAM: Final = (sys.executable, "-I", "-S", proxy.__file__)
 
@@ -40,6 +42,23 @@ async def unite(lab: Lab) -> float:
     at = time.monotonic()
     await run(lab, SWITCH, ["nft", UNITE])
     return at
+
+
+async def lose(lab: Lab, nodes: Iterable[str], percent: int) -> float:
+    """Make the data cables of these nodes lose frames at random, in each direction. Returns when. Raises LabError."""
+    ports = ", ".join(f'"{lab.plan.node(node).data_port}"' for node in nodes)
+    chains = "".join(
+        f"chain at_{hook} {{ type filter hook {hook} priority -250;"
+        f" {port} {{ {ports} }} numgen random mod 100 < {percent} counter drop; }}\n"
+        for hook, port in (("prerouting", "iifname"), ("postrouting", "oifname"))
+    )
+    await run(lab, SWITCH, ["nft", f"table {LOSS} {{\n{chains}}}"])
+    return time.monotonic()
+
+
+async def lose_nothing(lab: Lab) -> None:
+    """Undo `lose`. Raises LabError."""
+    await run(lab, SWITCH, ["nft", f"delete table {LOSS}"])
 
 
 async def suppress(lab: Lab) -> Process:

@@ -8,7 +8,7 @@ import socket
 import sys
 import time
 from collections.abc import Callable
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, ExitStack
 from pathlib import Path
 from typing import NoReturn
 
@@ -41,6 +41,7 @@ class NodeProcess:
         self._peer: Peer | None = None
         self._killed = False
         self._ended = anyio.Event()
+        self._frozen = ExitStack()
 
     @property
     def running(self) -> bool:
@@ -113,6 +114,7 @@ class NodeProcess:
         self._killed = True
         ended, at = self._ended, time.monotonic()
         os.kill(self._pid, signal.SIGKILL)
+        self.thaw()
         await ended.wait()
         return at
 
@@ -121,6 +123,16 @@ class NodeProcess:
         if self._pid is None:
             raise LabError("is off")
         return stopped(self._pid)
+
+    def freeze(self) -> float:
+        """Stop all processes of the node until `thaw` or `kill`. Returns when, in monotonic seconds."""
+        self._frozen.enter_context(self.paused())
+        return time.monotonic()
+
+    def thaw(self) -> float:
+        """Undo `freeze`. Returns when, in monotonic seconds."""
+        self._frozen.close()
+        return time.monotonic()
 
     async def ask_agent(self, op: AgentOp, name: str, number: int) -> Reply:
         """Have the agent signal a container's main process (`kill`) or its children, or change kube-proxy's mode."""
