@@ -76,24 +76,25 @@ def program(name: str, source: Source | None = None) -> Path:
     places = [*given, str(CACHE), os.environ.get("PATH", "")]
     if found := shutil.which(name, path=os.pathsep.join(place for place in places if place)):
         return Path(found).absolute()
-    CACHE.mkdir(parents=True, exist_ok=True)
-    with (CACHE / "lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not (CACHE / name).exists():
-            _build(name, source or _KNOWN[name], CACHE)
+    _build_once(name, source or _KNOWN[name], CACHE)
     return CACHE / name
 
 
 def release(version: str) -> Path:
     """A directory with the control plane and kube-proxy of a Kubernetes release, such as v1.35.4. Raises LabError."""
     directory = CACHE / f"kubernetes-{version}"
+    for name, source in _KNOWN.items():
+        if name.startswith("kube-"):
+            _build_once(name, source._replace(version=version), directory)
+    return directory
+
+
+def _build_once(name: str, source: Source, directory: Path) -> None:
     directory.mkdir(parents=True, exist_ok=True)
     with (directory / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        for name, source in _KNOWN.items():
-            if name.startswith("kube-") and not (directory / name).exists():
-                _build(name, source._replace(version=version), directory)
-    return directory
+        if not (directory / name).exists():
+            _build(name, source, directory)
 
 
 def tool(name: str) -> Path:
@@ -135,7 +136,8 @@ def _install(wanted: Tool, path: Path) -> bool:
 def _build(name: str, source: Source, directory: Path) -> None:
     go = shutil.which("go")
     if go is None:
-        other = "name its directory in KUBEBUILDER_ASSETS" if name in _KNOWN else f"put it at {CACHE / name}"
+        searched = name in _KNOWN and directory == CACHE
+        other = "name its directory in KUBEBUILDER_ASSETS" if searched else f"put it at {directory / name}"
         raise LabError(
             f"{name} is missing: install Go 1.25 or later from https://go.dev/dl to build it, or {other}"
         )
