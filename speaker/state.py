@@ -37,6 +37,7 @@ from speaker.decide.views import addresses_of
 from speaker.journal.journal import Journal
 from speaker.options import DEFAULT_RING_PORT
 from speaker.readiness import first_reason, sentence
+from speaker.reboots import Reboots
 from speaker.ring.compatibility import CompatibilityMode
 from speaker.ring.members import PeerComplaints, SpeakerPods
 from speaker.ring.unreachable import Reachability, UnreachableSpeaker
@@ -130,6 +131,7 @@ class SpeakerState:
     membership_events: Counter[str] = field(default_factory=Counter)
     last_events: dict[str, LastEvent] = field(default_factory=dict)
     refutations: int = 0
+    reboots: Reboots = field(default_factory=Reboots)
     reach: Reachability = field(default_factory=lambda: Reachability(DEFAULT_RING_PORT))
     mode: CompatibilityMode = field(default_factory=CompatibilityMode)
     wait: WaitStatus | None = None
@@ -282,6 +284,7 @@ class SpeakerState:
             doubts=tuple(
                 DoubtStatus(name, self.wall(at)) for name, at in sorted(diagnostics.silent_since.items())
             ),
+            reboots=self.reboots.repeated(self.last_iteration),
             without_echoes=diagnostics.without_echoes,
             loss_percent=diagnostics.loss_percent,
         )

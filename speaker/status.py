@@ -120,6 +120,8 @@ class RingStatus(msgspec.Struct, frozen=True):
     """The monitored members that get only signed heartbeats, because ICMP echoes are lost or cannot be sent."""
     loss_percent: dict[str, int] = {}
     """The percentage of signed heartbeats lost in the last 30 s, for each monitored member with frequent loss."""
+    reboots: dict[str, int] = {}
+    """The number of reboots in the last 30 minutes, for each node that had more than one."""
 
 
 class ClaimStatus(msgspec.Struct, frozen=True):

@@ -248,6 +248,7 @@ class KubernetesWatches:
         elif _differs(change):
             self._state.decider.set_node(change.obj)
             self._state.peers.set_node(change.obj)
+            self._state.reboots.set_node(change.old, change.obj, time.monotonic())
             for prober in self._state.probers():
                 prober.node_seen(change.obj.metadata.name)
 

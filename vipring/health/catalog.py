@@ -71,6 +71,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "NodeAddressChanged": Kind("warning", _OF_A_DEATH, subject=_SPEAKER),
     "DeadEndpoints": Kind("error"),
     "SpeakerAbsent": Kind("warning", ("SpeakerUnreachable", "AddressNotAnnounced"), subject=_SPEAKER),
+    "NodeRebooting": Kind("note", ("SpeakerRestarting",), subject=_SPEAKER, caveat="a node keeps rebooting"),
     "SpeakerRestarting": Kind("warning", subject=_SPEAKER),
     "RingOff": Kind(
         "warning", ("SpeakerUnreachable", "RingPartitioned", "TwoOwners", "ResetsUnavailable"), subject=_RING

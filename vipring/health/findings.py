@@ -62,6 +62,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     speakers.check_speakers,
     boot.check_boot_waits,
     boot.check_lost_rules,
+    boot.check_reboots,
     speakers.check_restarts,
     speakers.check_daemon_sets,
     updates.check_updates,

@@ -1,17 +1,21 @@
-"""Reports speakers that wait for networking after a boot, and nodes that lost kube-proxy's rules. Pure."""
+"""Reports nodes that wait for networking after a boot, have lost kube-proxy's rules, or keep rebooting. Pure."""
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from itertools import product
 from typing import Final
 
 from cluster.text import few
+from speaker.reboots import WINDOW_S
 from speaker.status import BOOT_WAIT_S, KUBE_PROXY, KUBE_PROXY_LOST, POD_NETWORK, SERVICE_PROXY
 from vipring.health.catalog import Finding
 from vipring.health.snapshot import Snapshot
-from vipring.health.wording.words import of_nodes
+from vipring.health.wording.words import grouped, of_nodes
 
+REBOOTS: Final = 3
+"""So many recent reboots are reported. An upgrade of a node may take two."""
 _AWAITED: Final = {
     KUBE_PROXY: ("kube-proxy", "kube-proxy's Pod"),
     SERVICE_PROXY: ("its node's service proxy", "the Pod of kube-proxy or of its replacement"),
@@ -58,4 +62,19 @@ def check_lost_rules(snapshot: Snapshot) -> Iterator[Finding]:
             nodes,
             f"kube-proxy's rules are missing, as after a firewall's reload, so the node forwards to no Service; {effect}",
             f"restart kube-proxy there: `{_RESTART.format(nodes[0])}`; keep the firewall from running `nft flush ruleset`",
+        )
+
+
+def check_reboots(snapshot: Snapshot) -> Iterator[Finding]:
+    """Report nodes that keep rebooting. Speakers that started later have seen fewer reboots, so the highest count is used."""
+    counts = Counter[str]()
+    for status in snapshot.heard().values():
+        counts |= Counter(status.ring.reboots)
+    for count, nodes in grouped((str(count), node) for node, count in counts.items() if count >= REBOOTS):
+        yield of_nodes(
+            "NodeRebooting",
+            nodes,
+            f"it has rebooted {count} times in {WINDOW_S / 60:g} minutes",
+            "if that was not intended, see `journalctl -b -1 -e` there, and keep addresses away with "
+            f"`kubectl label node {nodes[0]} vipring.io/maintenance=true`",
         )

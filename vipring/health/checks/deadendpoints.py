@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Iterator
 from typing import Final
 
@@ -13,7 +12,7 @@ from speaker.status import Gap
 from vipring.health.catalog import Finding, finding
 from vipring.health.checks.addresses import routing_nodes
 from vipring.health.checks.reporters import TURN_ON, current_statuses, marked_pods
-from vipring.health.checks.speakers import conditions, lost_nodes, without_pod_avoidance
+from vipring.health.checks.speakers import conditions, kernel_answers, lost_nodes, without_pod_avoidance
 from vipring.health.snapshot import ServiceFacts, Snapshot, seconds_between
 from vipring.health.wording.words import grouped, named
 from vipring.history.reports import spared_in_words
@@ -138,21 +137,8 @@ def _dead_nodes(snapshot: Snapshot) -> set[str]:
     """Return the nodes whose speakers are down, except those with evidence that the node itself still runs."""
     down = {node for node, each in conditions(snapshot).items() if each.state == "down"}
     certain = lost_nodes(snapshot) | {each.node for each in _open_reports(snapshot, down)}
-    probes = {node: Counter[str]() for node in down}
-    for status in snapshot.heard().values():
-        for each in status.relay.neighbours if status.relay else ():
-            if each.node in down and each.state != "probing":
-                probes[each.node][each.state] += 1
-    return {node for node in down if node in certain or not _lives(snapshot, node, probes[node])}
-
-
-def _lives(snapshot: Snapshot, node: str, probes: Counter[str]) -> bool:
-    """Return whether a node still runs although its speaker is down.
-
-    `probes` counts the results of the other speakers' probes of the node; "silent" means unreachable. It is no sign of
-    life that the reporter has not declared the node dead: it skips nodes that it has never reached.
-    """
-    if probes:
-        return 2 * probes["silent"] < probes.total()
+    # It is no sign of life that the reporter has not declared a node dead: it skips nodes that it has never reached.
+    pinged = kernel_answers(snapshot, down)
     # An unready speaker Pod on a Ready Node shows that the kubelet is alive, since only it can have set that state.
-    return any(each.node == node and each.pod and not each.pod.ready for each in snapshot.speakers)
+    unready = {each.node for each in snapshot.speakers if each.pod and not each.pod.ready}
+    return {node for node in down if node in certain or not pinged.get(node, node in unready)}

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from typing import Final, Literal, NamedTuple, TypeAlias
 
 from announcer.relay.messages import Reason
@@ -103,6 +104,16 @@ def down_nodes(snapshot: Snapshot) -> set[str]:
     """Return the nodes whose speakers are down, or whose Ready condition is Unknown."""
     down = {node for node, each in conditions(snapshot).items() if each.state == "down"}
     return down | lost_nodes(snapshot)
+
+
+def kernel_answers(snapshot: Snapshot, nodes: Iterable[str]) -> dict[str, bool]:
+    """Return whether most of the relays' pings reach each of these nodes. A node that no relay pings is left out."""
+    probes = {node: Counter[str]() for node in nodes}
+    for status in snapshot.heard().values() if probes else ():
+        for each in status.relay.neighbours if status.relay else ():
+            if each.node in probes and each.state != "probing":
+                probes[each.node][each.state] += 1
+    return {node: 2 * states["silent"] < states.total() for node, states in probes.items() if states}
 
 
 def is_ending(snapshot: Snapshot, pod: PodFacts) -> bool:
@@ -229,12 +240,22 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
     def log_hint(among: list[str], *, crashed: bool = True) -> str:
         return pod_commands(snapshot.namespace, speakers[among[0]].pod, crashed=crashed)
 
-    if down := nodes("down"):
+    pinged = kernel_answers(snapshot, nodes("down"))
+    frozen = [node for node in nodes("down") if pinged.get(node) and snapshot.missed().get(node) != "left"]
+    if down := [node for node in nodes("down") if node not in frozen]:
         yield of_nodes(
             "NodeDown",
             down,
             f"the speaker does not answer, and {known[down[0]].reason}",
             f"check the machine and its network; if it runs, {log_hint(down, crashed=False)}",
+        )
+    if frozen:
+        what = "the node" if lost_nodes(snapshot).issuperset(frozen) else "the node or its speaker"
+        yield of_nodes(
+            "NodeDown",
+            frozen,
+            f"{what} seems frozen: its kernel answers pings, but the speaker does not answer, and {known[frozen[0]].reason}",
+            f"check its disk and its memory; if its kubelet works, {log_hint(frozen, crashed=False)}",
         )
     for why, missed in grouped((why, node) for node, why in down_by_url(snapshot).items()):
         remedy = "check the machine and its network; if it runs, ask its speaker with --url"

@@ -1,0 +1,37 @@
+"""The findings about nodes that are neither healthy nor dead."""
+
+import pytest
+from msgspec.structs import replace
+
+from speaker.status import RelayNeighbourStatus, RelayStatus
+from tests.clusters import snapshot
+from tests.unit.vipring.health.snapshots import says, told
+from vipring.health.findings import findings
+from vipring.health.overview import overview
+
+
+def ring_says(known, *nodes, **fields):
+    return says(known, *nodes, ring=lambda ring: replace(ring, **fields))
+
+
+def pinged(known, **states):
+    neighbours = tuple(RelayNeighbourStatus(node, "", state) for node, state in states.items())
+    return says(known, *known.heard(), relay=RelayStatus(mode="auto", state="on", neighbours=neighbours))
+
+
+@pytest.mark.parametrize(("ready", "what"), [("True", "the node or its speaker"), ("Unknown", "the node")])
+def test_a_frozen_node_is_told_from_a_dead_one(ready, what):
+    known = pinged(snapshot(5, dead=["n4", "n5"]), n4="silent", n5="alive")
+    nodes = tuple(replace(each, ready=ready) if each.name == "n5" else each for each in known.nodes)
+    dead, frozen = findings(replace(known, nodes=nodes))
+    assert [(each.id, each.node) for each in (dead, frozen)] == [("NodeDown", "n4"), ("NodeDown", "n5")]
+    assert "frozen" not in dead.cause
+    assert frozen.cause.startswith(f"{what} seems frozen")
+
+
+def test_three_reboots_are_named_even_if_one_speaker_saw_fewer():
+    twice = ring_says(snapshot(), "n1", "n2", reboots={"n3": 2})
+    assert told(twice) == []
+    known = ring_says(twice, "n1", reboots={"n3": 3})
+    assert told(known) == [("note", "NodeRebooting", "n3")]
+    assert "a node keeps rebooting" in overview(known).summary
