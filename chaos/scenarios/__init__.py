@@ -23,6 +23,7 @@ from chaos.scenarios import (
     restart_speaker,
     ring_cut,
     ring_loss,
+    sick_node,
     upgrade,
     whole_restart,
 )
@@ -54,6 +55,7 @@ def _all() -> Iterable[Scenario]:
     yield from foreign_answers.SCENARIOS
     yield from other_machines.SCENARIOS
     yield from ring_loss.SCENARIOS
+    yield from sick_node.SCENARIOS
     yield cpu_starvation.SCENARIO
     yield whole_restart.SCENARIO
     yield from api_down.SCENARIOS

@@ -22,6 +22,8 @@ from chaos.soak.steps import Action, Step
 
 _UNTIL_NOT_READY_S: Final = 55.0
 """After so long, Kubernetes has noticed that a node is off."""
+_UNTIL_YIELD_S: Final = 10.0
+"""After so long, a node with heavy packet loss has left its addresses to the others."""
 _SPARED_FROZEN_S: Final = 4.0
 
 
@@ -63,6 +65,13 @@ async def _pause(site: Site, step: Step) -> None:
         await site.lab.pause(step.target, step.seconds)
 
 
+async def _frozen_node(site: Site, step: Step) -> None:
+    async with site.locks[step.target], site.locks[f"kube-proxy {step.target}"]:
+        await site.lab.freeze(step.target)
+        await anyio.sleep(_UNTIL_NOT_READY_S if step.kind == "long" else step.seconds)
+        await site.lab.thaw(step.target)
+
+
 async def _link_down(site: Site, step: Step) -> None:
     port = site.lab.plan.node(step.target).data_port
     await site.shell(SWITCH, f"ip link set {port} down")
@@ -76,6 +85,10 @@ async def _cut(site: Site, step: Step) -> None:
 
 async def _loss(site: Site, step: Step) -> None:
     await _drop(site, step.seconds, f"{_ports(site, [step.target])} numgen random mod 100 < {step.kind}")
+
+
+async def _heavy_loss(site: Site, step: Step) -> None:
+    await _loss(site, replace(step, seconds=_UNTIL_YIELD_S + step.seconds))
 
 
 async def _partition(site: Site, step: Step) -> None:
@@ -179,9 +192,11 @@ _PARTS: Final = ("speaker", "speaker", "arp", "ndp", "relay", "relay")
 FAULTS: Final = {
     "power-cut": Action(_power_cut, 7, "mortal", ("",) * 15 + ("long",)),
     "pause": Action(_pause, 6, "node"),
+    "frozen-node": Action(_frozen_node, 4, "mortal", ("",) * 7 + ("long",)),
     "link-down": Action(_link_down, 5, "node"),
     "cut": Action(_cut, 4, "node", ("data", "mgmt", "both")),
     "loss": Action(_loss, 2, "node", ("20", "50")),
+    "heavy-loss": Action(_heavy_loss, 3, "node", ("30", "60")),
     "partition": Action(_partition, 6, "nodes", ("both", "in", "out")),
     "switch-restart": Action(_switch_restart, 2, "", ("silent", "no-carrier")),
     "kill": Action(_kill, 8, "mortal", _PARTS, lasts=False),
