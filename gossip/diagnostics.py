@@ -12,3 +12,8 @@ class RingDiagnostics(msgspec.Struct, frozen=True, kw_only=True):
     """The monitored members that get only signed heartbeats, because ICMP echoes are lost or cannot be sent."""
     loss_percent: dict[str, int] = {}
     """The percentage of recent signed heartbeats that were lost, for each monitored member with frequent loss."""
+    round_trip_ms: dict[str, float] = {}
+    """The recent round-trip time of signed heartbeats, for each monitored member that regularly answers some.
+
+    Those are the nearest member, and any whose ICMP echoes are lost or take longer than a heartbeat interval.
+    """

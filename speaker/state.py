@@ -287,6 +287,7 @@ class SpeakerState:
             reboots=self.reboots.repeated(self.last_iteration),
             without_echoes=diagnostics.without_echoes,
             loss_percent=diagnostics.loss_percent,
+            round_trip_ms=diagnostics.round_trip_ms,
         )
 
     def config_status(self) -> ConfigStatus:

@@ -122,6 +122,8 @@ class RingStatus(msgspec.Struct, frozen=True):
     """The percentage of signed heartbeats lost in the last 30 s, for each monitored member with frequent loss."""
     reboots: dict[str, int] = {}
     """The number of reboots in the last 30 minutes, for each node that had more than one."""
+    round_trip_ms: dict[str, float] = {}
+    """The round-trip time of signed heartbeats in the last 10 s, for each monitored member that regularly answers some."""
 
 
 class ClaimStatus(msgspec.Struct, frozen=True):

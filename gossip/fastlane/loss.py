@@ -1,6 +1,7 @@
-"""Measures the packet loss to a monitored member, for /status. Failure detection does not depend on it."""
+"""Measures the packet loss and the round-trip time to a monitored member. Failure detection does not depend on them."""
 
 from collections import deque
+from collections.abc import Sequence
 from itertools import groupby
 from typing import Final
 
@@ -8,39 +9,73 @@ from gossip.fastlane.probes import LIFETIME_S
 
 WINDOW_S: Final = 30.0
 """The period over which loss is measured. A longer one reports past loss for longer, and a shorter one misses low rates."""
+ROUND_TRIP_S: Final = 10.0
+"""The period over which the round-trip time is measured."""
 _OUTAGE: Final = 8
-"""A run of this many lost pings is treated as an outage, and left out of the reported packet loss."""
+"""A run of this many lost pings is treated as an outage, and left out of the reported packet loss.
+
+Under heavy loss all runs are long, so an outage must then be this many times as long as the median run.
+"""
+_SCATTERED: Final = 2
+"""Loss is heavy if the median run of answered pings is no longer than this. Between outages, such runs are long."""
 _LEAST_GAPS: Final = 5
 """Packet loss is reported only after this many separate runs of lost pings."""
 _LEAST_PERCENT: Final = 5
 
 
 class PacketLoss:
-    """Measures the loss of signed pings to one member.
+    """Measures the loss and the round-trip time of signed pings to one member. Times are monotonic seconds.
 
     A ping counts as answered even if its ack is late, so that a stalled process is not reported as packet loss.
     """
 
-    __slots__ = ("_sent", "_unanswered")
+    __slots__ = ("_acked_at", "_sent")
 
     def __init__(self) -> None:
         self._sent: deque[tuple[float, int]] = deque()
-        self._unanswered: set[int] = set()
+        self._acked_at: dict[int, float | None] = {}
 
     def sent(self, sequence: int, now: float) -> None:
         """Record that a ping was sent, and drop those older than the measurement window."""
         self._sent.append((now, sequence))
-        self._unanswered.add(sequence)
+        self._acked_at[sequence] = None
         while self._sent[0][0] < now - WINDOW_S:
-            self._unanswered.discard(self._sent.popleft()[1])
+            del self._acked_at[self._sent.popleft()[1]]
 
-    def answered(self, sequence: int) -> None:
+    def answered(self, sequence: int, now: float) -> None:
         """Record the ack to a ping."""
-        self._unanswered.discard(sequence)
+        if sequence in self._acked_at:
+            self._acked_at[sequence] = now
+
+    def is_stale(self, now: float) -> bool:
+        """Whether no ping was sent within the measurement window."""
+        return not self._sent or self._sent[-1][0] < now - WINDOW_S
 
     def percent(self, now: float) -> int:
         """Return the percentage of recent pings that got no ack, or 0 if the loss is too rare to report."""
-        lost = [each in self._unanswered for at, each in self._sent if LIFETIME_S <= now - at <= WINDOW_S]
-        gaps = [length for _, run in groupby(lost) if 0 < (length := sum(run)) < _OUTAGE]
-        percent = 100 * sum(gaps) // len(lost) if len(gaps) >= _LEAST_GAPS else 0
-        return percent if percent >= _LEAST_PERCENT else 0
+        lost = [self._acked_at[each] is None for at, each in self._sent if LIFETIME_S <= now - at <= WINDOW_S]
+        runs = [(is_gap, len(list(run))) for is_gap, run in groupby(lost)]
+        gaps = [length for is_gap, length in runs if is_gap]
+        answered = [length for is_gap, length in runs if not is_gap]
+        if len(gaps) < _LEAST_GAPS:
+            return 0
+        outage = _OUTAGE * (_median(gaps) if _median(answered) <= _SCATTERED else 1)
+        gaps = [length for length in gaps if length < outage]
+        percent = 100 * sum(gaps) // (sum(gaps) + sum(answered))
+        return percent if len(gaps) >= _LEAST_GAPS and percent >= _LEAST_PERCENT else 0
+
+    def round_trip_s(self, now: float) -> float | None:
+        """Return the recent round-trip time, or None if fewer than half of the last ROUND_TRIP_S seconds had an ack.
+
+        It is the median of each second's fastest ack. So the many late acks at the end of a stall count only once.
+        """
+        fastest: dict[int, float] = {}
+        for at, each in self._sent:
+            if (acked_at := self._acked_at[each]) is not None and 0 <= now - acked_at < ROUND_TRIP_S:
+                second = int(now - acked_at)
+                fastest[second] = min(acked_at - at, fastest.get(second, WINDOW_S))
+        return _median(list(fastest.values())) if 2 * len(fastest) >= ROUND_TRIP_S else None
+
+
+def _median(values: Sequence[float]) -> float:
+    return sorted(values)[(len(values) - 1) // 2]

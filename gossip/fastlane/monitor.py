@@ -9,6 +9,7 @@ from gossip.diagnostics import RingDiagnostics
 from gossip.fastconfig import MISSES_MAX, QUICK_RETRY_S, FastLaneConfig
 from gossip.fastlane.circle import WATCHERS, Circle, is_later
 from gossip.fastlane.echoes import NONCE_BYTES
+from gossip.fastlane.loss import PacketLoss
 from gossip.fastlane.pinger import Pinger
 from gossip.fastlane.quorum import Quorum
 from gossip.fastlane.schedule import Schedule
@@ -67,6 +68,8 @@ class Monitor:
         self._entropy = entropy
         self._nonce = b""
         self._watches: dict[str, Watch] = {}
+        self._losses: dict[str, PacketLoss] = {}
+        """The measurements of the permanently monitored members. They outlast a false death, which heavy loss causes."""
         self._targets: frozenset[str] = frozenset()
         """The members that this node monitors permanently. Others, added on a suspected failure, stay until they answer."""
         self._nearest = ""
@@ -89,7 +92,12 @@ class Monitor:
             without_echoes=tuple(
                 each.name for each in regular if each.echoes.filtered or self._entropy is None
             ),
-            loss_percent={name: lost for name, each in watches.items() if (lost := each.loss.percent(now))},
+            loss_percent={name: lost for name, each in self._losses.items() if (lost := each.percent(now))},
+            round_trip_ms={
+                name: round(1000 * seconds, 1)
+                for name, each in self._losses.items()
+                if (seconds := each.round_trip_s(now)) is not None
+            },
         )
 
     def silent_since(self) -> dict[str, float]:
@@ -131,7 +139,7 @@ class Monitor:
             return
         interval, skipped = self._config.pace_s, self.schedule.rhythm.skipped
         late = self._timeouts.lateness.tick(now - due, skipped)
-        self._choose()
+        self._choose(now)
         if self._entropy is not None:
             self._nonce = self._entropy(NONCE_BYTES)
         # While any monitored member is silent, send signed pings to all of them. This node must show that its own link
@@ -206,8 +214,9 @@ class Monitor:
 
     def acked(self, name: str, sequence: int, now: float, *, direct: bool) -> None:
         """Handle the ack to one of the failure detector's own UDP pings."""
-        if (watch := self._watches.get(name)) is not None:
-            watch.loss.answered(sequence)
+        watch = self._watches.get(name)
+        if (loss := self._losses.get(name) if watch is None else watch.loss) is not None:
+            loss.answered(sequence, now)
         self.probed(name, now, direct=direct)
 
     def tcp_answered(self, name: str) -> None:
@@ -282,7 +291,7 @@ class Monitor:
         else:
             self._quorum.judge(watch, now, by_retries=True)
 
-    def _choose(self) -> None:
+    def _choose(self, now: float) -> None:
         """Select the members to monitor: the three that precede this node in the order of name hashes.
 
         Stop monitoring any other member, unless a heartbeat to it is still unanswered.
@@ -292,9 +301,10 @@ class Monitor:
         self._chosen = True
         before = list(islice(self._circle.before(self._me.name), WATCHERS))
         self._targets, self._nearest = frozenset(before), next(iter(before), "")
+        self._losses = {name: each for name, each in self._losses.items() if not each.is_stale(now)}
         # Iterate over the list, because a set's order differs between runs, and simulations must be reproducible.
         for name in before:
-            self._watches.setdefault(name, Watch(name))
+            self._losses[name] = self._watches.setdefault(name, Watch(name, self._losses.get(name))).loss
         for name in [name for name, watch in self._watches.items() if not watch.unanswered]:
             if name not in self._targets:
                 del self._watches[name]
@@ -303,7 +313,7 @@ class Monitor:
         """Return a member's monitoring state, and start monitoring it if necessary. None if too many are monitored."""
         watch = self._watches.get(name)
         if watch is None and len(self._watches) < WATCHERS + _EXTRA_MAX:
-            watch = self._watches[name] = Watch(name)
+            watch = self._watches[name] = Watch(name, self._losses.get(name))
             self._send_heartbeat(watch, now)
         return watch
 

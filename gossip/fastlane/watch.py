@@ -24,10 +24,10 @@ class WireAnswer(StrEnum):
 class Watch:
     """The heartbeat state of one monitored member. Times are monotonic seconds."""
 
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, loss: PacketLoss | None = None) -> None:
         self.name: Final = name
         self.echoes: Final = Echoes()
-        self.loss: Final = PacketLoss()
+        self.loss: Final = loss or PacketLoss()
         self._sent_at = self._heard_at = self._silent_since = _NEVER
         self._echo_only = False
         self._end_silence()

@@ -9,6 +9,7 @@ from gossip.config import SwimConfig
 from gossip.fastconfig import FastLaneConfig
 from gossip.fastlane.loss import WINDOW_S
 from gossip.outputs import MemberDoubtful
+from gossip.simulator.network import Latency, Network
 from tests.simulation.gossip.rings import FAST, crash, cut, dead, ring
 
 QUICK = SwimConfig(fast_lane=FastLaneConfig(quick=True))
@@ -201,11 +202,45 @@ def test_packet_loss_is_reported_for_the_pairs_of_its_node_while_it_lasts(seed):
     simulation.set_loss("n1", loss_in=0.2, loss_out=0.2)
     simulation.run(WINDOW_S)
     expected = {frozenset(("n1", other)) for other in names if other != "n1"}
-    # A false death begins the count again.
     assert simulation.run_until(lambda: lossy_pairs(simulation, names) == expected, within_s=WINDOW_S)
     simulation.set_loss("n1", loss_in=0.0, loss_out=0.0)
     simulation.run(WINDOW_S + 1)
     assert not lossy_pairs(simulation, names)
+
+
+@pytest.mark.parametrize(("share", "percent"), [(0.6, 84), (0.8, 96)])
+def test_heavy_loss_is_reported_at_its_rate(seed, share, percent):
+    simulation, names = ring(3, seed, loss=0.0)
+    simulation.set_loss("n1", loss_in=share, loss_out=share)
+    simulation.run(WINDOW_S)
+    reports = []
+    for _ in range(6):
+        simulation.run(5)
+        reports += [
+            lost for name in names for lost in simulation.node(name).loss_percent(simulation.now).values()
+        ]
+        assert all("n1" in pair for pair in lossy_pairs(simulation, names))
+    assert median(reports) == pytest.approx(percent, abs=8)
+
+
+@pytest.mark.parametrize(("round_trip_ms", "listed"), [(2, 1), (140, 2), (1500, 2)])
+def test_delay_is_reported_as_a_round_trip_and_not_as_loss(seed, round_trip_ms, listed):
+    simulation, names = ring(3, seed, loss=0.0)
+    simulation.network = Network(latency=Latency(least_s=round_trip_ms / 2000, spread_s=0))
+    simulation.run(25)
+    measured = simulation.node("n0").diagnostics(simulation.now).round_trip_ms
+    assert list(measured.values()) == [pytest.approx(round_trip_ms, abs=1)] * listed
+    assert not lossy_pairs(simulation, names)
+
+
+def test_a_stall_is_no_long_round_trip(seed):
+    simulation, names = ring(3, seed, loss=0.0)
+    simulation.run(10)
+    simulation.stall("n1", 2.5)
+    simulation.run(3)
+    assert all(
+        max(simulation.node(name).diagnostics(simulation.now).round_trip_ms.values()) < 5 for name in names
+    )
 
 
 @pytest.mark.parametrize("loss_out", [0.0, 0.2])

@@ -92,6 +92,8 @@ def test_an_outage_after_answered_echoes_is_no_filter():
         (_LEAST_GAPS - 1, 1, 2, 0),
         (_LEAST_GAPS, 2, 3, 66),
         (_LEAST_GAPS, _OUTAGE, 2 * _OUTAGE, 0),
+        (10, 24, 25, 96),
+        (1, 200, 201, 0),
     ],
 )
 def test_loss_is_reported_for_many_short_gaps_within_the_window(gaps, length, period, percent):
@@ -99,7 +101,7 @@ def test_loss_is_reported_for_many_short_gaps_within_the_window(gaps, length, pe
     for sequence in range(gaps * period):
         loss.sent(sequence, 100)
         if sequence % period >= length:
-            loss.answered(sequence)
+            loss.answered(sequence, 100)
     assert [loss.percent(100 + age) for age in (LIFETIME_S / 2, LIFETIME_S, WINDOW_S + 1)] == [0, percent, 0]
     loss.sent(1000, 100 + WINDOW_S)
     assert loss.percent(100 + WINDOW_S) == percent
