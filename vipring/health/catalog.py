@@ -59,6 +59,7 @@ NO_POD_AVOIDANCE: Final = "after a node's death some new connections fail for 40
 NO_RESETS: Final = "connections to a dead node's API server and marked Pods cannot be reset, and hang"
 _OF_NO_API: Final = ("SpeakerNotReady", "ControllerNotReady", "NoLeader")
 _OF_A_DEATH: Final = ("SpeakerUnreachable", "NoLeader", "AddressNotAnnounced")
+_OF_A_BAD_LINK: Final = ("SpeakerSilent", "PingBlocked")
 _OF_A_CUT: Final = ("TwoOwners", "AddressNotAnnounced", "AddressConflict")
 
 CATALOG: Final[dict[str, Kind]] = {
@@ -104,8 +105,11 @@ CATALOG: Final[dict[str, Kind]] = {
         caveat="clients may not reach a pool",
     ),
     "InterfaceMissing": Kind("error", ("AddressNotAnnounced",)),
-    "PacketLoss": Kind("warning", ("PingBlocked",), subject=_RING),
-    "SpeakerSilent": Kind("warning", subject=_SPEAKER),
+    "PacketLoss": Kind("warning", _OF_A_BAD_LINK, subject=_RING),
+    "LongRoundTrip": Kind("note", _OF_A_BAD_LINK, subject=_RING, caveat="a node answers slowly"),
+    "SpeakerSilent": Kind(
+        "warning", subject=_SPEAKER, mention="a speaker does not answer through the API server"
+    ),
     "StrictArpOff": Kind("error", ("AddressConflict",)),
     "OtherLoadBalancer": Kind("warning"),
     "KubeVipInPool": Kind("warning"),

@@ -69,6 +69,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     speakers.check_links,
     speakers.check_ring,
     heartbeats.check_packet_loss,
+    heartbeats.check_round_trips,
     heartbeats.check_echoes,
     speakers.check_relay,
     speakers.check_pod_avoidance,

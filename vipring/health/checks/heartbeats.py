@@ -1,30 +1,42 @@
-"""What the heartbeats show about the network between the nodes: packet loss, and blocked pings. Pure."""
+"""What the heartbeats show about the network between the nodes: packet loss, delay, and blocked pings. Pure."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Final
 
+from speaker.status import RingStatus
 from vipring.health.catalog import Finding
 from vipring.health.snapshot import Snapshot
 from vipring.health.wording.words import of_nodes
 
+LONG_ROUND_TRIP_MS: Final = 80.0
+"""Near the default heartbeat interval. A ping whose reply misses that interval looks as if a firewall had dropped it."""
+
 
 def check_packet_loss(snapshot: Snapshot) -> Iterator[Finding]:
     """Report live nodes with a high loss rate of heartbeats."""
-    reports = [
-        (frozenset((node, other)), percent)
-        for node, each in snapshot.heard().items()
-        for other, percent in each.ring.loss_percent.items()
-    ]
-    if nodes := _in_most_pairs({pair for pair, _ in reports}):
-        worst = max(percent for pair, percent in reports if not pair.isdisjoint(nodes))
+    nodes, worst = _at_fault(snapshot, lambda ring: ring.loss_percent, least=1)
+    if nodes:
         remedy = "check the cable, the switch port and the errors in `ip -s link`"
         yield of_nodes(
             "PacketLoss",
             nodes,
             f"up to {worst} % of the heartbeats to or from other nodes are lost, so requests on that network are slow or fail",
             remedy if len(nodes) == 1 else f"{remedy} on each; only one of them may be at fault",
+        )
+
+
+def check_round_trips(snapshot: Snapshot) -> Iterator[Finding]:
+    """Report nodes whose heartbeats are answered late."""
+    nodes, worst = _at_fault(snapshot, lambda ring: ring.round_trip_ms, least=LONG_ROUND_TRIP_MS)
+    if nodes:
+        yield of_nodes(
+            "LongRoundTrip",
+            nodes,
+            f"heartbeats to or from other nodes take up to {worst:.0f} ms, so requests may be slow, and a failover takes longer",
+            "look for a full queue in `tc -s qdisc`, as during a backup, and check the node's CPU load",
         )
 
 
@@ -41,6 +53,20 @@ def check_echoes(snapshot: Snapshot) -> Iterator[Finding]:
             "pings to or from other nodes fail, so heartbeats take more CPU time, and a short stall may count as a death",
             "allow ICMP echo between the nodes without a rate limit, and keep the speakers' capability NET_RAW",
         )
+
+
+def _at_fault(
+    snapshot: Snapshot, measured: Callable[[RingStatus], Mapping[str, float]], *, least: float
+) -> tuple[list[str], float]:
+    """Return the likely culprits among the nodes between which a measurement reaches `least`, and their worst value."""
+    reports = [
+        (frozenset((node, other)), value)
+        for node, each in snapshot.heard().items()
+        for other, value in measured(each.ring).items()
+        if value >= least
+    ]
+    nodes = _in_most_pairs({pair for pair, _ in reports})
+    return nodes, max((value for pair, value in reports if not pair.isdisjoint(nodes)), default=0)
 
 
 def _in_most_pairs(pairs: Iterable[Iterable[str]]) -> list[str]:

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from speaker.status import RelayNeighbourStatus, RelayStatus
 from tests.clusters import snapshot
-from tests.unit.vipring.health.snapshots import says, told
+from tests.unit.vipring.health.snapshots import says, speaker, told
 from vipring.health.findings import findings
 from vipring.health.overview import overview
 
@@ -35,3 +35,23 @@ def test_three_reboots_are_named_even_if_one_speaker_saw_fewer():
     known = ring_says(twice, "n1", reboots={"n3": 3})
     assert told(known) == [("note", "NodeRebooting", "n3")]
     assert "a node keeps rebooting" in overview(known).summary
+
+
+def test_delay_is_no_blocked_ping():
+    known = ring_says(snapshot(), "n1", round_trip_ms={"n2": 0.4, "n3": 141.2}, without_echoes=("n3",))
+    known = ring_says(known, "n3", round_trip_ms={"n1": 139.0, "n2": 140.0}, without_echoes=("n1", "n2"))
+    assert told(known) == [("note", "LongRoundTrip", "n3")]
+    assert "141 ms" in findings(known)[0].cause
+
+
+@pytest.mark.parametrize(
+    ("field", "value", "kind"), [("loss_percent", 96, "PacketLoss"), ("round_trip_ms", 1500, "LongRoundTrip")]
+)
+def test_a_speaker_behind_a_bad_link_needs_no_open_port(field, value, kind):
+    known = speaker(
+        ring_says(snapshot(), "n1", "n2", **{field: {"n3": value}}), "n3", status=None, silence="timeout"
+    )
+    assert told(known) == [("warning", kind, "n3")]
+    (found,) = findings(known)
+    assert "does not answer" in found.cause
+    assert "7472" not in found.remedy
