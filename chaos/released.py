@@ -17,49 +17,59 @@ import chaos
 from chaos.errors import ChaosError
 from chaos.lab.settings import Program
 
-COMMIT: Final = "2f8cadb"
-"""Format version 1: ring, claims, statuses and annotations as they were here stay usable."""
-IMAGE: Final = f"vipring/vipring:{COMMIT}"
-"""What the lab calls its image."""
-SECOND: Final = "4d36986"
-"""Format version 2: also resources and their CRDs, the Lease, and the Secret `vipring-migration`."""
-THIRD: Final = "47aa9022"
-"""Version 0.2.0: also the relay and its table, journals, bundles and the chart."""
-FOURTH: Final = "6c15b58c"
-"""Version 0.3.0, the last without a reporter."""
-FIFTH: Final = "1c380372"
-"""Version 0.4.0, the last without resets."""
-SIXTH: Final = "f52e6ceb"
-"""Version 0.5.0, the last without client lists."""
-SEVENTH: Final = "dadc9bf4"
-"""Version 0.6.0, the last that refuses no SYN to a marked Pod."""
-LATEST: Final = "f25a5dcb"
-"""Version 0.7.0. The next release takes this name, so a recorded figure or a known fault needs one of those above."""
+V0_1_0_FIRST_BUILD: Final = "2f8cadb"
+"""It fixed format version 1: the ring, claims, statuses and annotations."""
+V0_1_0: Final = "4d36986"
+"""It fixed format version 2, which adds resources and their CRDs, the Lease, and the Secret `vipring-migration`."""
+V0_2_0: Final = "47aa9022"
+"""It added the relay and its table, journals, bundles and the chart."""
+V0_3_0: Final = "6c15b58c"
+"""The last release without a reporter."""
+V0_4_0: Final = "1c380372"
+"""The last release without resets."""
+V0_5_0: Final = "f52e6ceb"
+"""The last release without client lists."""
+V0_6_0: Final = "dadc9bf4"
+"""The last release that refuses no SYN to a marked Pod."""
+V0_7_0: Final = "f25a5dcb"
+LATEST: Final = V0_7_0
+"""This changes with each release, so a recorded figure or a known fault must use a version's own name."""
 VERSIONS: Final = {
-    COMMIT: "the first build of 0.1.0",
-    SECOND: "0.1.0",
-    THIRD: "0.2.0",
-    FOURTH: "0.3.0",
-    FIFTH: "0.4.0",
-    SIXTH: "0.5.0",
-    SEVENTH: "0.6.0",
-    LATEST: "0.7.0",
+    V0_1_0_FIRST_BUILD: "the first build of 0.1.0",
+    V0_1_0: "0.1.0",
+    V0_2_0: "0.2.0",
+    V0_3_0: "0.3.0",
+    V0_4_0: "0.4.0",
+    V0_5_0: "0.5.0",
+    V0_6_0: "0.6.0",
+    V0_7_0: "0.7.0",
 }
-"""What the manual calls each of them."""
+"""The manual's name for each commit."""
+IMAGE: Final = f"vipring/vipring:{V0_1_0_FIRST_BUILD}"
+"""The lab's name for the image of the first build."""
+
+# Earlier releases had these names for the same commits. A new release gets none.
+COMMIT: Final = V0_1_0_FIRST_BUILD
+SECOND: Final = V0_1_0
+THIRD: Final = V0_2_0
+FOURTH: Final = V0_3_0
+FIFTH: Final = V0_4_0
+SIXTH: Final = V0_5_0
+SEVENTH: Final = V0_6_0
 
 _ROOT: Final = Path(chaos.__file__).resolve().parent.parent
 _KEPT: Final = _ROOT / "build" / "released"
 _RELEASED: Final = re.compile(r"image: \S+/vipring:v[\d.]+")
 
 
-def images(commit: str = COMMIT) -> dict[str, Program]:
+def images(commit: str = V0_1_0_FIRST_BUILD) -> dict[str, Program]:
     """The image of a release, run with today's Python and libraries. Raises ChaosError without the history."""
     source = str(sources(commit))
     environment = {"PYTHONPATH": source, "PYTHONDONTWRITEBYTECODE": "1", "PYTHONUNBUFFERED": "1"}
     return {_image(commit): Program((sys.executable, "-P", "-m", "vipring"), environment, (source,))}
 
 
-def manifest(commit: str = COMMIT) -> str:
+def manifest(commit: str = V0_1_0_FIRST_BUILD) -> str:
     """manifests/vipring.yaml of a release, with the name of its image."""
     text = (sources(commit) / "manifests/vipring.yaml").read_text(encoding="utf-8")
     text, replaced = _RELEASED.subn(f"image: {_image(commit)}", text)

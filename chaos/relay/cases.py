@@ -449,13 +449,13 @@ _ALL: Final = (
     ),
     Case(
         name="downgrade",
-        summary=f"a rollback to {released.VERSIONS[released.SECOND]}",
+        summary=f"a rollback to {released.VERSIONS[released.V0_1_0]}",
         act=partial(Site.use, release=True),
         keeps_connections=False,
     ),
     Case(
         name="upgrade",
-        summary=f"an upgrade from {released.VERSIONS[released.SECOND]}",
+        summary=f"an upgrade from {released.VERSIONS[released.V0_1_0]}",
         setting=_on_release,
         act=partial(Site.use, release=False),
         keeps_connections=False,

@@ -39,7 +39,7 @@ SPARE: Final = "spare"
 """An address of the same owner, for a Service that a case adds."""
 WITHIN_S: Final = 120.0
 SPREAD: Final = "vipring.io/spread"
-RELEASES: Final = {"released": released.THIRD, "latest": released.LATEST}
+RELEASES: Final = {"released": released.V0_2_0, "latest": released.LATEST}
 """The values of `Variant.speakers` that name a release."""
 _IMAGE: Final = "vipring/backend"
 _PODS: Final = "/api/v1/namespaces/default/pods"
@@ -269,7 +269,7 @@ class Site:
                 # Its strategy is Recreate. The lab's apply only merges, so it would leave today's parameters there.
                 recreate = {"spec": {"strategy": {"type": "Recreate", "rollingUpdate": None}}}
                 await self.lab.api.patch(_CONTROLLER, recreate, msgspec.Raw)
-            manifest = released.manifest(released.SECOND) if release else self.variant.manifest
+            manifest = released.manifest(released.V0_1_0) if release else self.variant.manifest
             await self.lab.apply(install.documents(manifest))
             await speakers_rolled(self.stage)
             await self.settled()
@@ -450,8 +450,8 @@ async def _lab(variant: Variant, *, api_in_client: bool) -> Lab:
         restart_backoff_s=1.0,
         images={
             _IMAGE: Program((sys.executable, "-I", "-S", backend.__file__)),
-            **released.images(released.SECOND),
-            **released.images(RELEASES.get(variant.speakers, released.THIRD)),
+            **released.images(released.V0_1_0),
+            **released.images(RELEASES.get(variant.speakers, released.V0_2_0)),
         },
     )
     if not variant.helm:

@@ -51,12 +51,14 @@ def _from(commit: str, name: str, *, only_ipv4: str = "") -> Scenario:
 
 
 FROM_LATEST = _from(released.LATEST, "upgrade-latest")
-FROM_SEVENTH = _from(released.SEVENTH, "upgrade-seventh")
-FROM_SIXTH = _from(released.SIXTH, "upgrade-sixth")
-FROM_FIFTH = _from(released.FIFTH, "upgrade-fifth")
-FROM_FOURTH = _from(released.FOURTH, "upgrade-fourth")
-FROM_THIRD = _from(released.THIRD, "upgrade-third")
-SCENARIO = _from(released.SECOND, "upgrade")
+FROM_SEVENTH = _from(released.V0_6_0, "upgrade-seventh")
+FROM_SIXTH = _from(released.V0_5_0, "upgrade-sixth")
+FROM_FIFTH = _from(released.V0_4_0, "upgrade-fifth")
+FROM_FOURTH = _from(released.V0_3_0, "upgrade-fourth")
+FROM_THIRD = _from(released.V0_2_0, "upgrade-third")
+SCENARIO = _from(released.V0_1_0, "upgrade")
 FROM_FIRST = _from(
-    released.COMMIT, "upgrade-first", only_ipv4=f"speakers of {released.COMMIT} announce no IPv6 address"
+    released.V0_1_0_FIRST_BUILD,
+    "upgrade-first",
+    only_ipv4=f"speakers of {released.V0_1_0_FIRST_BUILD} announce no IPv6 address",
 )

@@ -181,7 +181,7 @@ def test_the_manifest_stops_a_controller_without_a_lease_and_the_new_ones_wait_f
     here.run(here.pods()[0], "up")
     here.apply((MANIFESTS / "vipring.yaml").read_text(), image=f"vipring:{NEW}")
     list(here.until(lambda pods: [tag(pod) for pod in pods if not ending(pod)] == [NEW, NEW]))
-    assert [tag(pod) for pod in here.pods() if ending(pod)] == [released.COMMIT]
+    assert [tag(pod) for pod in here.pods() if ending(pod)] == [released.V0_1_0_FIRST_BUILD]
     pods = here.pods(labelSelector=OF_DEPLOYMENTS)
     (before,) = (pod["metadata"]["name"] for pod in pods if ending(pod))
     seen = msgspec.convert(pods, list[OwnedPod])

@@ -30,7 +30,7 @@ def test_the_relays_planning_after_a_death():
 
 @pytest.mark.slow(seconds=10)
 def test_that_comparison_sees_the_slowdown_of_a_release(monkeypatch):
-    monkeypatch.setattr(relay_planning, "RELEASE", released.FOURTH)
+    monkeypatch.setattr(relay_planning, "RELEASE", released.V0_3_0)
     assert planning_ratio() < 1 / relay_planning.MAX_RATIO
 
 

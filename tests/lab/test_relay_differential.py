@@ -52,7 +52,7 @@ def test_short_faults_break_no_connection_and_a_death_leaves_none_hanging():
 def test_it_finds_the_faults_of_an_earlier_release():
     done = played(
         "--only=situations",
-        f"--release={released.THIRD}",
+        f"--release={released.V0_2_0}",
         *(str(seed) for seed, _ in FAULTS_OF_THE_RELEASE.values()),
     )
     assert done.returncode == 1, done.stdout + done.stderr
@@ -66,6 +66,6 @@ def test_it_finds_the_faults_of_an_earlier_release():
 @pytest.mark.parametrize("fault", FAULTS_OF_0_5_0)
 def test_the_schedules_find_the_faults_of_0_5_0(fault):
     seed, failure = FAULTS_OF_0_5_0[fault]
-    done = played("--only=schedules", f"--release={released.SIXTH}", str(seed))
+    done = played("--only=schedules", f"--release={released.V0_5_0}", str(seed))
     assert done.returncode == 1, done.stdout + done.stderr
     assert failure in done.stdout, done.stdout + done.stderr

@@ -101,7 +101,7 @@ def test_generated_nodes(version):
 
 
 def observed_in_release(cases):
-    source = str(released.sources(released.SIXTH))
+    source = str(released.sources(released.V0_5_0))
     output = subprocess.check_output(
         [sys.executable, "-P", responder_probe.__file__],
         input=pickle.dumps(cases),

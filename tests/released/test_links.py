@@ -51,14 +51,14 @@ def printed(commit: str) -> set[str]:
 @pytest.mark.parametrize(
     ("commit", "among"),
     [
-        (released.COMMIT, set()),
-        (released.SECOND, {"docs/migration-configmap.md", "docs/resources-fields.md"}),
-        (released.THIRD, {"docs/helm.md", "docs/trouble.md#bfddown", "docs/trouble.md#strictarpoff"}),
-        (released.FOURTH, {"docs/helm.md", "docs/trouble.md#otherproxy"}),
-        (released.FIFTH, {"docs/helm.md", "docs/trouble.md#reportercannotwork"}),
-        (released.SIXTH, {"docs/helm.md", "docs/trouble.md#resetsunavailable"}),
-        (released.SEVENTH, {"docs/helm.md", "docs/trouble.md#resetslimited"}),
-        (released.LATEST, {"docs/helm.md", "docs/trouble.md#updatestuck"}),
+        (released.V0_1_0_FIRST_BUILD, set()),
+        (released.V0_1_0, {"docs/migration-configmap.md", "docs/resources-fields.md"}),
+        (released.V0_2_0, {"docs/helm.md", "docs/trouble.md#bfddown", "docs/trouble.md#strictarpoff"}),
+        (released.V0_3_0, {"docs/helm.md", "docs/trouble.md#otherproxy"}),
+        (released.V0_4_0, {"docs/helm.md", "docs/trouble.md#reportercannotwork"}),
+        (released.V0_5_0, {"docs/helm.md", "docs/trouble.md#resetsunavailable"}),
+        (released.V0_6_0, {"docs/helm.md", "docs/trouble.md#resetslimited"}),
+        (released.V0_7_0, {"docs/helm.md", "docs/trouble.md#updatestuck"}),
     ],
     ids=list(released.VERSIONS),
 )

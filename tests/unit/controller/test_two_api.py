@@ -79,7 +79,7 @@ async def test_one_works_and_gives_the_lease_up_at_its_end(bench, monkeypatch):
 
 @pytest.mark.parametrize(
     ("bench", "look_s"),
-    [(install.vipring, 3600), (lambda: released.manifest(released.SIXTH), 0.05)],
+    [(install.vipring, 3600), (lambda: released.manifest(released.V0_5_0), 0.05)],
     indirect=["bench"],
     ids=["watched", "polled"],
 )

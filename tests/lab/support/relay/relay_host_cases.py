@@ -166,7 +166,7 @@ def upgrade_and_rollback_while_an_endpoint_is_avoided():
 
 @UPGRADES.add
 def upgrade_and_rollback_while_an_endpoint_is_avoided_for_all_services():
-    avoided_beside(released.FOURTH)
+    avoided_beside(released.V0_3_0)
 
 
 def avoided_beside(commit: str) -> None:
@@ -215,7 +215,7 @@ def a_note_to_a_release_ends_no_handshake():
             icmp type time-exceeded counter name errors; icmpv6 type time-exceeded counter name errors; }; }""")
     a.pod.sysctl("ipv4/tcp_syncookies", 0)
     opened = []
-    for commit in (released.SEVENTH, released.SIXTH, released.FOURTH):
+    for commit in (released.V0_6_0, released.V0_5_0, released.V0_3_0):
         run_release(commit, b, *b.state(a))
         net.client.nft(client_cases.DEAF)
         clients = [net.dial(version) for version in VERSIONS]
@@ -248,8 +248,8 @@ def upgrade_and_rollback_keep_the_listed_clients_and_leave_no_unused_chain():
     unused = [
         ClientList(packed(address(version, SERVICES, 2)), client_cases.LIST + 1) for version in VERSIONS
     ]
-    run_release(released.SEVENTH, a, *a.state(b), *client_cases.LISTS)
-    run_release(released.SEVENTH, b, *b.state(a), *client_cases.LISTS, *unused)
+    run_release(released.V0_6_0, a, *a.state(b), *client_cases.LISTS)
+    run_release(released.V0_6_0, b, *b.state(a), *client_cases.LISTS, *unused)
     opened = connections(net)
     for size, lists in ((100, client_cases.LISTS), (50, client_cases.LISTS), (50, ())):
         b.start()
@@ -261,7 +261,7 @@ def upgrade_and_rollback_keep_the_listed_clients_and_leave_no_unused_chain():
         opened += connections(net)
         assert not lists or client_cases.listed(b) == len(opened), "the release's notes count too"
         b.child.stop()
-        run_release(released.SEVENTH, b, *b.state(a), *lists)
+        run_release(released.V0_6_0, b, *b.state(a), *lists)
         assert unused_chains(b) == []
         net.move(b)
         assert all_work(opened)
