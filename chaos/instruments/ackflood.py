@@ -29,7 +29,7 @@ def _ack(addresses: bytes, source_port: int, port: int) -> bytes:
 
 
 def flood(address: str, port: int) -> float:
-    """Returns the median seconds of a send."""
+    """Send the flood, and return the median duration of a send in seconds."""
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     times = []
     with socket.socket(family, socket.SOCK_RAW, socket.IPPROTO_TCP) as raw:

@@ -4,7 +4,7 @@ It runs as a script in a host's network namespace, with the standard library onl
 
     python -I -S chaos/instruments/browser.py FILE '[{"name": "open", "address": "198.18.1.0", "domain": "a.test"}]'
 
-Each object of the list is a `Group`. Each visitor is a host name, so it has connections of its own. One page plays them all.
+Each object of the list is a `Group`. Each visitor is a host name, so it has connections of its own. One page simulates all visitors.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ from typing import Final, NamedTuple, TextIO
 
 PROGRAM: Final = "chromium"
 OPEN_PAGES: Final = 6
-"""Of a group. Each waits for its answer, and then for PAUSE_S."""
+"""The number of open pages in a group. Each waits for its answer, and then for `PAUSE_S` on average."""
 PAUSE_S: Final = 0.5
 NEW_PER_S: Final = 2
-"""The new visitors of a group. Each sends one request."""
+"""The number of new visitors per second in a group. Each sends one request."""
 _FLAGS: Final = (
     "--headless",
     "--no-sandbox",
@@ -84,10 +84,10 @@ class Group(NamedTuple):
     tls: bool = False
     """They use HTTP/2 over TLS. Otherwise they use HTTP/1.1."""
     new: bool = False
-    """Each has no connection yet. Otherwise each has an open page."""
+    """Each request comes from a new visitor without a connection. Otherwise each visitor has an open page."""
     timeout_s: float = 1.0
     patience_s: float = 60.0
-    """These are the two limits of webclient.py. The first group's count for all."""
+    """The two limits mean the same as in webclient.py. The first group's values apply to all groups."""
 
 
 def _page(groups: list[Group]) -> str:
@@ -104,7 +104,7 @@ def _page(groups: list[Group]) -> str:
 
 
 def _run(groups: list[Group], profile: Path, out: TextIO) -> str:
-    """Returns why it has ended."""
+    """Run Chromium and record its requests. Return the reason why it has ended."""
     page = profile / "visitors.html"
     page.write_text(_page(groups), encoding="ascii")
     hosts = [*dict.fromkeys(f"MAP *.{group.domain} {group.address}" for group in groups), "MAP * ~NOTFOUND"]

@@ -20,10 +20,10 @@ import time
 from typing import Final
 
 _IP_FREEBIND: Final = 15
-"""Of linux/in.h. With IPv6 it admits a source address that only a local route covers."""
+"""This option of linux/in.h lets an IPv6 socket bind to an address that only a local route covers."""
 _TIMEOUT_S: Final = 3.0
 _MOST_FAILURES: Final = 5
-"""After so many the census ends, because each may take the whole timeout."""
+"""The census ends after this many failures, because each may take the whole timeout."""
 
 
 def _ask(args: argparse.Namespace, source: str, port: int) -> tuple[str, str, str, float]:

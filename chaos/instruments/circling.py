@@ -1,7 +1,7 @@
-"""Count IPv6 packets that nodes pass to each other until their hop limit is used up.
+"""Count IPv6 packets that loop between nodes until their hop limit expires.
 
-A node forwards what arrives for a VIP and is for none of its Services. Where two nodes take each other for the owner, such
-a packet crosses the segment 255 times.
+A node forwards a packet for a VIP if no Service's port matches. If two nodes take each other for the owner, such
+a packet crosses the segment up to 255 times.
 """
 
 from __future__ import annotations
@@ -14,15 +14,15 @@ _COUNTER = "Ip6InHdrErrors"
 
 
 def errors_in(table: str) -> int:
-    """The packets of /proc/net/snmp6 that could not go on for their header, nearly always for the hop limit."""
+    """Return the count of header errors in /proc/net/snmp6. Nearly all of them are expired hop limits."""
     return next((int(line.split()[1]) for line in table.splitlines() if line.split()[:1] == [_COUNTER]), 0)
 
 
 async def count(lab: Lab, nodes: Collection[str]) -> Mapping[str, int]:
-    """Such packets so far, by the node that gave them up."""
+    """Return each node's current count of header errors."""
     return {node: errors_in((await lab.run(node, ["cat", "/proc/net/snmp6"]))[1]) for node in sorted(nodes)}
 
 
 def between(before: Mapping[str, int], after: Mapping[str, int]) -> int:
-    """How many there were between two counts. A node that got its power back counts from zero."""
+    """Return the total increase between two counts. A rebooted node's counter starts again at zero."""
     return sum(found - before[node] if found >= before[node] else found for node, found in after.items())

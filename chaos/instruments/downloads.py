@@ -18,7 +18,7 @@ from typing import Final
 _WARM_UP_S: Final = 2.5
 _MEASURED_S: Final = 5.0
 _READ_EVERY_S: Final = 0.01
-"""Reading in rounds leaves the processor to the nodes' kernels."""
+"""The pause between reads leaves CPU time for the nodes' kernels."""
 _CONNECT_WITHIN_S: Final = 10.0
 
 

@@ -32,7 +32,7 @@ SURVIVED: Final = "survived"
 _ANSWER_S: Final = 10.0
 _ATTEMPT_S: Final = 1.0
 _PAUSE_S: Final = 0.1
-"""Paces the loops of the held connections."""
+"""The pause between two requests, or between two attempts to connect."""
 _API_IDLE_S: Final = 75.0
 """kube-apiserver closes a connection that was idle for 90 s."""
 _ERRORS: Final = (OSError, http.client.HTTPException)
@@ -52,7 +52,7 @@ class Connection(NamedTuple):
     address: str
     port: int = 80
     tied_to: str = ""
-    """It connects again until the Pod of this name answers."""
+    """If this is set, the client reconnects until the Pod of this name answers."""
     host: str = "held.test"
 
 
@@ -64,7 +64,7 @@ def _get(link: http.client.HTTPConnection, wanted: Connection) -> str:
 def _connect(
     wanted: Connection, greet: Callable[[http.client.HTTPConnection], str]
 ) -> http.client.HTTPConnection:
-    """`greet` returns the name of the Pod."""
+    """Reconnect until the wanted Pod answers. `greet` makes the first exchange, and returns the Pod's name."""
     while True:
         link = http.client.HTTPConnection(wanted.address, wanted.port, timeout=_ATTEMPT_S)
         # A request on a closed connection must fail, and not open another.
@@ -72,7 +72,7 @@ def _connect(
         with contextlib.suppress(*_ERRORS):
             link.connect()
             if wanted.kind == "api":
-                # It sends no secret, so it need not know the server.
+                # The client sends no secret, so it need not verify the server.
                 tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
                 tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
                 link.sock = tls.wrap_socket(link.sock)
@@ -107,7 +107,7 @@ def _pooled(wanted: Connection, opened: Opened) -> None:
 
 def _websocket(wanted: Connection, opened: Opened) -> None:
     def upgrade(link: http.client.HTTPConnection) -> str:
-        """RFC 6455 section 4.1. The server's only message is its name."""
+        """Do the handshake of RFC 6455, section 4.1. Return the server's only message, which is its name."""
         key = base64.b64encode(os.urandom(16)).decode()
         link.sock.sendall(
             f"GET / HTTP/1.1\r\nHost: {wanted.host}\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
@@ -137,7 +137,7 @@ def _grpc(wanted: Connection, opened: Opened) -> None:
             if tied:
                 opened()
                 try:
-                    # A channel that finds its connection closed between two calls opens another in silence.
+                    # A channel silently reconnects between two calls, which only the Pod's name reveals.
                     while call(b"").decode() == wanted.tied_to:
                         time.sleep(_PAUSE_S)
                 except grpc.RpcError as error:

@@ -1,4 +1,4 @@
-"""When a failover was detected and decided: figures from the speakers' logs."""
+"""Read from the speakers' logs when a failure was detected, and when a new owner was elected."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class LogLine(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One log line of `node`, `at` in seconds of the wall clock since 1970."""
+    """One log line of `node`. `at` is its Unix time in seconds."""
 
     node: str
     at: float
@@ -42,7 +42,7 @@ _LINE = msgspec.json.Decoder(LogLine)
 
 
 def seconds_of(text: str) -> float | None:
-    """An RFC 3339 time with any number of fractional digits as seconds since 1970, None when it is none."""
+    """Convert an RFC 3339 time of any precision to Unix time. Return None if the text has another format."""
     match = _RFC3339.fullmatch(text)
     if match is None:
         return None
@@ -54,7 +54,7 @@ def seconds_of(text: str) -> float | None:
 
 
 def read_log(node: str, text: str) -> list[Entry]:
-    """The JSON lines of one speaker's log; other lines (a traceback, half a line) are left out."""
+    """Parse one speaker's log. Lines that are not JSON with a time, such as tracebacks, are skipped."""
     entries = []
     for raw in text.splitlines():
         try:
@@ -92,5 +92,5 @@ def first(
 
 
 def wall_clock_offset(monotonic: float, wall: float) -> float:
-    """What to add to a monotonic time for the wall clock, from both read together."""
+    """Return the offset from the monotonic clock to the wall clock, given simultaneous readings of both."""
     return wall - monotonic

@@ -1,16 +1,16 @@
-"""Record which MAC address the client's neighbour table has for a VIP, and delete the entry again and again where asked.
+"""Record which MAC address the client's neighbour table has for a VIP, and optionally keep deleting it.
 
-Runs as a script of its own in the client's network namespace. With --forget it needs the right to change the table:
+It runs as a script in the client's network namespace. With --forget it needs the right to change the table:
 
     python -I -S chaos/instruments/neighbour.py eth0 198.18.1.0 --out FILE
     python -I -S chaos/instruments/neighbour.py eth0 198.18.1.0 --forget 0.1 --out FILE
 
-It looks every 10 ms. The VIP is of either family. An entry is deleted only once it is resolved, since one that still waits for its answer takes the
-packets that wait with it. FILE gets one JSON array a line, times in seconds of the monotonic clock:
+It polls every 10 ms, for IPv4 or IPv6. It deletes only a resolved entry, because deleting an unresolved one drops its
+queued packets. FILE gets one JSON array per line, with times in seconds of the monotonic clock:
 
     ["neighbour", interface, vip, monotonic, wall]   once, first
     ["n", mac, at]                                   from here on the entry has this MAC address; empty for none
-    ["d", began, at]                                 the entry was deleted between these times, as the kernel says
+    ["d", began, at]                                 the kernel deleted the entry between these times
     ["end", at]                                      after SIGTERM or SIGINT
 """
 
@@ -37,7 +37,7 @@ FLUSH_S: Final = 0.2
 
 
 class Watcher:
-    """Looks at one entry again and again."""
+    """Polls one entry of the neighbour table."""
 
     def __init__(self, out: TextIO, interface: str, vip: bytes, forget_s: float | None) -> None:
         self._out = out
@@ -53,7 +53,7 @@ class Watcher:
         self._out.write(json.dumps(event, separators=(",", ":")) + "\n")
 
     def look(self) -> None:
-        """Write down a change, and delete the entry when it is time."""
+        """Record the entry if it has changed, and delete it if a deletion is due."""
         self._socket.send(self._question)
         mac = found_in(self._socket.recv(4096))
         now = time.monotonic()
@@ -91,7 +91,7 @@ def main(argv: list[str] | None = None) -> int:
             if time.monotonic() >= flush:
                 out.flush()
                 flush = time.monotonic() + FLUSH_S
-            time.sleep(LOOK_S)  # between two looks
+            time.sleep(LOOK_S)  # This is the polling interval.
         watcher.add("end", time.monotonic())
     return 0
 

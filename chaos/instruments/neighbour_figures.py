@@ -1,4 +1,4 @@
-"""When the client knew the right owner of a VIP: figures from the record of neighbour.py."""
+"""Compute from the record of neighbour.py how long the client had a wrong MAC for a VIP."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from chaos.instruments.records import End, events
 
 
 class NeighbourStart(msgspec.Struct, frozen=True, tag="neighbour", array_like=True):
-    """First line of a record: which entry is watched, and both clocks read together."""
+    """The first line of a record. It names the entry, and has simultaneous readings of both clocks."""
 
     interface: str
     vip: str
@@ -22,7 +22,7 @@ class NeighbourStart(msgspec.Struct, frozen=True, tag="neighbour", array_like=Tr
 
 
 class Entry(msgspec.Struct, frozen=True, tag="n", array_like=True):
-    """From `at` (monotonic seconds) on the entry had this MAC address, empty for none."""
+    """The entry changed to `mac` at `at` (monotonic seconds). An empty `mac` means absent or unresolved."""
 
     mac: str
     at: float
@@ -42,7 +42,7 @@ _LINE: msgspec.json.Decoder[NeighbourStart | Entry | Deleted | End] = msgspec.js
 
 @dataclass(frozen=True, slots=True)
 class NeighbourRecord:
-    """What the client's entry for the VIP was, in order, and from when to when it was deleted (monotonic seconds)."""
+    """The successive values of the client's entry, and each deletion's start and end in monotonic seconds."""
 
     entries: tuple[Entry, ...]
     deleted: tuple[tuple[float, float], ...]
@@ -51,7 +51,7 @@ class NeighbourRecord:
 def parse(lines: Iterable[str]) -> NeighbourRecord:
     """Read a watcher's record; a last line that is still being written is left out.
 
-    Raises MeasurementError where a line is no record of a watcher.
+    Raises MeasurementError for an invalid line.
     """
     entries: list[Entry] = []
     deleted: list[tuple[float, float]] = []
@@ -64,13 +64,16 @@ def parse(lines: Iterable[str]) -> NeighbourRecord:
 
 
 def forgotten_hz(record: NeighbourRecord, *, since: float, until: float) -> float:
-    """How often a second the entry was deleted between two times."""
+    """Return the entry's deletions per second between `since` and `until`."""
     return sum(since <= at <= until for _, at in record.deleted) / (until - since)
 
 
 def astray_s(record: NeighbourRecord, owned: Iterable[Interval], *, since: float, until: float) -> float:
-    """The longest time between `since` and `until` (monotonic seconds) for which the entry named a MAC address that did not
-    answer for the VIP, though another one did; `owned` is who answered when."""
+    """Return the longest continuous time between `since` and `until` in which the entry was stale.
+
+    It is stale while its MAC does not answer for the VIP and another MAC does. `owned` has the observer's
+    intervals for that VIP.
+    """
     seen = list(owned)
     longest = 0.0
     for entry, following in itertools.zip_longest(record.entries, record.entries[1:]):
@@ -91,9 +94,9 @@ def astray_s(record: NeighbourRecord, owned: Iterable[Interval], *, since: float
 
 
 def right_s(record: NeighbourRecord, mac: str, *, since: float) -> float | None:
-    """How long after `since` the entry had last another MAC address than `mac`, seconds; None when it still has.
+    """Return the seconds from `since` until the entry last had a MAC other than `mac`, or None if it still has.
 
-    A time without an entry is no wrong one: the client asks then.
+    A missing entry does not count as wrong, because the client then resolves the address.
     """
     right = since
     for entry, following in itertools.zip_longest(record.entries, record.entries[1:]):

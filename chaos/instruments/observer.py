@@ -1,19 +1,19 @@
-"""Ask by ARP or NDP who has the VIPs, again and again, and record every MAC address that answers.
+"""Send periodic ARP or NDP requests for the VIPs, and record every MAC address that answers.
 
-Runs as a script of its own inside the observer's network namespace, with the standard library only and
+It runs as a script in the observer's network namespace, with the standard library only and
 the right to open a packet socket:
 
     python -I -S chaos/instruments/observer.py eth0 --vip 198.18.1.0 --vip 198.18.1.1 --out FILE
 
-Every 50 ms it asks everybody for each VIP, as hosts do for addresses of its family. The address that it asks from goes
-round a few spare ones, and an answer repeats it, so that an answer that comes late is still counted for the question it
-belongs to. With --once it asks only once for each VIP, and ends; there may be any number of them.
+Every 50 ms it sends a broadcast or multicast request for each VIP. It uses a few spare sender addresses in turn.
+A reply repeats that address, so a late reply is still matched with its request.
+With --once it sends one request for each VIP and exits. The number of VIPs is then unlimited.
 
-FILE gets one JSON array a line, times in seconds of the monotonic clock:
+FILE gets one JSON array per line, with times in seconds of the monotonic clock:
 
-    ["observer", interface, interval_s, rounds, monotonic, wall]   once, first; rounds: questions told apart
-    ["q", number, vip, at]             a question left
-    ["a", number, vip, mac, at]        an answer to that question
+    ["observer", interface, interval_s, rounds, monotonic, wall]   once, first; rounds: the number of senders
+    ["q", number, vip, at]             a request was sent
+    ["a", number, vip, mac, at]        a reply to that request arrived
     ["g", vip, mac, form, at]          a gratuitous frame was seen; form is "request" or "reply"
     ["end", at]                        after SIGTERM or SIGINT
 """
@@ -33,35 +33,35 @@ from pathlib import Path
 from typing import Final, TextIO
 
 if __name__ == "__main__":
-    # `python -I` looks for modules in no directory of ours.
+    # `python -I` does not put the repository on the module path.
     sys.path.append(str(Path(__file__).parents[2]))
 
 from chaos.wires import Said, Wire, packet_socket, text_of, wire_of
 
 INTERVAL_S: Final = 0.05
-"""Seconds between two questions for one VIP."""
+"""The seconds between two requests for one VIP."""
 
 ONCE_S: Final = 0.5
-"""How long answers are awaited that are asked for only once, seconds."""
+"""With --once, the observer waits this many seconds for replies."""
 
 PACE_S: Final = 0.001
-"""Between two of those questions: a burst of hundreds would overrun the buffers of who answers."""
+"""The pause between requests with --once. A burst of hundreds would overflow a responder's socket buffer."""
 
 MAX_VIPS: Final = 10
-"""More VIPs than this would make the observer a load of its own."""
+"""With more VIPs, the observer's own load would affect the measurement."""
 
 FLUSH_S: Final = 0.2
 
 
 class Observer:
-    """Questions out, answers and gratuitous frames in."""
+    """Sends requests, and records replies and gratuitous frames."""
 
     def __init__(self, out: TextIO, interface: str, vips: Sequence[bytes], senders: Sequence[bytes]) -> None:
-        """`senders`: addresses to ask from, for VIPs of their family; where none are given, those of the wire."""
+        """`senders` are the requests' sender addresses. An IP family without any uses its default ones."""
         self._out = out
         self._vips = vips
         self._number = 0
-        # The number of the last question that went out under each sender address.
+        # This maps each sender address to the number of its latest request.
         self._asked: dict[bytes, int] = {}
         self._sockets: dict[Wire, socket.socket] = {}
         self._senders: dict[Wire, Sequence[bytes]] = {}
@@ -71,7 +71,7 @@ class Observer:
 
     @property
     def rounds(self) -> int:
-        """How many questions for one VIP are told apart."""
+        """The number of successive requests for one VIP that have different sender addresses."""
         return min(map(len, self._senders.values()), default=0)
 
     def add(self, *event: object) -> None:
@@ -79,7 +79,7 @@ class Observer:
         self._out.write(json.dumps(event, separators=(",", ":")) + "\n")
 
     def ask(self, pace_s: float = 0.0) -> None:
-        """Ask once for every VIP, with `pace_s` between two questions."""
+        """Send one request for every VIP, with a pause of `pace_s` after each."""
         for vip in self._vips:
             wire = wire_of(vip)
             sender = self._senders[wire][self._number % len(self._senders[wire])]
@@ -88,12 +88,12 @@ class Observer:
             asking.send(wire.question(asking.getsockname()[4], sender, vip))
             self.add("q", self._number, text_of(vip), at)
             if pace_s:
-                time.sleep(pace_s)  # a burst would overrun who answers
+                time.sleep(pace_s)  # A burst would overflow the responder's buffer.
                 self.listen(0.0)
         self._number += 1
 
     def listen(self, seconds: float) -> None:
-        """Wait at most so long for something to arrive, and read all that has."""
+        """Wait up to `seconds` for a frame, and then read all queued frames."""
         readable, _, _ = select.select(self._sockets.values(), [], [], max(0.0, seconds))
         for wire, found in self._sockets.items():
             if found in readable:
@@ -123,7 +123,7 @@ class Observer:
 
 
 def observe_once(observer: Observer, out: TextIO) -> None:
-    """Ask once and listen for ONCE_S."""
+    """Send one request for every VIP, and record replies for `ONCE_S`."""
     observer.ask(PACE_S)
     end = time.monotonic() + ONCE_S
     while (rest_s := end - time.monotonic()) > 0:
@@ -133,7 +133,7 @@ def observe_once(observer: Observer, out: TextIO) -> None:
 
 
 def observe(observer: Observer, out: TextIO, stopped: list[bool]) -> None:
-    """Ask and listen until `stopped` holds something; then listen for two more rounds."""
+    """Send requests and record replies until `stopped` is not empty. Then listen for two more intervals."""
     due = flush = time.monotonic()
     end: float | None = None
     while True:

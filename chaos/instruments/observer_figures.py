@@ -1,8 +1,8 @@
-"""Which MAC addresses had a VIP, and when: figures from the record of observer.py.
+"""Compute from the record of observer.py which MACs owned a VIP, and when.
 
-The owners of a VIP from one question to the next are the MAC addresses that answered that question. So
-the resolution is the time between two questions (50 ms), and an owner that is asked but answers after the
-whole round of senders (200 ms) counts as silent.
+From one request to the next, a VIP's owners are the MACs that answered that request. So the resolution is 50 ms.
+The sender addresses repeat after 200 ms, so a later reply counts for a later request, and its own request counts
+as unanswered.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from chaos.instruments.records import End, events
 
 
 class ObserverStart(msgspec.Struct, frozen=True, tag="observer", array_like=True):
-    """First line of a record: where and how often is asked, and both clocks read together."""
+    """The first line of a record. It has the observer's settings, and simultaneous readings of both clocks."""
 
     interface: str
     interval_s: float
@@ -28,7 +28,7 @@ class ObserverStart(msgspec.Struct, frozen=True, tag="observer", array_like=True
 
 
 class Question(msgspec.Struct, frozen=True, tag="q", array_like=True):
-    """Question `number` for `vip` left at `at` (monotonic seconds)."""
+    """Request `number` for `vip` was sent at `at` (monotonic seconds)."""
 
     number: int
     vip: str
@@ -36,7 +36,7 @@ class Question(msgspec.Struct, frozen=True, tag="q", array_like=True):
 
 
 class Answer(msgspec.Struct, frozen=True, tag="a", array_like=True):
-    """`mac` answered question `number` for `vip`; the answer arrived at `at`."""
+    """The reply of `mac` to request `number` for `vip` arrived at `at`."""
 
     number: int
     vip: str
@@ -70,7 +70,7 @@ class ObserverRecord:
 
     @property
     def vips(self) -> tuple[str, ...]:
-        """The addresses that were asked for, in the order of the first question."""
+        """The observed addresses, in the order of their first requests."""
         return tuple(dict.fromkeys(question.vip for question in self.questions))
 
 
@@ -86,9 +86,9 @@ class Interval:
 def parse(lines: Iterable[str], *, among: Collection[str] | None = None) -> ObserverRecord:
     """Read an observer's record; a last line that is still being written is left out.
 
-    `among`: the MAC addresses that may be owners, where others answer as well; the answers of those are left out.
+    If `among` is given, only replies from those MACs are kept.
 
-    Raises MeasurementError where a line is no record of an observer.
+    Raises MeasurementError for an invalid line, or if the first line is missing.
     """
     start: ObserverStart | None = None
     questions: list[Question] = []
@@ -114,9 +114,9 @@ def parse(lines: Iterable[str], *, among: Collection[str] | None = None) -> Obse
 
 
 def intervals(record: ObserverRecord, vip: str) -> tuple[Interval, ...]:
-    """Who had `vip` when, neighbours with the same owners joined.
+    """Return the owners of `vip` over time. Adjacent intervals with the same owners are merged.
 
-    The last question of a record that still grows is left out, since its answers may be under way.
+    The last request of an unfinished record is left out, because its replies may still arrive.
     """
     answered: dict[int, set[str]] = {}
     for answer in record.answers:
@@ -137,7 +137,7 @@ def intervals(record: ObserverRecord, vip: str) -> tuple[Interval, ...]:
 def _union_s(
     record: ObserverRecord, since: float, until: float, wanted: Callable[[frozenset[str]], bool]
 ) -> float:
-    """Seconds between `since` and `until` in which at least one VIP was in a wanted state."""
+    """Return the total seconds between `since` and `until` in which any VIP's owners satisfied `wanted`."""
     spans = sorted(
         (max(interval.start, since), min(interval.end, until))
         for vip in record.vips
@@ -152,17 +152,17 @@ def _union_s(
 
 
 def two_owners_s(record: ObserverRecord, *, since: float, until: float) -> float:
-    """Seconds between `since` and `until` in which two or more MAC addresses answered for a VIP."""
+    """Return the total seconds between `since` and `until` in which at least one VIP had several owners."""
     return _union_s(record, since, until, lambda owners: len(owners) >= 2)
 
 
 def no_owner_s(record: ObserverRecord, *, since: float, until: float) -> float:
-    """Seconds between `since` and `until` in which nobody answered for a VIP."""
+    """Return the total seconds between `since` and `until` in which at least one VIP had no owner."""
     return _union_s(record, since, until, lambda owners: not owners)
 
 
 def longest_pause_s(record: ObserverRecord, *, since: float, until: float) -> float:
-    """The longest time at a stretch, some of it between two times, for which the observer asked nothing, seconds."""
+    """Return the seconds of the longest gap between two requests, among the gaps that overlap the period."""
     asked = [question.at for question in record.questions] + ([record.end] if record.end is not None else [])
     return max(
         (after - before for before, after in itertools.pairwise(asked) if after > since and before < until),
@@ -173,7 +173,10 @@ def longest_pause_s(record: ObserverRecord, *, since: float, until: float) -> fl
 def longest_silence_s(
     record: ObserverRecord, *, since: float, until: float, vips: Iterable[str] | None = None
 ) -> float:
-    """The longest time between `since` and `until` in which nobody answered for one VIP (of `vips`, else of all), seconds."""
+    """Return the longest continuous time between `since` and `until` in which one VIP had no owner.
+
+    Only `vips` count, or all observed addresses by default.
+    """
     return max(
         (
             min(interval.end, until) - max(interval.start, since)
@@ -194,13 +197,13 @@ def owner_at(record: ObserverRecord, vip: str, at: float) -> frozenset[str]:
 
 
 def alone_since(record: ObserverRecord, vip: str, mac: str) -> float | None:
-    """Since when `mac` alone has answered for `vip` without a break, monotonic seconds; None when it does not."""
+    """Return since when `mac` has been the only owner of `vip`, or None if it is not at the record's end."""
     seen = intervals(record, vip)
     return seen[-1].start if seen and seen[-1].owners == {mac} else None
 
 
 def first_announcement(record: ObserverRecord, vip: str, mac: str, *, since: float) -> float | None:
-    """When `mac` first announced `vip` by a gratuitous frame at or after `since`, monotonic seconds."""
+    """Return the time of the first announcement of `vip` by `mac` at or after `since`, or None."""
     return min(
         (
             frame.at
@@ -212,13 +215,13 @@ def first_announcement(record: ObserverRecord, vip: str, mac: str, *, since: flo
 
 
 def last_word(record: ObserverRecord, vip: str, mac: str, *, since: float) -> float | None:
-    """When `mac` first announced `vip` after every other one that did at or after `since`, monotonic seconds."""
+    """Return when `mac` first announced `vip` after both `since` and all other MACs' announcements, or None."""
     others = [frame.at for frame in record.gratuitous if frame.vip == vip and frame.mac != mac]
     return first_announcement(record, vip, mac, since=max([since, *others]))
 
 
 def settled(record: ObserverRecord, *, since: float) -> dict[str, str]:
-    """The VIPs that one and the same MAC address alone has answered for from `since` on, with that address."""
+    """Map each VIP that has had a single, unchanged owner since `since` to that owner's MAC."""
     found: dict[str, str] = {}
     for vip in record.vips:
         seen = intervals(record, vip)

@@ -1,26 +1,26 @@
-"""Ask through a VIP at a steady rate, as a client does, and record when each answer came.
+"""Send requests to a VIP at a steady rate, as a client does, and record when each answer came.
 
-Runs as a script of its own inside the client's network namespace, with the standard library only:
+It runs as a script in the client's network namespace, with the standard library only:
 
     python -I -S chaos/instruments/probe.py udp  198.18.1.0 7    --rate 250 --out FILE
     python -I -S chaos/instruments/probe.py http 198.18.1.0 80   --rate 50 --timeout 0.5 --out FILE
 
-`udp` sends numbered datagrams from one socket (from --flows sockets in turn) to an echo server whose answer ends with
-the datagram it got (what stands before it names the server). `http` makes independent GETs, each on a connection of its
-own; only status 200 is an answer.
+`udp` sends numbered datagrams to an echo server, from --flows sockets in turn. An answer consists of
+the server's name and the datagram. `http` sends each GET on a new connection.
+Only the status 200 counts as an answer.
 
-FILE gets one JSON array a line, in the order of events, times in seconds of the monotonic clock:
+FILE gets one JSON array per line, in the order of events, with times in seconds of the monotonic clock:
 
     ["probe", mode, target, port, interval_s, monotonic, wall, sources]   once, first: both clocks read together
     ["sent", number, at]
     ["answered", number, at, by]                                 by: server's name (udp) or status (http)
-    ["late", at, seconds]                                        this process itself was held up for so long
+    ["late", at, seconds]                                        this process itself was delayed by `seconds`
     ["end", at]                                                  after SIGTERM or SIGINT and a last wait for answers
 
-`sources` are the ports of the sockets of `udp`: question n goes out from number n modulo their count.
+`sources` are the source ports of `udp`. Request n uses `sources[n % len(sources)]`.
 
-A tick that was missed because this process was held up is not made up for: `late` says so, and no number
-is used up. SIGTERM stops the sending; answers are awaited for another half second.
+If this process is delayed by more than LATE_S, it records `late` and skips the missed requests. They do not
+count as lost. After SIGTERM it stops sending, and waits half a second for answers.
 
 A `udp` echo is a single datagram, so it shows nothing about open connections.
 """
@@ -41,13 +41,13 @@ from collections.abc import Callable
 from typing import Final, TextIO
 
 DRAIN_S: Final = 0.5
-"""How long answers are awaited after the last question, seconds."""
+"""The probe waits this many seconds for answers after its last request."""
 
 FLUSH_S: Final = 0.2
-"""How often the record is handed to the file, seconds: readers may follow it while it grows."""
+"""The seconds between two flushes of the record, which is read while it grows."""
 
 LATE_S: Final = 0.02
-"""From which delay on a tick counts as held up, seconds."""
+"""A request that is overdue by more than this many seconds is recorded as `late`."""
 
 _NUMBER: Final = struct.Struct("!8sQ")
 _MAGIC: Final = b"vr-probe"
@@ -65,14 +65,14 @@ class Record:
         self._out.write(json.dumps(event, separators=(",", ":")) + "\n")
 
     def flush(self, now: float, *, force: bool = False) -> None:
-        """Hand what was added to the file, at most every FLUSH_S unless forced."""
+        """Flush the file, at most every `FLUSH_S` unless `force` is set."""
         if force or now - self._flushed >= FLUSH_S:
             self._flushed = now
             self._out.flush()
 
 
 class UdpProbe:
-    """Numbered datagrams from some sockets in turn, each of which is a flow of its own."""
+    """Sends numbered datagrams from several sockets in turn. Each socket is a separate flow."""
 
     def __init__(
         self, record: Record, selector: selectors.BaseSelector, target: tuple[str, int], flows: int = 1
@@ -89,11 +89,11 @@ class UdpProbe:
 
     @property
     def sources(self) -> list[int]:
-        """The ports that are sent from, in turn."""
+        """The source ports, in the order of their use."""
         return [sock.getsockname()[1] for sock in self._sockets]
 
     def send(self, number: int, now: float) -> None:
-        """Ask once; a send that the kernel refuses is a question without an answer."""
+        """Send one request. If the kernel refuses it, it counts as sent and lost."""
         self._record.add("sent", number, now)
         self._open.add(number)
         with contextlib.suppress(OSError):
@@ -101,7 +101,7 @@ class UdpProbe:
             sock.sendto(_NUMBER.pack(_MAGIC, number), self._target)
 
     def expire(self, now: float) -> None:
-        """Nothing to give up: a datagram costs nothing while it is awaited."""
+        """Do nothing, because a UDP request has no timeout."""
 
     def _readable(self, sock: socket.socket, _events: int) -> None:
         while True:
@@ -146,7 +146,7 @@ class HttpProbe:
         self._request = f"GET / HTTP/1.0\r\nHost: {host}\r\nConnection: close\r\n\r\n".encode()
 
     def send(self, number: int, now: float) -> None:
-        """Open a connection; the question follows when it stands."""
+        """Start a connection. The request is sent once it is established."""
         self._record.add("sent", number, now)
         sock = socket.socket(
             socket.AF_INET6 if ":" in self._target[0] else socket.AF_INET, socket.SOCK_STREAM
@@ -164,7 +164,7 @@ class HttpProbe:
         self._selector.register(sock, selectors.EVENT_WRITE, lambda events: self._ready(get, events))
 
     def expire(self, now: float) -> None:
-        """Give up what has waited longer than the time-out."""
+        """Close the connections whose timeout has expired."""
         for get in [get for get in self._open if get.deadline <= now]:
             self._close(get)
 
@@ -196,7 +196,7 @@ class HttpProbe:
 
     def _close(self, get: _Get) -> None:
         self._selector.unregister(get.socket)
-        # RST, not FIN: thousands of these would otherwise sit in TIME_WAIT.
+        # Close with a reset, because a FIN would leave thousands of sockets in TIME_WAIT.
         get.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         get.socket.close()
         self._open.remove(get)
@@ -209,7 +209,7 @@ def run(
     interval_s: float,
     stopped: Callable[[], bool],
 ) -> None:
-    """Ask every `interval_s` seconds until `stopped()`, then wait DRAIN_S for the last answers."""
+    """Send a request every `interval_s` until `stopped()`, and then wait `DRAIN_S` for the last answers."""
     number = 0
     due = time.monotonic()
     end: float | None = None

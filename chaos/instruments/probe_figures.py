@@ -1,4 +1,4 @@
-"""How long a client got no answer, and what it lost: figures from the record of probe.py.
+"""Compute a client's outage and its lost requests from the record of probe.py.
 
 The outage is the longest gap between the arrivals of two consecutive answers that ends after the fault.
 The probe's own interval is not subtracted, so a run without any disturbance reads one interval (4 ms at
@@ -19,7 +19,7 @@ from chaos.instruments.records import End, events
 
 
 class ProbeStart(msgspec.Struct, frozen=True, tag="probe", array_like=True):
-    """First line of a record: what is asked, and both clocks read together."""
+    """The first line of a record. It has the probe's settings, and simultaneous readings of both clocks."""
 
     mode: str
     target: str
@@ -28,18 +28,18 @@ class ProbeStart(msgspec.Struct, frozen=True, tag="probe", array_like=True):
     monotonic: float
     wall: float
     sources: tuple[int, ...] = ()
-    """The ports that are sent from in turn, each of which is a flow."""
+    """The source ports, which are used in turn. Each is a separate flow."""
 
 
 class Sent(msgspec.Struct, frozen=True, tag="sent", array_like=True):
-    """A question left at `at` (monotonic seconds)."""
+    """Request `number` was sent at `at` (monotonic seconds)."""
 
     number: int
     at: float
 
 
 class Answered(msgspec.Struct, frozen=True, tag="answered", array_like=True):
-    """The answer to question `number` arrived at `at`; `by` names the server (udp) or the status (http)."""
+    """The answer to request `number` arrived at `at`; `by` names the server (udp) or the status (http)."""
 
     number: int
     at: float
@@ -47,7 +47,7 @@ class Answered(msgspec.Struct, frozen=True, tag="answered", array_like=True):
 
 
 class Late(msgspec.Struct, frozen=True, tag="late", array_like=True):
-    """The probing process itself was held up for `seconds` until `at`."""
+    """The probing process itself was delayed for `seconds` until `at`."""
 
     at: float
     seconds: float
@@ -86,7 +86,7 @@ class Gap:
 def parse(lines: Iterable[str]) -> ProbeRecord:
     """Read a probe's record; a last line that is still being written is left out.
 
-    Raises MeasurementError where a line is no record of a probe.
+    Raises MeasurementError for an invalid line, or if the first line is missing.
     """
     start: ProbeStart | None = None
     sent: list[Sent] = []
@@ -129,14 +129,14 @@ def longest_gap(record: ProbeRecord, *, fault: float) -> Gap:
 
 
 def noise_s(record: ProbeRecord) -> float:
-    """Gaps up to this length are not told apart from scheduling: five intervals, at least 50 ms."""
+    """Return the longest gap that counts as scheduling noise: five intervals, and at least 50 ms."""
     return max(0.05, 5 * record.start.interval_s)
 
 
 def held_up_s(record: ProbeRecord, gap: Gap) -> float:
-    """For how long the probing process itself was not running at either edge of the gap, seconds.
+    """Return the seconds for which the probe itself was delayed at either end of the gap.
 
-    So much too long the gap may be; delays in its middle change nothing.
+    The gap may overstate the outage by that much. A delay in its middle has no effect.
     """
     noise = noise_s(record)
     return sum(
@@ -147,12 +147,12 @@ def held_up_s(record: ProbeRecord, gap: Gap) -> float:
 
 
 def paused_s(record: ProbeRecord, *, since: float, until: float = math.inf) -> float:
-    """For how long between two times the probing process sent nothing because it did not run, seconds."""
+    """Return the total seconds of the probe's own delays that ended between `since` and `until`."""
     return sum(late.seconds for late in record.late if since < late.at <= until)
 
 
 def longest_pause_s(record: ProbeRecord, *, since: float, until: float) -> float:
-    """The longest time at a stretch, some of it between two times, for which the probing process did not run, seconds."""
+    """Return the seconds of the probe's longest own delay, among the delays that overlap the period."""
     return max(
         (late.seconds for late in record.late if late.at > since and late.at - late.seconds < until),
         default=0.0,
@@ -160,7 +160,7 @@ def longest_pause_s(record: ProbeRecord, *, since: float, until: float) -> float
 
 
 def without_lost_in(record: ProbeRecord, spans: Iterable[tuple[float, float]]) -> ProbeRecord:
-    """The record without those unanswered questions that were sent within one of the spans (monotonic seconds)."""
+    """Return the record without the lost requests that were sent within one of `spans` (monotonic seconds)."""
     found, answered = tuple(spans), {answer.number for answer in record.answered}
     sent = (
         question
@@ -171,13 +171,13 @@ def without_lost_in(record: ProbeRecord, spans: Iterable[tuple[float, float]]) -
 
 
 def sent_and_lost(record: ProbeRecord, *, since: float) -> tuple[int, int]:
-    """Questions sent at or after `since`, and how many of them were never answered."""
+    """Count the requests that were sent at or after `since`, and those of them that got no answer."""
     numbers = {question.number for question in record.sent if question.at >= since}
     return len(numbers), len(numbers - {answer.number for answer in record.answered})
 
 
 def longest_wait_s(record: ProbeRecord, *, since: float) -> float | None:
-    """The longest time from a question sent at or after `since` to its answer, seconds; None when none was answered."""
+    """Return the longest response time of a request sent at or after `since`, or None if none was answered."""
     sent = {question.number: question.at for question in record.sent if question.at >= since}
     return max(
         (answer.at - sent[answer.number] for answer in record.answered if answer.number in sent), default=None
@@ -185,7 +185,7 @@ def longest_wait_s(record: ProbeRecord, *, since: float) -> float | None:
 
 
 def whole_s(record: ProbeRecord, *, since: float) -> float:
-    """How long after `since` the last question was sent that was never answered, seconds; 0 when there was none."""
+    """Return the seconds from `since` until the last lost request was sent, or 0 if none was lost."""
     answered = {answer.number for answer in record.answered}
     return max(
         (
@@ -198,9 +198,10 @@ def whole_s(record: ProbeRecord, *, since: float) -> float:
 
 
 def clean_s(record: ProbeRecord, *, since: float) -> float:
-    """For how long every question has been answered: from the last unanswered one, or from `since`, to the last answered one.
+    """Return the length of the final period without loss, in seconds.
 
-    Questions after the last answered one may still be under way, and do not count.
+    It begins at the last lost request or at `since`, whichever is later. It ends at the last answered request,
+    because answers to later ones may still arrive.
     """
     answered = {answer.number for answer in record.answered}
     until = max((one.at for one in record.sent if one.number in answered), default=since)
@@ -209,8 +210,10 @@ def clean_s(record: ProbeRecord, *, since: float) -> float:
 
 
 def flows_back(record: ProbeRecord, *, since: float) -> dict[int, float | None]:
-    """Flows that lost a question sent at or after `since`, by their port: how long after `since` the next answer to a later one came,
-    seconds; None where none did."""
+    """Map the source port of each flow that has lost a request since `since` to its recovery time.
+
+    That is the time from `since` to the first answer after the flow's last loss, or None if none came.
+    """
     ports = record.start.sources
     answered = {answer.number: answer.at for answer in record.answered}
     back: dict[int, float | None] = {}
@@ -225,7 +228,10 @@ def flows_back(record: ProbeRecord, *, since: float) -> dict[int, float | None]:
 
 
 def steady(record: ProbeRecord, *, since: float, until: float) -> bool:
-    """True when between `since` and `until` no answer was missing for longer than noise, and no flow of several lost anything."""
+    """Return whether no gap between `since` and `until` exceeds `noise_s`.
+
+    With several flows, no request may be lost either, because the other flows' answers would hide a gap.
+    """
     if len(record.start.sources) > 1:
         answered = {answer.number for answer in record.answered}
         if any(since <= one.at <= until and one.number not in answered for one in record.sent):

@@ -1,24 +1,24 @@
 """Record every ARP and NDP frame about the VIPs that passes the switch.
 
-Runs as a script of its own in the network namespace of the switch, with the standard library only and the right to
+It runs as a script in the network namespace of the switch, with the standard library only and the right to
 open a packet socket:
 
     python -I -S chaos/instruments/recorder.py br-data --network 198.18.1.0/24 --out FILE
 
 --network may be given several times, with networks of both families.
 
-A bridge in promiscuous mode hands itself a copy of every frame that it forwards. FILE gets one JSON array a line, times
+A bridge in promiscuous mode receives a copy of every frame that it forwards. FILE gets one JSON array per line, with times
 in seconds of the monotonic clock, in the order in which the frames passed:
 
     ["recorder", interface, monotonic, wall]   once, first
-    ["f", kind, mac, to, sender, target, at]   a frame of `mac` for `to`; sender and target are its protocol addresses
-    ["end", at, lost]                          after SIGTERM or SIGINT; so many frames came while there was no room for them
+    ["f", kind, mac, to, sender, target, at]   a frame from `mac` to `to`; sender and target are its protocol addresses
+    ["end", at, lost]                          after SIGTERM or SIGINT; `lost` counts the frames that the sockets dropped
 
-The kernel says when a frame passed, so that it does not matter when this process finds time to read it.
+The times are the kernel's timestamps, so a delay of this process does not affect them.
 
-kind is "announcement" (sender and target are the same VIP), "reply", "request" (with a VIP as sender), "probe" (a question for
-a VIP by a member, or by a host that has no address yet), or "offer" (a reply whose mark says that the owner would
-rather have `to` answer, docs/internals/claims-wire.md). Questions by hosts are left out.
+kind is "announcement" (sender and target are the same VIP), "reply", "request" (with a VIP as sender), "probe" (a request for
+a VIP by a member, or by a host that has no address yet), or "offer" (a reply in which the owner offers
+the VIP to `to`, see docs/internals/claims-wire.md). Other hosts' ordinary requests are left out.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from pathlib import Path
 from typing import Final, NamedTuple, TextIO
 
 if __name__ == "__main__":
-    # `python -I` looks for modules in no directory of ours.
+    # `python -I` does not put the repository on the module path.
     sys.path.append(str(Path(__file__).parents[2]))
 
 from chaos.wires import ARP, OFFER, Said, Wire, packet_socket, text_of, wire_of
@@ -58,7 +58,7 @@ _PACKET_OUTGOING: Final = 4
 
 
 class Passed(NamedTuple):
-    """A frame as the kernel had it."""
+    """A captured frame with the kernel's timestamp."""
 
     frame: bytes
     packet_type: int
@@ -67,7 +67,7 @@ class Passed(NamedTuple):
 
 
 def kind_of(said: Said, networks: Collection[Network]) -> str | None:
-    """What a frame is to the addresses of `networks`; None for one that says nothing of them."""
+    """Return a frame's kind, or None if the frame is not recorded for `networks`."""
 
     def concerns(address: bytes) -> bool:
         return any(ipaddress.ip_address(address) in network for network in networks)
@@ -90,7 +90,7 @@ def tap(interface: str, wire: Wire = ARP) -> socket.socket:
 
 
 def passed(found: socket.socket) -> Iterator[Passed]:
-    """The frames that wait in a tap."""
+    """Yield the frames that are queued on a socket from `tap`."""
     while True:
         try:
             frame, (control, *_), _, sender = found.recvmsg(128, socket.CMSG_SPACE(_TIMESPEC.size))
@@ -101,7 +101,7 @@ def passed(found: socket.socket) -> Iterator[Passed]:
 
 
 def _ahead_s() -> float:
-    """By how much the wall clock is ahead of the monotonic one: of some looks the one that was interrupted least."""
+    """Return the wall clock's offset from the monotonic clock, from the quickest of five readings."""
     looks = []
     for _ in range(5):
         before, wall, after = time.monotonic(), time.time(), time.monotonic()
@@ -112,7 +112,7 @@ def _ahead_s() -> float:
 def record(
     taps: Mapping[Wire, socket.socket], out: TextIO, networks: Collection[Network], stopped: list[bool]
 ) -> None:
-    """Write frames until `stopped` holds something."""
+    """Record frames until `stopped` is not empty."""
     flush, ahead = time.monotonic(), _ahead_s()
     while not stopped:
         select.select(taps.values(), [], [], FLUSH_S)
@@ -124,14 +124,14 @@ def record(
         now = time.monotonic()
         if now >= flush:
             out.flush()
-            # The wall clock may be set right meanwhile.
+            # The offset is measured again, because the wall clock may have been adjusted.
             flush, ahead = now + FLUSH_S, _ahead_s()
     statistics = (found.getsockopt(_SOL_PACKET, _PACKET_STATISTICS, 8) for found in taps.values())
     _add(out, "end", time.monotonic(), sum(struct.unpack("=II", one)[1] for one in statistics))
 
 
 def _said(wire: Wire, found: socket.socket) -> Iterator[tuple[float, Said]]:
-    """What the frames that wait in a tap say, and when they passed."""
+    """Yield the timestamp and the decoded content of each queued incoming frame."""
     for frame, packet_type, at in passed(found):
         said = wire.read(frame) if packet_type != _PACKET_OUTGOING else None
         if said is not None:

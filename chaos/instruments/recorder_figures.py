@@ -1,4 +1,4 @@
-"""Which node announced which VIP, and which out of turn: figures from the record of recorder.py."""
+"""Compute from the record of recorder.py which nodes announced each VIP, when, and in which order."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from chaos.instruments.records import events
 
 
 class RecorderStart(msgspec.Struct, frozen=True, tag="recorder", array_like=True):
-    """First line of a record: where was listened, and both clocks read together."""
+    """The first line of a record. It names the interface, and has simultaneous readings of both clocks."""
 
     interface: str
     monotonic: float
@@ -21,11 +21,11 @@ class RecorderStart(msgspec.Struct, frozen=True, tag="recorder", array_like=True
 
 
 ASKED_S: Final = 0.05
-"""Seconds for which a speaker waits for answers after its last question (20 ms), and some more."""
+"""A first announcement is due this long after the last probe: the speaker's wait of 20 ms, plus a margin."""
 
 
 class Frame(msgspec.Struct, frozen=True, tag="f", array_like=True):
-    """One ARP frame of `mac` for `to` passed at `at` (monotonic seconds); kinds as in chaos/instruments/recorder.py."""
+    """An ARP or NDP frame from `mac` to `to`, at `at` (monotonic seconds). recorder.py lists the kinds."""
 
     kind: str
     mac: str
@@ -36,7 +36,7 @@ class Frame(msgspec.Struct, frozen=True, tag="f", array_like=True):
 
 
 class End(msgspec.Struct, frozen=True, tag="end", array_like=True):
-    """The recorder ended by itself: the record is whole, but for so many frames that it had no room for."""
+    """The last line of a complete record. `lost` counts the frames that the recorder's sockets dropped."""
 
     at: float
     lost: int = 0
@@ -47,20 +47,20 @@ _LINE: msgspec.json.Decoder[RecorderStart | Frame | End] = msgspec.json.Decoder(
 
 @dataclass(frozen=True, slots=True)
 class FrameRecord:
-    """Frames in the order in which they passed; `lost` others passed between them."""
+    """The frames in the order in which they passed the switch. `lost` counts those that were not captured."""
 
     frames: tuple[Frame, ...] = ()
     lost: int = 0
 
     def after(self, at: float) -> FrameRecord:
-        """What passed at or after a time, monotonic seconds."""
+        """Return the record of the frames at or after `at` (monotonic seconds)."""
         return replace(self, frames=tuple(frame for frame in self.frames if frame.at >= at))
 
 
 def parse(lines: Iterable[str]) -> FrameRecord:
     """Read a recorder's record; a last line that is still being written is left out.
 
-    Raises MeasurementError where a line is no record of a recorder.
+    Raises MeasurementError for an invalid line.
     """
     found = list(events(lines, _LINE, "packet"))
     return FrameRecord(
@@ -79,10 +79,10 @@ def announcers(record: FrameRecord, vip: str, *, since: float, until: float = fl
 
 
 def back_s(record: FrameRecord, owners: Mapping[str, str], *, since: float) -> float | None:
-    """How long after `since` each of the VIPs had been announced, seconds; None when one was not.
+    """Return the seconds from `since` until all VIPs in `owners` were announced again, or None if one was not.
 
-    `owners` are those at `since`. An announcement by a VIP's own owner counts once that has asked for the VIP again: until
-    then it may repeat what it said before.
+    `owners` maps each VIP to its owner's MAC at `since`. That owner's announcements count only after it has
+    probed for the VIP again. Earlier ones may be repeats from before the fault.
     """
     first: dict[str, float] = {}
     asked: set[str] = set()
@@ -112,7 +112,10 @@ def moved(
 def misplaced(
     record: FrameRecord, right: Mapping[str, str], before: Mapping[str, str], *, until: float
 ) -> tuple[str, ...]:
-    """The VIPs that another MAC address than the right one announced last; `before` had those that nobody announced."""
+    """Return the VIPs whose last announcement up to `until` did not come from their MAC in `right`.
+
+    For a VIP without any announcement, its MAC in `before` counts.
+    """
     last = dict(before)
     for frame in record.frames:
         if frame.kind == "announcement" and frame.at <= until:
@@ -123,10 +126,10 @@ def misplaced(
 def strays(
     record: FrameRecord, owners: Mapping[str, str], *, since: float, stalls: Iterable[float] = ()
 ) -> int:
-    """Frames that said of a VIP that its former owner has it, after another announced it and before that one asked again
-    or was offered it.
+    """Count the frames in which a former owner still claimed a VIP after another node had announced it.
 
-    After each of the `stalls` (when they began) it has to ask for what another announced last, whatever it asked before.
+    `owners` has the former owners' MACs. Their frames stop counting once they have probed for the VIP again, or
+    were offered it. `stalls` has the start times of stalls, each of which voids earlier probes and offers.
     """
     count = 0
     taken: set[str] = set()
@@ -157,8 +160,11 @@ def strays(
 def out_of_turn(
     record: FrameRecord, vips: Collection[str], *, since: float, until: float = float("inf")
 ) -> int:
-    """Announcements from `since` on by which a MAC address repeated one of the VIPs while the first one of another was due:
-    of those that it announces until `until`, each from ASKED_S after it asked for that VIP last, or was told by who had it."""
+    """Count the repeated announcements that a node sent while its first announcement of another VIP was due.
+
+    Only announcements of `vips` between `since` and `until` count. A first one is due `ASKED_S` after the node's
+    last probe for that VIP, or after the last reply or offer that it got.
+    """
     said: list[Frame] = []
     asked: dict[tuple[str, str], float] = {}
     due: dict[str, dict[str, float]] = {}
@@ -180,8 +186,10 @@ def out_of_turn(
 
 
 def most_in_a_second(record: FrameRecord, vips: Collection[str], *, since: float) -> int:
-    """The most frames that one MAC address sent of its own accord within a second, from `since` on: announcements of
-    the VIPs, and requests with one of them as sender."""
+    """Return the highest number of unsolicited frames that one MAC sent in any second since `since`.
+
+    These are announcements of `vips`, and requests with one of them as the sender address.
+    """
     most = 0
     recent: dict[str, deque[float]] = {}
     for frame in record.frames:

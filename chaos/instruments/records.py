@@ -13,15 +13,15 @@ T = TypeVar("T")
 
 
 class End(msgspec.Struct, frozen=True, tag="end", array_like=True):
-    """The last line: the instrument ended by itself, and the record is whole."""
+    """The last line. It shows that the instrument exited cleanly, so the record is complete."""
 
     at: float
 
 
 def events(lines: Iterable[str], decoder: msgspec.json.Decoder[T], what: str) -> Iterator[T]:
-    """The events of the whole lines of a record; `what` names it in errors.
+    """Yield the event of each complete line. `what` names the record in errors.
 
-    Raises MeasurementError, with the number of the line, where one does not decode.
+    Raises MeasurementError with the line's number if a line cannot be decoded.
     """
     for number, line in enumerate(lines, 1):
         if not line.endswith("\n"):

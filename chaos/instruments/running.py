@@ -31,16 +31,21 @@ Exec = Callable[[Sequence[str]], Awaitable[Process]]
 """Starts a command in a host's network namespace."""
 
 MARTIANS: Final = tuple(f"224.0.0.{number}" for number in range(103, 107))
-"""Senders of requests that Linux does not answer, whatever addresses it has: it drops what comes from a group
-(RFC 1812 5.3.7, net/ipv4/route.c). Speakers answer whoever asks. By NDP no kernel answers for an address on its loopback."""
+"""Sender addresses for ARP requests that speakers answer, but kernels do not.
+
+Linux drops requests from a multicast address (RFC 1812 5.3.7, net/ipv4/route.c). NDP needs no such senders,
+because no kernel answers it for an address on loopback.
+"""
 
 PROBE_SENDER: Final = "0.0.0.0"
-"""Sender of the questions by ARP that are asked only once (RFC 5227): no speaker remembers who asked. By NDP that would stop a
-host from using the address."""
+"""The sender address of an ARP probe (RFC 5227). `ask_once` uses it, so that no speaker remembers the sender.
+
+NDP's counterpart is not used, because it could stop a host from using the address.
+"""
 
 _STOP_WITHIN_S: Final = 5.0
 _TAIL: Final = 1 << 19
-"""Bytes at the end of a record that hold the last seconds of it."""
+"""This many bytes at the end of a record cover its last few seconds."""
 
 
 class Instrument:
@@ -54,14 +59,14 @@ class Instrument:
         self._path = path
 
     def lines(self) -> list[str]:
-        """What is written so far; the last line may be half there."""
+        """Return the lines that are written so far. The last one may be incomplete."""
         try:
             return self._path.read_text(encoding="utf-8").splitlines(keepends=True)
         except FileNotFoundError:
             return []
 
     def last_lines(self) -> list[str]:
-        """The first line and the last seconds: a record of minutes is too much to read again and again."""
+        """Return the first line and the last `_TAIL` bytes, because a whole record is too long for polling."""
         try:
             with self._path.open("rb") as file:
                 first = file.readline()
@@ -74,13 +79,13 @@ class Instrument:
             return []
 
     async def stop(self) -> None:
-        """End the process and wait until its record is whole. Raises ChaosError when it failed."""
+        """End the process and wait until its record is complete. Raises ChaosError when it failed."""
         if self._process.returncode is None:
             self._process.send_signal(signal.SIGTERM)
         await self.ended()
 
     async def ended(self) -> None:
-        """Wait until the process has ended and its record is whole. Raises ChaosError when it failed."""
+        """Wait until the process has ended and its record is complete. Raises ChaosError when it failed."""
         with anyio.move_on_after(self._stop_within_s):
             await self._process.wait()
         if self._process.returncode != 0:
@@ -88,7 +93,7 @@ class Instrument:
             raise ChaosError(f"the {self._name} ended with code {self._process.returncode}")
 
     def kill(self) -> None:
-        """End the process at once, for the way out after an error."""
+        """Kill the process without waiting for its record, as in the clean-up after an error."""
         if self._process.returncode is None:
             self._process.kill()
 
@@ -101,19 +106,19 @@ class Probe(Instrument):
         return probe_figures.parse(self.lines())
 
     def steady(self, seconds: float) -> bool:
-        """True when no answer was missing for longer than noise during the last `seconds`."""
+        """Return whether answers have arrived steadily in the last `seconds` (`probe_figures.steady`)."""
         lines = self.last_lines()
         if not any(lines):
             return False
         now = time.monotonic()
-        # The file is a little behind the process.
+        # The newest events may not have been flushed yet.
         return probe_figures.steady(
             probe_figures.parse(lines), since=now - seconds, until=now - 2 * probe_script.FLUSH_S
         )
 
 
 class Observer(Instrument):
-    """chaos/instruments/observer.py in the observer's namespace. `among`: the MAC addresses that count, None for all."""
+    """Runs observer.py in the observer's namespace. If `among` is given, only those MACs' replies count."""
 
     def __init__(
         self, name: str, process: Process, path: Path, *, among: Collection[str] | None = None
@@ -126,7 +131,7 @@ class Observer(Instrument):
         return observer_figures.parse(self.lines(), among=self._among)
 
     def settled(self, seconds: float) -> dict[str, str]:
-        """The VIPs that one and the same MAC address alone answered for during the last `seconds`, with it."""
+        """Map each VIP that has had a single, unchanged owner in the last `seconds` to that owner's MAC."""
         lines = self.last_lines()
         if not any(lines):
             return {}
@@ -153,7 +158,7 @@ class NeighbourWatcher(Instrument):
 class Traffic(Instrument):
     """chaos/instruments/traffic.py in the client's namespace."""
 
-    # A transfer still has 1 GB to move.
+    # After SIGTERM, a transfer still has 1 GB to move.
     _stop_within_s = 120.0
 
     def record(self) -> traffic_figures.TrafficRecord:
@@ -168,12 +173,12 @@ class RouteMonitor(Instrument):
 
     @override
     async def stop(self) -> None:
-        """End the process, which has no last words."""
+        """Kill the process. Its record needs no final line."""
         self.kill()
         await self._process.wait()
 
     def changes(self, addresses: Collection[str]) -> int:
-        """How often the kernel's route to one of these addresses was replaced or deleted."""
+        """Count how often the kernel added, replaced or deleted a route to one of these addresses."""
         found = (line.removeprefix("Deleted ").split() for line in self.lines())
         return sum(words[0] in addresses for words in found if words)
 
@@ -195,7 +200,7 @@ async def start_probe(
     timeout_s: float = 0.5,
     flows: int = 1,
 ) -> Probe:
-    """Start asking through `address` from the client."""
+    """Start sending `rate` requests per second from the client to `address`."""
     settings = "--rate", str(rate), "--timeout", str(timeout_s), "--flows", str(flows)
     process = await run(_writing(path, probe_script.__file__, mode, address, str(port), *settings))
     return Probe(f"{mode} probe", process, path)
@@ -234,9 +239,10 @@ async def start_observer(
     interface: str = "eth0",
     speakers: Collection[str] | None = None,
 ) -> Observer:
-    """Start asking for the VIPs' owners from the observer.
+    """Start recording which MACs answer for the VIPs.
 
-    With `speakers` (MAC addresses) only they count. No kernel answers by ARP then: it is asked by senders that it takes for martians.
+    If `speakers` is given, only those MACs count. ARP requests then come from `MARTIANS`, so that the nodes'
+    kernels do not answer.
     """
     asked = [argument for vip in vips for argument in ("--vip", vip)]
     if speakers is not None:
@@ -248,7 +254,7 @@ async def start_observer(
 async def ask_once(
     run: Exec, path: Path, vips: Sequence[str], *, interface: str = "eth0"
 ) -> dict[str, frozenset[str]]:
-    """Ask once for any number of VIPs from the observer: the MAC addresses that answered for each."""
+    """Send one request for each VIP, and return the MACs that answered for each."""
     asked = [argument for vip in vips for argument in ("--vip", vip)]
     once = "--once", "--sender", PROBE_SENDER
     process = await run(_writing(path, observer_script.__file__, interface, *asked, *once))
@@ -277,7 +283,7 @@ async def start_route_monitor(run: Exec, path: Path) -> RouteMonitor:
 async def start_neighbour(
     run: Exec, path: Path, vip: str, *, forget_s: float | None = None, interface: str = "eth0"
 ) -> NeighbourWatcher:
-    """Start watching the client's neighbour entry for the VIP; with `forget_s` also delete it so often."""
+    """Start recording the client's neighbour entry for the VIP. It is deleted every `forget_s`, if given."""
     forget = ["--forget", str(forget_s)] if forget_s is not None else []
     process = await run(_writing(path, neighbour_script.__file__, interface, vip, *forget))
     return NeighbourWatcher("neighbour watcher", process, path)

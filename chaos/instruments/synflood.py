@@ -15,7 +15,7 @@ from ipaddress import IPv4Network
 from typing import Final
 
 SOURCES: Final = IPv4Network("198.19.32.0/30")
-"""In the range for benchmarks (RFC 2544), and in none of the lab's networks."""
+"""These addresses are in the range for benchmarks (RFC 2544), but in none of the lab's networks."""
 SECONDS: Final = 60
 SYNS: Final = 120_000
 _PORTS: Final = range(10_000, 10_000 + SYNS // SOURCES.num_addresses)
@@ -23,7 +23,7 @@ _BURST: Final = 50
 
 
 def flood(address: str, port: int) -> None:
-    """A socket that is closed before its answer has come sends nothing more."""
+    """Send the flood. Each socket is closed at once, so it never retransmits its SYN."""
     began = time.monotonic()
     for number, source in enumerate(itertools.product(map(str, SOURCES), _PORTS)):
         if not number % _BURST:

@@ -22,7 +22,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Final
 
 HTTP_PORT: Final = 8080
-"""Of the front end's pages, and of the back end's WebSockets."""
+"""The port of the front end's pages, and of the back end's WebSockets."""
 GRPC_PORT: Final = 9000
 _DEADLINE_S: Final = 0.8
 _ATTEMPTS: Final = 100
@@ -59,7 +59,7 @@ def _back() -> None:
     server.start()
 
     def answer(_: str, headers: http.client.HTTPMessage) -> bytes:
-        """RFC 6455 section 4.2.2, and one text frame."""
+        """Answer a WebSocket handshake (RFC 6455, section 4.2.2), and send the Pod's name in a text frame."""
         if not (key := headers["Sec-WebSocket-Key"]):
             return _response("200 OK")
         digest = hashlib.sha1(f"{key}{_WEBSOCKET_GUID}".encode(), usedforsecurity=False).digest()

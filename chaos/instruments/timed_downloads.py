@@ -21,7 +21,7 @@ from typing import Final, TextIO
 OK: Final = "ok"
 DOWNLOAD_S: Final = 5.0
 STALL_S: Final = 5.0
-"""A download that receives nothing for so long is broken."""
+"""A download that receives nothing for this long counts as broken."""
 _PER_S: Final = 4
 _BUFFER: Final = 1 << 14
 """The receive buffer is small, so that it cannot hide a break."""

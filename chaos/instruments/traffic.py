@@ -6,10 +6,10 @@ It runs as a script in the client's network namespace, with the standard library
 
 * `requests` opens 50 connections a second and exchanges one line on each. It takes the source ports in turn.
 * `queries` does the same with one datagram each, as a resolver does. It records them as requests.
-* `connections` keeps 100 connections open. Every second one sends four lines a second. The others send only at the
+* `connections` keeps 100 connections open. Half of them send four lines a second. The others send only at the
   end, but notice a reset at once.
 * `downloads` keeps ten connections open, and reads 1 MB a second from each. It records them as connections.
-* `arrivals` opens five such connections a second, and keeps them all. One that cannot be opened is not recorded.
+* `arrivals` opens five connections a second, and keeps them as `connections` does. One that cannot be opened is not recorded.
 * `flows` starts 20 UDP flows a second, each with 100 datagrams in a second.
 * `download` and `upload` move data on one connection. After SIGTERM they move 1 GB more.
 
@@ -42,14 +42,14 @@ from typing import Final, TextIO
 
 REQUESTS_PER_S: Final = 50
 REQUEST_TIMEOUT_S: Final = 1.0
-"""No longer than the first retransmission of a SYN takes: a lost SYN is a failed request."""
+"""The timeout ends before a retransmitted SYN can succeed, so a lost SYN counts as a failed request."""
 CONNECTIONS: Final = 100
 DOWNLOADS: Final = 10
 ARRIVALS_PER_S: Final = 5
 HANG_S: Final = 10.0
-"""An open connection hangs if it gets neither an answer nor a reset for so long. `--hang-s` changes that."""
+"""An open connection hangs if it gets neither an answer nor a reset for this long. `--hang-s` changes that."""
 TIMEOUT: Final = "timeout"
-"""The error of what hangs."""
+"""The error that is recorded for a request or connection that hangs."""
 FLOWS_PER_S: Final = 20
 DATAGRAMS: Final = 100
 TRANSFER_BYTES: Final = 10**9
@@ -67,7 +67,10 @@ def _reason(error: OSError) -> str:
 
 
 def _all_acknowledged(sock: socket.socket) -> bool:
-    """Whether the connection is open and sent nothing twice. Then a program was slow, as on a busy machine."""
+    """Return whether the connection is open, and all its data was acknowledged without a retransmission.
+
+    A timeout is then due to a slow program, as on a busy machine, and not to the network.
+    """
     state, unacknowledged, retransmitted = _TCP_INFO.unpack(
         sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)
     )
@@ -75,7 +78,7 @@ def _all_acknowledged(sock: socket.socket) -> bool:
 
 
 class Client:
-    """The modes are its public coroutines."""
+    """A client with one public coroutine for each mode."""
 
     _open_within_s = HANG_S
     _receive_buffer = 0
@@ -95,19 +98,19 @@ class Client:
         print(json.dumps(event), file=self._out, flush=True)
 
     async def requests(self) -> None:
-        """New connections at a steady rate."""
+        """Open new connections at a steady rate."""
         await self._repeat(self._request, REQUESTS_PER_S)
 
     async def queries(self) -> None:
-        """Single datagrams at a steady rate."""
+        """Send single datagrams at a steady rate."""
         await self._repeat(lambda: self._request(socket.SOCK_DGRAM), REQUESTS_PER_S)
 
     async def flows(self) -> None:
-        """New UDP flows at a steady rate."""
+        """Start UDP flows at a steady rate."""
         await self._repeat(self._flow, FLOWS_PER_S)
 
     async def connections(self, count: int = CONNECTIONS, *, all_busy: bool = False) -> None:
-        """Open connections, busy and idle ones."""
+        """Hold `count` connections until SIGTERM. Half of them are idle, unless `all_busy` is set."""
         async with asyncio.TaskGroup() as tasks:
             all_opened = [asyncio.Event() for _ in range(count)]
             for number, opened in enumerate(all_opened):
@@ -118,7 +121,7 @@ class Client:
             await self._stopped.wait()
 
     async def arrivals(self) -> None:
-        """Open connections that begin at all stages of a change."""
+        """Open lasting connections at a steady rate, so that some begin at every stage of a change."""
         await self._repeat(self._arrival, ARRIVALS_PER_S)
 
     async def download(self) -> None:
@@ -170,7 +173,7 @@ class Client:
             self.record("request", number, started, sock.getsockname()[1], pod, error)
 
     async def _arrival(self) -> None:
-        # On a starved machine a case takes long, and ever more busy connections would keep it from ending.
+        # The number of busy connections is capped. On a slow machine, their load could keep a case from ending.
         number = next(self._numbers)
         with contextlib.suppress(OSError):
             await self._connection(asyncio.Event(), busy=number % 2 == 0 and number < 2 * CONNECTIONS)
@@ -256,7 +259,7 @@ class Client:
 
 
 class HttpClient(Client):
-    """For a web server, some of whose Pods may be dead. It learns neither Pod nor peer."""
+    """A client of a web server, some of whose Pods may be dead. It records `pod` and `peer` as empty."""
 
     _open_within_s = 0.25
 
@@ -280,7 +283,7 @@ class HttpClient(Client):
 class DownloadClient(Client):
     """An exchange reads one block of the server's endless stream."""
 
-    # Less than a block, even though Linux doubles it. So every exchange needs the server.
+    # Even after Linux has doubled it, the buffer is smaller than a block. So every exchange needs the server.
     _receive_buffer = len(_BLOCK) // 4
 
     async def downloads(self) -> None:

@@ -75,7 +75,10 @@ class TrafficRecord:
         return [one for one in self.requests if one.error and one.started >= since]
 
     def clean_s(self, since: float) -> float:
-        """For how long all requests have succeeded, counted from `since` at the earliest. Pending requests end the span."""
+        """Return the seconds for which all requests have succeeded, from `since` at the earliest.
+
+        The period ends before the first request that is still pending.
+        """
         decided = itertools.takewhile(
             lambda pair: pair[0] == pair[1].number, enumerate(sorted(self.requests))
         )

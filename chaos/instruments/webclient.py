@@ -34,9 +34,9 @@ from typing import Final, NamedTuple, TextIO
 HOST: Final = "website.test"
 REQUESTS_PER_S: Final = 30
 TIMEOUT_S: Final = 1.0
-"""No longer than the first retransmission of a SYN takes: a lost SYN is a failed request."""
+"""The timeout ends before a retransmitted SYN can succeed, so a lost SYN counts as a failed request."""
 PATIENCE_S: Final = 60.0
-"""A browser waits at least so long."""
+"""The timeout of a patient client. A browser waits at least this long."""
 _POOL: Final = 10
 _CONNECTION_LOST: Final = ("ECONNRESET", "EPIPE", "closed")
 
@@ -50,16 +50,16 @@ class Client(NamedTuple):
     keep: bool = False
     """It keeps its connections, and uses them in turn. Otherwise each request has a new one."""
     source_ports: Sequence[int] = (0, 1)
-    """The first, and the last + 1. They are used in turn. By default the kernel chooses."""
+    """The start and the exclusive end of a range of ports, which are used in turn. By default the kernel chooses."""
     sources: Sequence[str] = ("",)
     tied_to: str = ""
-    """For session affinity: it uses the first of `sources` whose answer has this body."""
+    """To test session affinity, the client uses the first of `sources` whose answer has this body."""
     host: str = HOST
     per_s: float = REQUESTS_PER_S
     patient: bool = False
     """It waits for PATIENCE_S. Like a browser, it repeats a request if a kept connection fails (RFC 9112, 9.3.1)."""
     session: bool = False
-    """It returns the server's cookie, and sends no request while one waits."""
+    """The client sends the server's cookie back, and has only one request pending at a time."""
 
 
 class _Sender:
@@ -114,7 +114,7 @@ class _Sender:
         write(body, round(time.monotonic() - started, 3), outcome)
 
     async def _attempt(self, timeout_s: float, *, new: bool = False) -> tuple[str, str]:
-        """The body, and the error."""
+        """Send one request, and return its body and its error. The error is empty for the status 200."""
         try:
             async with asyncio.timeout(timeout_s):
                 status, body = await self._exchange(new=new or not self._idle)

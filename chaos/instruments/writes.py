@@ -30,7 +30,7 @@ class _Requests(msgspec.Struct, frozen=True):
 
 
 Writes = Mapping[str, int]
-"""Writes by what they are: `speaker create events`."""
+"""The number of writes for each account, verb and resource, with keys such as `speaker create events`."""
 
 
 def read(document: bytes) -> Writes:
@@ -48,13 +48,13 @@ async def count(api: ApiClient) -> Writes:
 
 
 def between(before: Writes, after: Writes) -> dict[str, int]:
-    """What was written between two counts."""
+    """Return the writes that were made between two counts."""
     return {what: n - before.get(what, 0) for what, n in sorted(after.items()) if n > before.get(what, 0)}
 
 
 @dataclass(frozen=True, slots=True)
 class Calm:
-    """A time in which nothing changes, so that nothing is to be written."""
+    """A period in which nothing changes, so vipring should write nothing."""
 
     api: ApiClient
     before: Writes
@@ -62,10 +62,10 @@ class Calm:
 
     @classmethod
     async def begin(cls, api: ApiClient) -> Calm:
-        """From now on. Raises ClusterError."""
+        """Start the period now. Raises ClusterError."""
         return cls(api, await count(api), time.monotonic())
 
     async def end(self, seconds: float) -> int:
-        """How much was written once it has lasted so long at least. Raises ClusterError."""
+        """Wait until the period has lasted `seconds`, and return its number of writes. Raises ClusterError."""
         await anyio.sleep(max(0.0, self.began + seconds - time.monotonic()))
         return sum(between(self.before, await count(self.api)).values())

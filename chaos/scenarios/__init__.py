@@ -31,7 +31,7 @@ from chaos.scenarios.model import Scenario
 
 
 def _all() -> Iterable[Scenario]:
-    """In the order of the list and the tables."""
+    """Yield all scenarios in the order in which lists and tables show them."""
     yield from power_off.SCENARIOS
     yield deaf_host.SCENARIO
     yield from kill_speaker.SCENARIOS

@@ -1,4 +1,7 @@
-"""The API server is away: what is announced stays announced, nothing restarts for it, and a dead node is still noticed."""
+"""The API server is down. Addresses must stay announced, and no container may restart.
+
+The ring must still detect a dead node.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ from chaos.stage import Stage, until
 from cluster.errors import UnreachableError
 
 _BACK_OFF_S = 35.0
-"""A speaker that finds the API server away waits up to 20 s before it tries again."""
+"""The wait for the speakers to reconnect. They retry an unreachable API server after at most 20 s."""
 _REFUSES_AFTER_S = 1.0
 _ADDED = "echo-after-the-outage"
 
@@ -47,7 +50,7 @@ async def _power_off_inside(stage: Stage, node: str) -> float:
 
 
 async def take_away(stage: Stage) -> float:
-    """Let the API server refuse connections, and see that it does; since when."""
+    """Make the API server refuse connections, check that it does, and return when the outage began."""
     started = time.monotonic()
     await stage.lab.api.replace("/lab/faults", Faults(down_s=stage.scene.lasts_s), msgspec.Raw)
     await anyio.sleep(_REFUSES_AFTER_S)
@@ -70,7 +73,7 @@ async def _until_back(stage: Stage, started: float) -> None:
 
 
 async def _restarts(stage: Stage) -> dict[str, int]:
-    """How often the containers of each Pod of vipring were restarted."""
+    """Return the number of container restarts for each of vipring's Pods."""
     pods, _ = await stage.lab.api.list(f"/api/v1/namespaces/{install.NAMESPACE}/pods", Pod)
     return {
         pod.metadata.name: sum(one.restart_count for one in pod.status.container_statuses) for pod in pods

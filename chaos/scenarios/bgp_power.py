@@ -1,4 +1,7 @@
-"""Behind a BGP router a node loses power: by a next hop that another node takes over, by BFD, and by the hold time alone."""
+"""A node behind a BGP router loses power.
+
+Traffic fails over by a floating next hop, by BFD, or when one of the router's timers expires.
+"""
 
 from __future__ import annotations
 
@@ -17,17 +20,20 @@ from chaos.scenarios.power_off import OFF
 from chaos.stage import Stage, until
 
 FLOWS: Final = 20
-"""So many that the router spreads them over all nodes."""
+"""The client uses enough flows for the router's ECMP to reach every node."""
 HOLD_S: Final = 9
-"""The shortest hold time that stays practical: a busy router may be late with its keepalives, which come every three seconds."""
+"""The shortest practical hold time. Keepalives are due every 3 s, and a busy router may send them late."""
 
 _KEPT_S: Final = 20.0
-"""For so long routers keep the routes of a speaker that restarts (docs/bgp.md)."""
+"""Routers keep a restarting speaker's routes for this long (docs/bgp.md)."""
 _CLOSED_WITHIN_S: Final = 5.0
 
 
 async def _reboot(stage: Stage, node: str) -> float:
-    """The speaker is killed first, as at the end of a shutdown: the kernel closes its connections, and the router waits for it."""
+    """Kill the speaker, as the end of a shutdown does, and then cut the power.
+
+    The kernel closes the BGP connection, so the router expects a graceful restart and keeps the routes.
+    """
     await stage.lab.kill(node, "speaker", signal.SIGKILL)
 
     async def closed() -> bool:
@@ -40,7 +46,7 @@ async def _reboot(stage: Stage, node: str) -> float:
 
 
 def flows(evidence: Evidence) -> Mapping[str, float]:
-    """How many flows went through the victim, and how many others lost something."""
+    """Count the flows that went through a victim, and the other flows that lost an echo after the fault."""
     back = probe_figures.flows_back(evidence.probe, since=evidence.fault)
     dead = {port for port, node in evidence.ways.items() if node in evidence.victims}
     return {"flows_through_victim": len(dead), "other_flows_hit": len(back.keys() - dead)}
@@ -72,7 +78,7 @@ SCENARIOS = (
         summary="behind FRR a node loses power; BFD (300 ms x 3) notices, and next hops are the nodes' own addresses",
         routing=Routing(protected=False, bfd=True, hold_time_s=HOLD_S),
         promise={**ALWAYS, "outage_s": 1.2},
-        # Up to 0.9 s for BFD, 0.08 s between two datagrams of a flow, and about 0.1 s for FRR to change the route.
+        # BFD takes up to 0.9 s, and FRR about 0.1 s to change the route. A flow sends every 0.08 s.
         typical={"outage_s": 1.1},
     ),
     replace(

@@ -1,4 +1,4 @@
-"""A BGP router restarts, resets its sessions, stalls, or is told of hundreds of Services at once."""
+"""A BGP router restarts, resets its sessions, stalls, or gets the routes of hundreds of Services at once."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ from chaos.stage import Stage, until
 
 _STORM: Final = 500
 _AT_ONCE: Final = 20
-"""Requests to the API server under way."""
+"""The number of concurrent requests to the API server."""
 _NOTICED_S: Final = HOLD_S + 3
-"""A speaker waits a little longer than a short hold time."""
+"""A speaker's hold timer runs 3 s longer than a short hold time."""
 _SILENT_S: Final = _NOTICED_S + 2.0
 _TOLD_WITHIN_S: Final = 60.0
 
@@ -48,7 +48,7 @@ async def _reset(stage: Stage, _node: str) -> float:
 
 
 async def _stand_still(stage: Stage, _node: str) -> float:
-    """Every speaker has to notice, say so in one line, and come back by itself."""
+    """Freeze the router. Every speaker must log the session's end exactly once, and then reconnect."""
     started, wall = time.monotonic(), time.time()
     _router(stage).signal(signal.SIGSTOP)
     try:
@@ -75,7 +75,7 @@ async def _stand_still(stage: Stage, _node: str) -> float:
 
 
 async def _storm(stage: Stage, _node: str) -> float:
-    """Make Services until the router knows all of them, and delete them again."""
+    """Create many Services, and delete them again. Record how long the router takes to follow each step."""
     services, names = "/api/v1/namespaces/default/services", [f"storm-{n}" for n in range(_STORM)]
     before = set(await _router(stage).kernel_routes())
 
@@ -94,7 +94,7 @@ async def _storm(stage: Stage, _node: str) -> float:
 
 
 async def _each(names: list[str], act: Callable[[str], Awaitable[None]]) -> None:
-    """Do it for all names, some at a time."""
+    """Call `act` for every name, with up to `_AT_ONCE` calls at a time."""
     left = iter(names)
 
     async def some() -> None:

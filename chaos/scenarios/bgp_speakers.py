@@ -1,4 +1,4 @@
-"""Behind a BGP router speakers are restarted, or a node is emptied and switched off: the client must notice nothing."""
+"""Behind a BGP router, speakers restart, or a node leaves or returns. The client must lose no echo."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from chaos.stage import Stage, until
 
 _TOLD_WITHIN_S: Final = 10.0
 _CORDONED_S: Final = 1.0
-"""A speaker that took a cordon for a reason to withdraw would have done so by then."""
+"""If a cordon made the speaker withdraw its routes, it would do so within this time."""
 
 
 async def _renew(stage: Stage, node: str) -> float:
@@ -34,7 +34,7 @@ async def _renew(stage: Stage, node: str) -> float:
 
 
 async def _paths(stage: Stage, node: str) -> Mapping[str, SeenPath]:
-    """What the router has learnt from a node, by prefix."""
+    """Return the paths that the router has learnt from a node, keyed by prefix."""
     assert stage.way is not None
     peer = stage.way.peer(node)
     routes = await stage.way.program.routes()
@@ -42,7 +42,10 @@ async def _paths(stage: Stage, node: str) -> Mapping[str, SeenPath]:
 
 
 async def _empty(stage: Stage, node: str) -> float:
-    """Cordon the node, which changes nothing. Put it into maintenance, and switch it off once its routes are gone."""
+    """Check that a cordon changes no route, and then put the node into maintenance.
+
+    Its power is cut once its routes are withdrawn. The measurement begins with the maintenance.
+    """
     facts, before = stage.scene.facts, await _paths(stage, node)
     await stage.cordon(node, True)
     await anyio.sleep(_CORDONED_S)
@@ -68,7 +71,10 @@ async def _empty(stage: Stage, node: str) -> float:
 
 
 async def _switch_off(stage: Stage, node: str) -> None:
-    """Returns once the ring and the router know; what is left of the session would hide how the node comes back."""
+    """Cut the node's power, and wait until both the ring and the router have noticed.
+
+    Stale routes of the old session would otherwise affect the measurement of the node's return.
+    """
     assert stage.way is not None
     up = [name for name in stage.nodes if name != node]
     await stage.lab.power_off(node)
@@ -104,15 +110,16 @@ _KEPT = {**_QUIET.promise, "routes_changed": 0}
 
 
 def _scenarios(router: RouterKind) -> Iterator[Scenario]:
-    """Routes that lead to the nodes' own addresses stay by graceful restart alone.
+    """Yield the scenarios for one kind of router.
 
-    BFD has to end with a speaker. BIRD 2.0 takes that for a failure, whatever it was told before, and drops the routes.
+    With the nodes' own addresses as next hops, only graceful restart keeps a restarting speaker's routes. BFD
+    runs only with FRR, because BIRD 2.0 drops the routes when a speaker ends its BFD session.
     """
     behind = f"behind {router.upper()}"
     own = Routing(router=router, protected=False, bfd=router == "frr", hold_time_s=HOLD_S)
     lead = "routes lead to the nodes' own addresses" + (", and BFD runs" if own.bfd else "")
     held = Routing(router=router, hold_time_s=HOLD_S)
-    # Only where a node loses power: BIRD would refuse it for a minute after each run. Restarts need no such setting.
+    # After a power cut, BIRD would refuse the node for a minute. Restarts need no such setting.
     after_outage = partial(replace, short_error_wait=router == "bird")
     yield replace(
         _QUIET,

@@ -41,7 +41,7 @@ def _way(stage: Stage) -> Way:
 
 
 async def _serve_tcp(stage: Stage, _node: str) -> None:
-    """Give a Service a TCP port, and wait until every relay has judged its neighbours."""
+    """Give a Service a TCP port, and wait until every relay has probe results for its neighbours."""
     ports = [{"name": each.lower(), "port": install.ECHO_PORT, "protocol": each} for each in ("UDP", "TCP")]
     path = f"/api/v1/namespaces/default/services/{_SERVICE}"
     await stage.lab.api.patch(path, {"spec": {"ports": ports}}, msgspec.Raw)
@@ -53,7 +53,10 @@ async def _serve_tcp(stage: Stage, _node: str) -> None:
 
 
 def _with_requests(fault: Fault) -> Fault:
-    """`fault`, with 50 requests a second from before it until the router is at rest."""
+    """Wrap `fault`, so that a client opens 50 TCP connections a second and the failed ones are counted.
+
+    The client starts before the fault, and stops `CALM_S` after the router has converged.
+    """
 
     async def measured(stage: Stage, node: str) -> float:
         lab, scene = stage.lab, stage.scene
@@ -91,13 +94,13 @@ def _with_requests(fault: Fault) -> Fault:
 
 
 async def _drain(stage: Stage, node: str) -> None:
-    """The runner has already taken the node's backend out of service."""
+    """Cordon the node. The runner has already taken its backend out of service."""
     await _serve_tcp(stage, node)
     await stage.cordon(node, True)
 
 
 async def _reboot(stage: Stage, node: str) -> float:
-    """As systemd does, stop the speaker without deleting its Pod, and wait for its end."""
+    """Reboot the node gracefully. Like systemd, this stops the speaker without deleting its Pod."""
 
     async def stopped() -> bool:
         try:
@@ -143,7 +146,10 @@ async def _nft(stage: Stage, command: str) -> None:
 
 
 async def _roll_without_sessions(stage: Stage, _node: str) -> float:
-    """The update has to wait at its first speaker, and to end once the router accepts sessions again."""
+    """Start a rolling update while the router refuses new sessions.
+
+    The update must wait at its first speaker, and finish once the router accepts sessions again.
+    """
     scene = stage.scene
     old = {pod.metadata.uid for pod in (await stage.speaker_pods()).values()}
 

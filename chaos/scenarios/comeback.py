@@ -1,4 +1,4 @@
-"""Nodes that were away for a time, without power or behind a cut of the segment, come back."""
+"""Nodes return after a power cut or a network partition. The measurement begins with their return."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from chaos.scenarios.model import ALWAYS, Act, Fault, Scenario, nothing, one
 from chaos.stage import Stage, until
 
 AGREED_S: Final = 1.0
-"""Seconds for which each address behind a cut must have had one owner there."""
+"""On the far side of a partition, each address must have had a single owner for this many seconds."""
 
 
 class _Absence(NamedTuple):
-    """How nodes are away and come back; `summary` has a place for how long it was."""
+    """One way in which nodes leave and return. `summary` has a placeholder for the duration."""
 
     name: str
     summary: str
@@ -37,7 +37,7 @@ async def _cut_off(stage: Stage, node: str) -> None:
 
 
 async def _split(stage: Stage, _node: str) -> None:
-    """Cut the segment in two, and wait until every address has an owner behind the cut as well."""
+    """Partition the segment, and wait until every watched address also has an owner among the victims."""
     far = stage.scene.victims
     await awkward.split(stage.lab, far)
     observer = await running.start_observer(
@@ -66,7 +66,7 @@ _CUT_OFF = _Absence(
     "a node was cut off alone {}; the cut heals, and it takes its address back from its stand-in",
     _cut_off,
     lambda stage, node: stage.lab.connect(node),
-    # A link that comes and goes counts later each time, which the next run must not inherit.
+    # A link's hold-down grows with each flap, and the next run must not inherit that.
     after=renew_speakers,
 )
 _SPLIT = _Absence(
@@ -79,7 +79,7 @@ _SPLIT = _Absence(
 
 
 def _scenario(absence: _Absence, lasts_s: float | None = None) -> Scenario:
-    """Nodes that are away for so long once the others have noticed; by default no longer than that."""
+    """Build a scenario whose victims return `lasts_s` after the ring has noticed, by default at once."""
 
     async def before(stage: Stage, node: str) -> None:
         await absence.leave(stage, node)

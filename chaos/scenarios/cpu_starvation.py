@@ -19,8 +19,8 @@ async def _fault(stage: Stage, node: str) -> float:
     return began
 
 
-# Nothing is promised of writes: a responder whose turn comes late has stalled for more than 0.25 s, asks and announces again,
-# and its speaker says so in an Event.
+# The promise allows API writes. A responder that is resumed late may have stalled for more than 0.25 s. It then
+# probes and announces again, and its speaker posts an Event.
 SCENARIO = Scenario(
     name="cpu-starvation",
     summary=f"SIGSTOP for {STOP_S * 1000:g} ms, SIGCONT for {RUN_S * 1000:g} ms, in turn, to the owner's speaker and responder",

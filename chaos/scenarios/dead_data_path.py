@@ -1,4 +1,7 @@
-"""The owner's data port loses every frame, its carrier stays, and the ring lives on: it runs on the management network."""
+"""The owner's data port drops every frame, but keeps its carrier.
+
+The ring is not affected, because it runs on the management network.
+"""
 
 from __future__ import annotations
 
@@ -14,9 +17,9 @@ from chaos.scenarios.model import ALWAYS, Scenario
 from chaos.stage import Stage
 
 _LET_GO_S: Final = 5.0
-"""Until the owner has let go and another one has taken over."""
+"""Within this time, the owner has released its addresses and another node has taken them over."""
 _STARTED_S: Final = 8.0
-"""From a restart until the speaker has found out about its link, and has said so."""
+"""Within this time, a restarted speaker has checked its link and told the ring the result."""
 
 
 async def _fault(stage: Stage, node: str) -> float:

@@ -1,4 +1,7 @@
-"""The owner loses power, and the client is deaf to announcements: it learns of the heir by a request that is sent to it alone."""
+"""The owner loses power, and the client ignores gratuitous ARP and unsolicited neighbour advertisements.
+
+The client can learn the new owner only from a unicast request.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +18,14 @@ _TO_EVERYBODY_FROM = {
     4: "ether type arp ether daddr ff:ff:ff:ff:ff:ff arp saddr ip",
     6: "ether type ip6 ether daddr 33:33:00:00:00:01 ip6 saddr",
 }
-"""nft: frames by which ARP and NDP announce an address to all hosts; its pool follows."""
+"""For each IP version, the nftables match for announcements to all hosts. The pool's prefix is appended."""
 
 
 async def _deafen(stage: Stage, _node: str) -> None:
-    """Drop what members broadcast with a VIP as sender before the client's kernel sees it, and let the client ask anew: who
-    has asked by broadcast is remembered."""
+    """Drop the announcements of VIPs at the client, and delete its neighbour entries.
+
+    The client then resolves the address again. Speakers remember a host that has done so by broadcast.
+    """
     for version, pool in zip(stage.family.versions, stage.family.pool, strict=True):
         frame = f"{_TO_EVERYBODY_FROM[version]} {pool} counter drop"
         chain = f"chain heard {{\ntype filter hook ingress device eth0 priority 0;\n{frame}\n}}"

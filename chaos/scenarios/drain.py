@@ -1,6 +1,6 @@
-"""Under policy Local the owner's node is drained, while its backend serves on for some seconds.
+"""Under policy Local, the owner's node is drained while its backend keeps serving for a few seconds.
 
-Then the node is in service again, and gets a new backend.
+The node is then uncordoned, and gets a new backend.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ from chaos.scenarios.model import ALWAYS, Scenario
 from chaos.stage import Stage, until
 
 _SERVES_ON_S: Final = 3
-"""Seconds for which the backend goes on answering once it was asked to end."""
+"""The backend keeps answering for this many seconds after SIGTERM."""
 _MOVED_WITHIN_S: Final = 10.0
 
 
 def _patient(node: str, name: str) -> dict[str, object]:
-    """An echo Pod whose server does not hear of SIGTERM: it serves until the grace period is over."""
+    """Return an echo Pod that ignores SIGTERM, and so serves until its grace period ends."""
     container = {
         "name": "echo",
         "image": install.ECHO_IMAGE,
@@ -41,7 +41,7 @@ def _patient(node: str, name: str) -> dict[str, object]:
 
 
 async def _serve_locally(stage: Stage, node: str) -> None:
-    """All Services have policy Local, and the node a backend that ends slowly, in the place of its usual one."""
+    """Set all Services to policy Local, and give the node a backend that terminates slowly."""
     for service in await stage.services():
         policy = {"spec": {"externalTrafficPolicy": "Local"}}
         await stage.lab.api.patch(f"/api/v1/namespaces/default/services/{service}", policy, msgspec.Raw)
@@ -64,7 +64,7 @@ async def _owned(stage: Stage, node: str, *, owned: bool) -> None:
 
 
 async def _drain(stage: Stage, node: str) -> float:
-    """As `kubectl drain`: no new Pods, and the present ones are asked to end. Then as `kubectl uncordon`, and a new Pod."""
+    """Cordon the node and delete its backend, like `kubectl drain`. Then uncordon it, and start a new one."""
     pods, number = "/api/v1/namespaces/default/pods", stage.scene.number
     await stage.cordon(node, True)
     started = time.monotonic()
@@ -79,7 +79,7 @@ async def _drain(stage: Stage, node: str) -> float:
 
 
 async def _end(stage: Stage, node: str) -> None:
-    """The usual backend comes back after this."""
+    """Delete the scenario's backend. The runner then restores the usual one."""
     await stage.cordon(node, False)
     await stage.lab.api.delete(f"/api/v1/namespaces/default/pods/second-{stage.scene.number}")
 

@@ -1,4 +1,4 @@
-"""The owner loses power while something else answers for its addresses: a switch, kernels, a stranger."""
+"""The owner loses power while a switch, other nodes' kernels or a foreign host answer for its addresses."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ async def _suppress(stage: Stage, _node: str) -> None:
 
 
 async def _behind_a_cache(stage: Stage, node: str) -> float:
-    """The switch goes on answering with the MAC address of the dead owner."""
+    """Cut the owner's power. The switch keeps answering from its cache with the dead owner's MAC."""
     return await power_off_and_alarm(stage, node, {stage.lab.node_mac(node)})
 
 
@@ -35,7 +35,7 @@ def _others(stage: Stage, node: str) -> list[str]:
 
 
 async def _addresses(stage: Stage, node: str, action: str) -> None:
-    """Add every VIP to the loopback of all nodes but one, or delete them: arp_ignore is 0 as it is by default."""
+    """Add or delete every VIP on the other nodes' loopback. With arp_ignore=0, their kernels answer ARP."""
     for name in _others(stage, node):
         await run(stage.lab, name, ["sysctl", "-qw", "net.ipv4.conf.all.arp_ignore=0"])
         for vip in stage.scene.owners:
@@ -43,7 +43,10 @@ async def _addresses(stage: Stage, node: str, action: str) -> None:
 
 
 async def _beside_kernels(stage: Stage, node: str) -> float:
-    """As late as this, since the client has to know the owner at first, and not another node's kernel."""
+    """Make the other nodes' kernels answer for the VIPs, and cut the owner's power.
+
+    This is not done in `before`, because the client must first learn the owner's MAC.
+    """
     await _addresses(stage, node, "add")
     return await power_off_and_alarm(stage, node, {stage.lab.node_mac(name) for name in _others(stage, node)})
 
@@ -54,7 +57,11 @@ async def _clear_loopback(stage: Stage, node: str) -> None:
 
 
 async def _beside_a_stranger(stage: Stage, node: str) -> float:
-    """As late as this, since a client that has to ask hears the stranger as well and takes the first answer."""
+    """Make a foreign host answer every request, and cut the owner's power.
+
+    This is not done in `before`, because the client could then learn that host's MAC instead of the owner's.
+    `nodes_diverted` counts the survivors whose entry for the gateway has the foreign MAC.
+    """
     await meddle(stage)
     fault = await power_off_and_alarm(stage, node, {STRANGER.mac})
     diverted = [name for name in _others(stage, node) if STRANGER.mac in await _gateway(stage, name)]
@@ -63,7 +70,7 @@ async def _beside_a_stranger(stage: Stage, node: str) -> float:
 
 
 async def _gateway(stage: Stage, node: str) -> str:
-    """What a node's kernel knows of its gateway. Speakers ask for it too, and every answer counts for the kernel."""
+    """Return the node's neighbour entries for its gateway. Replies to a speaker's probes can change them."""
     known = [
         await stage.lab.run(node, ["ip", "neigh", "show", str(router), "dev", "eth0"])
         for router in (ROUTER, ROUTER6)

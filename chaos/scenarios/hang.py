@@ -1,4 +1,4 @@
-"""The owner's speaker, its responder, or both stall for some time and go on as if nothing had been."""
+"""The owner's speaker, its responder or both stall for some time, and then resume."""
 
 from __future__ import annotations
 
@@ -17,8 +17,11 @@ from chaos.stage import Stage
 Part = Literal["speaker", "responder"]
 
 STALLS_S: Final = (5.0, 0.3, 5.0, 0.6, 5.0, 1.0, 5.0, 1.4, 5.0)
-"""How long, run by run: around the responder's lease of 1.5 s and the 0.25 s that it takes for a stall of its own, and again and again
-so long that another takes over."""
+"""The stall's length in successive runs.
+
+The short ones lie between the responder's stall threshold of 0.25 s and its watchdog timer of 1.5 s. Those of 5 s
+make another node take over.
+"""
 
 RANDOM_FOR_S: Final = 20.0
 _SPEAKER: Final[tuple[Part, ...]] = ("speaker",)
@@ -27,14 +30,15 @@ _BOTH: Final[tuple[Part, ...]] = ("speaker", "responder")
 
 
 async def _signal(stage: Stage, node: str, part: Part, number: signal.Signals) -> float:
-    """Send a signal; the responder is the only process that a speaker starts."""
+    """Signal the speaker's main process. For the part `responder`, signal all its child processes instead."""
     return await stage.lab.kill(node, "speaker", number, children=part == "responder")
 
 
 async def stall(stage: Stage, node: str, parts: Collection[Part], seconds: float) -> float:
-    """Stop parts of a node's speaker, and return when that began. The speaker may exit as a result, and be restarted.
+    """Stop parts of a node's speaker for `seconds`, and return when that began.
 
-    None of them is stopped afterwards, also where another of them could not be stopped (LabError).
+    The speaker may exit as a result, and be restarted. Raises LabError if a part cannot be stopped. All parts are
+    resumed in either case.
     """
     try:
         times = [await _signal(stage, node, part, signal.SIGSTOP) for part in parts]
@@ -59,12 +63,12 @@ def _fault(parts: Collection[Part]) -> Fault:
 
 
 async def _random(stage: Stage, node: str) -> float:
-    """Stalls of 0.2 to 1.5 s of any form, 0.3 to 2 s apart."""
+    """Stall random parts for 0.2 to 1.5 s each time, with pauses of 0.3 to 2 s."""
     rng, first, left = stage.scene.rng, None, RANDOM_FOR_S
     while left > 0:
         seconds, pause = rng.uniform(0.2, 1.5), rng.uniform(0.3, 2.0)
         parts = rng.choice((_SPEAKER, _RESPONDER, _BOTH))
-        # A speaker that ended of the stall before is not there to be stalled until it is started again.
+        # The previous stall may have ended the speaker, and its restart may still be pending.
         with suppress(LabError):
             began = await stall(stage, node, parts, seconds)
             first = began if first is None else first

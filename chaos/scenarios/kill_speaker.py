@@ -1,4 +1,4 @@
-"""The owner's speaker is killed; the node, its kernel and its pods live on."""
+"""The owner's speaker is killed, while its node and the other Pods keep running."""
 
 from __future__ import annotations
 
@@ -11,19 +11,19 @@ from chaos.stage import Stage
 
 
 async def kill(stage: Stage, node: str) -> float:
-    """SIGKILL of the speaker."""
+    """Send SIGKILL to the node's speaker, and return when it was sent."""
     return await stage.lab.kill(node, "speaker", signal.SIGKILL)
 
 
 RESTART = LabSettings(restart_s=1.0)
-"""As long as in a real cluster: else the speaker would be back before anybody takes over."""
+"""A restart takes as long as in a real cluster. Otherwise the speaker would be back before any takeover."""
 
 SCENARIOS = (
     Scenario(
         name="kill-speaker",
         summary="SIGKILL of the owner's speaker, which the node agent starts again; the client has to ask for the VIP anew",
         fault=kill,
-        # A fresh Pod: the next run must not wait for the restart back-off that this one earned.
+        # A new Pod keeps the next run from inheriting this one's restart backoff.
         after=renew_speaker,
         detected_by=DETECTED_BY,
         forget_neighbour=True,

@@ -1,4 +1,4 @@
-"""The owner's data link goes down and its carrier with it, for some seconds: with the ring on it, or the ring elsewhere."""
+"""The owner's data link loses its carrier for a few seconds. The ring uses that link or another network."""
 
 from __future__ import annotations
 
@@ -27,12 +27,12 @@ async def _fault(stage: Stage, node: str) -> float:
 
 
 async def _pull(stage: Stage, node: str) -> float:
-    """Down at the switch: the node's own end stays up without a carrier, and keeps its addresses and routes."""
+    """Take the switch's port down. The node's interface loses its carrier, but keeps addresses and routes."""
     return await _down_and_up(stage, SWITCH, stage.lab.plan.node(node).data_port)
 
 
 async def _down_and_up(stage: Stage, host: str, link: str) -> float:
-    """Take a link of a host down for DOWN_S; since when."""
+    """Take a host's link down for `DOWN_S`, and return when that began."""
     started = time.monotonic()
     await run(stage.lab, host, ["ip", "link", "set", link, "down"])
     await anyio.sleep(DOWN_S)

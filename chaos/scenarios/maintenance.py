@@ -15,12 +15,12 @@ _MOVED_WITHIN_S: Final = 10.0
 
 
 async def label(stage: Stage, node: str, value: str | None) -> None:
-    """Put a node into maintenance, or (None) back into service."""
+    """Set the node's maintenance label to `value`. None removes the label."""
     await stage.lab.api.patch(f"/api/v1/nodes/{node}", {"metadata": {"labels": {LABEL: value}}}, msgspec.Raw)
 
 
 async def _out_and_back(stage: Stage, node: str) -> float:
-    """Returns once the addresses have moved and may come back."""
+    """Put the node into maintenance until its addresses have moved. This does not wait for their return."""
 
     async def moved() -> bool:
         views = await stage.statuses(stage.nodes)

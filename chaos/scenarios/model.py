@@ -1,4 +1,4 @@
-"""What a scenario is: a fault, what comes before it, which traces it leaves, and what is promised meanwhile."""
+"""A scenario defines a fault, its set-up and clean-up, and the limits that its figures must keep."""
 
 from __future__ import annotations
 
@@ -12,110 +12,127 @@ from chaos.run_figures import Evidence
 from chaos.stage import Stage
 
 Act = Callable[[Stage, str], Awaitable[None]]
-"""Does something to one node of a lab; `Stage.scene` says more of the run."""
+"""A step that acts on one node of a lab. `Stage.scene` has the state of the current run."""
 
 Fault = Callable[[Stage, str], Awaitable[float]]
-"""Breaks one node of a lab (or all of `Stage.scene.victims`) and tells when, in seconds of the monotonic clock."""
+"""A step that injects a fault into one node, or into all of `Stage.scene.victims`.
+
+It returns the time of the fault in monotonic seconds. The run's figures are measured from that time.
+"""
 
 
 Look = Callable[[Evidence], Mapping[str, float]]
-"""Figures of a scenario alone, from the records of a run."""
+"""A function that computes a scenario's own figures from the records of a run."""
 
 
 DETECTED_BY = frozenset({"memberDead", "memberLeft"})
-"""Log events that mean: the ring knows that a member is gone."""
+"""The log events which show that the ring has noticed a member's absence."""
 
 ALWAYS: Mapping[str, float] = {"two_owners_s": 0.5, "misplaced": 0, "calm_writes": 0, "rest_writes": 0}
-"""Promised whatever happens on a segment that is not cut: part of most scenarios' promises."""
+"""The limits that hold for any fault on an unpartitioned segment. Most scenarios' promises include them."""
 
 WITHIN_A_SECOND: Mapping[str, float] = {**ALWAYS, "outage_s": 1.0, "back_s": 1.0, "silent_s": 1.0}
-"""Promised where an owner dies: for the client, for every address that was its, and for whoever asks."""
+"""The limits after an owner's death.
+
+Within a second, the client gets answers again, and the owner's addresses are announced and answered for.
+"""
 
 
 async def nothing(_stage: Stage, _node: str) -> None:
-    """No act."""
+    """Do nothing. This is the default for `before` and `after`."""
 
 
 def one(_nodes: int) -> int:
-    """A single victim."""
+    """Return 1, the default number of victims."""
     return 1
 
 
 def unlooked(_evidence: Evidence) -> Mapping[str, float]:
-    """No figures."""
+    """Return no figures. This is the default for `look`."""
     return {}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scenario:
-    """One way to break the owner of a VIP, and how to put it right again.
+    """One fault of a VIP's owner, and its repair.
 
-    The runner calls `before`, measures around `fault`, and then calls `after`; afterwards every node must be a
-    live member again. All three get the node that owns the VIP while every node is up.
+    The runner calls `before`, measures around `fault`, and then calls `after`. Every node must then be a live
+    member again. All three get the node that owns the VIP while every node is up.
     """
 
     name: str
     summary: str
-    """One line for the list."""
+    """The scenario's line in `python -m chaos list`."""
     fault: Fault
     before: Act = nothing
     after: Act = nothing
     look: Look = unlooked
-    """What is taken from the records beside the figures of every run."""
+    """Computes further figures, beyond those that every run has."""
     detected_by: frozenset[str]
-    """Log events that mean: the ring knows."""
+    """The log events that count as the detection of the fault."""
     comes_back: bool = False
-    """The fault is the victim's return: then the one that hands over detects it, else the one that takes over."""
+    """The measured event is the victim's return.
+
+    Its detection is then read from the log of the previous owner, instead of the new owner's.
+    """
     down_after: bool = False
     """The victims stay off until `after`."""
     forget_neighbour: bool = False
-    """Delete the client's neighbour entry at the fault: the kernel of the victim goes on forwarding, so that
-    only a client that has to ask notices anything."""
+    """Delete the client's neighbour entry right after the fault.
+
+    If only the speaker fails, its node keeps forwarding. So only a client without an entry notices.
+    """
     cold: bool = False
     """Delete the client's neighbour entry every 100 ms for the whole run."""
     victims: Callable[[int], int] = one
-    """How many nodes are hit, of so many; the first of them owns the VIP that the client asks through."""
+    """Maps the number of nodes to the number of victims. The first victim owns the client's VIP."""
     nodes: int = 3
-    """Nodes of the lab where the command line says nothing, and the fewest."""
+    """The default and minimum number of nodes."""
     services: int = 4
-    """Services, each with an address, where the command line says nothing."""
+    """The default number of Services, each with its own address."""
     one_owner: bool = False
     """Choose the addresses so that one node owns them all."""
     speaker_flags: tuple[str, ...] = ()
-    """What the speakers are told beside what the manifest says."""
+    """Flags that the speakers get in addition to the manifest's."""
     rate: float = 250.0
-    """Echoes a second where the command line says nothing."""
+    """The default number of echo requests per second."""
     flows: int = 1
-    """Sockets that the client sends from in turn: each is a flow of its own to the data path."""
+    """The number of sockets that the client uses in turn. Each is a separate flow."""
     keeps_backends: bool = False
-    """The victims' own backends stay in service; else they are withdrawn first, for it is the address that is measured."""
+    """The victims' backends stay in service.
+
+    By default they are withdrawn first, so that the figures show only the failover of the address.
+    """
     impostors: bool = False
-    """Kernels or strangers answer for the VIPs too: the observer asks and counts so that it hears speakers alone."""
+    """Kernels or foreign hosts also answer for the VIPs, so the observer must count only speakers' replies."""
     routing: Routing | None = None
-    """Clients come by a BGP router; the addresses with one owner are then the next hops of its routes."""
+    """Clients connect through a BGP router. Figures about owners then refer to the floating next hops."""
     settings: LabSettings = field(default_factory=LabSettings)
-    """Of the lab; the number of nodes is not taken from here."""
+    """The lab's settings. Their number of nodes is ignored."""
     images: Callable[[], Mapping[str, Program]] = dict
-    """Makes what the lab runs for images that it does not have."""
+    """Returns the programs for further images, such as that of an earlier release."""
     lasts_s: float = 0.0
-    """How long the fault (or the absence before it) lasts where the command line says nothing; 0 where that has no meaning."""
+    """The default duration of the fault, or of the absence before a return. It is 0 if there is no default."""
     back_off_s: float = 0.0
-    """How long speakers and controller may go without asking the API again once all else is at rest, seconds."""
+    """The seconds to wait before API writes at rest are counted, so that all processes have reconnected."""
     promise: Mapping[str, float] = field(default_factory=dict)
-    """Figures (fields of Run and Phases, or facts that the fault notes or `look` finds) and the highest value allowed in any run."""
+    """The highest value that each figure may have in any run.
+
+    A key names a field of `Run` or `Phases`, a fact that the fault records, or a result of `look`.
+    """
     typical: Mapping[str, float] = field(default_factory=dict)
-    """The same for the median of the runs."""
+    """The highest median that each figure may have over all runs."""
     only_ipv4: str = ""
-    """Why there is no such fault in IPv6, where that is so."""
+    """The reason why the scenario does not apply to IPv6. It is empty if it does apply."""
     in_tests: bool = False
     """`make test` or `make test-extended` plays one short run of it."""
 
     def promised(self, family: Family) -> Mapping[str, float]:
-        """`promise`, and with IPv6 addresses that no packet circles between nodes (chaos/instruments/circling.py)."""
+        """Return `promise`. With IPv6, no packet may loop either (chaos/instruments/circling.py)."""
         return {**self.promise, "circled": 0} if 6 in family.versions else self.promise
 
     def absent(self, family: Family) -> str:
-        """Why the scenario cannot be played with addresses of this family, empty where it can."""
+        """Return why the scenario cannot run with this IP family, or an empty string if it can."""
         if self.only_ipv4 and family is not Family.IPV4:
             return f"allowed is --family ipv4: {self.only_ipv4}"
         if self.routing is not None and family is Family.DUAL:

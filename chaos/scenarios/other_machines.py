@@ -1,4 +1,4 @@
-"""What is on a segment beside speakers: another machine that uses an address, a switch that clears the padding of ARP frames."""
+"""A foreign host uses a VIP, or the switch clears the padding of ARP frames, which holds their signatures."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ from chaos.stage import Stage, until
 DEFEND_S: Final = 10.0
 """RFC 5227, section 1.1: DEFEND_INTERVAL."""
 TOGETHER_S: Final = 0.05
-"""Frames of one announcement are not further apart."""
+"""Frames that are at most this far apart count as one announcement."""
 ROUNDS_APART_S: Final = 2.5
-"""After a takeover an address is announced again in rounds; they are over when none has come for so long."""
+"""A new owner repeats its announcement. The repeats count as finished after a pause of this length."""
 NOTICED_S: Final = 12.0
 _CLEAR: Final = """
 table bridge padding {
@@ -33,18 +33,18 @@ table bridge padding {
   }
 }
 """
-"""nft script: an ARP packet has 28 bytes, and so a frame of 60 has 18 more behind it."""
+"""An nftables script that zeroes the 18 bytes of padding after the 28 bytes of an ARP packet."""
 
 
 _NOT_CLEARED: Final = "signatures are in the packet itself by NDP, where no switch clears them"
 
 
 async def _use_address(stage: Stage, node: str) -> float:
-    """Another machine has the client's address, without announcing it, and is gone again after `lasts_s`."""
+    """Give the client's VIP to a foreign host for `lasts_s`. That host does not announce it."""
     scene = stage.scene
 
     def announced(after: float) -> int:
-        """How often the owner has announced the address by itself. An announcement is a frame for each key that members check by."""
+        """Count the owner's announcements of the VIP since `after`. Each has one frame per signing key."""
         owner = stage.lab.node_mac(node)
         at = [
             frame.at
@@ -59,7 +59,7 @@ async def _use_address(stage: Stage, node: str) -> float:
     await until("the owner goes on announcing the address", calm, 30)
     began = time.monotonic()
     since = time.time()
-    # By NDP the host would ask before it uses the address, hear that it is taken, and leave it alone.
+    # Without `nodad`, duplicate address detection would keep the host from using an IPv6 address.
     used = (
         [f"{scene.vip}/128", "dev", "eth0", "nodad"]
         if ":" in scene.vip
@@ -84,14 +84,14 @@ async def _use_address(stage: Stage, node: str) -> float:
 
 
 async def _clear(stage: Stage, node: str) -> None:
-    """From here on no signature gets through; the owner's speaker is started anew behind that, so that it knows nobody."""
+    """Make the switch clear all signatures. Then replace the owner's speaker, so that it has seen none."""
     await run(stage.lab, SWITCH, ["nft", _CLEAR])
     await renew_speaker(stage, node)
     await stage.ring_is(stage.nodes, 60)
 
 
 async def _clear_for_all(stage: Stage, node: str) -> None:
-    """The same with all speakers started anew: nobody has ever heard a signature, as where the network was always like that."""
+    """Make the switch clear all signatures, and replace all speakers, so that none has ever seen one."""
     await run(stage.lab, SWITCH, ["nft", _CLEAR])
     await renew_speakers(stage, node)
 

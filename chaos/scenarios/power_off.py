@@ -1,4 +1,4 @@
-"""The owner, or several nodes at once, lose power: no frame leaves them any more, their links stay up, nothing says goodbye."""
+"""The owner, or several nodes at once, lose power. They stop sending without notice, and their links stay up."""
 
 from __future__ import annotations
 
@@ -16,15 +16,20 @@ from chaos.stage import Stage, until
 
 _REMOVED_WITHIN_S = 90.0
 _BACK_S = 1.5
-"""By then every address has to be answered for, however many died or had to move."""
+"""Every address must be answered within this time, even if several nodes die or many addresses move."""
 _ASKED = 3
-"""How often Linux asks before it gives up (arp(7), mcast_solicit): a stalled responder answers no request that was queued meanwhile."""
+"""The number of requests for an address, as in Linux (arp(7), mcast_solicit).
+
+One is not enough, because a responder discards the requests that were queued during a stall.
+"""
 _PACE = 200
 
 
 async def _asked_for_all(stage: Stage, node: str) -> float:
-    """Once all addresses are promised to be back, ask for each of them: the observer asks for some only, and an announcement
-    is no answer."""
+    """Cut the power, and check after `_BACK_S` that exactly one node answers for each address.
+
+    The observer watches only a few addresses, and an announcement does not prove that its sender answers.
+    """
     fault, scene = await power_off(stage, node), stage.scene
     await anyio.sleep(max(0.0, fault + _BACK_S - time.monotonic()))
     record, silent, several = stage.lab.run_dir / "all.jsonl", list(scene.owners), list[str]()
@@ -41,7 +46,7 @@ async def _asked_for_all(stage: Stage, node: str) -> float:
 
 
 async def _until_removed(stage: Stage, node: str) -> float:
-    """The cluster notices a dead node by its Lease, which is 40 s old then, and takes its endpoints away."""
+    """Cut the power, and wait until the cluster removes the node's endpoints. Its Lease is then 40 s old."""
     fault = await power_off(stage, node)
 
     async def removed() -> bool:
@@ -52,8 +57,11 @@ async def _until_removed(stage: Stage, node: str) -> float:
 
 
 def turns(evidence: Evidence) -> Mapping[str, float]:
-    """Whether the heirs announced every address once before any of them twice, and how many frames one of them sent in a
-    second at most, from the packet record. Each family has its own turns and its own pace."""
+    """Compute the order and rate of the new owners' announcements, separately for each IP family.
+
+    `out_of_turn` counts the repeats that were sent while another address awaited its first announcement.
+    `frames_in_a_second` is the highest rate of any node.
+    """
     if evidence.frames is None:
         return {}
     lost = [vip for vip, owner in evidence.owned.items() if owner in evidence.victims]
@@ -87,7 +95,7 @@ OFF = Scenario(
     detected_by=DETECTED_BY,
     down_after=True,
 )
-"""What all of them have in common."""
+"""The template for all scenarios with a power cut."""
 
 SCENARIOS = (
     replace(
@@ -125,7 +133,7 @@ SCENARIOS = (
         services=200,
         one_owner=True,
         look=turns,
-        # A frame that the tap read late is a little nearer to the next ones.
+        # The 5 % allow for jitter, since a delayed frame is recorded closer to the following ones.
         promise={**_SEVERAL, "frames_in_a_second": 1.05 * _PACE},
     ),
     replace(
@@ -153,7 +161,7 @@ SCENARIOS = (
         fault=_until_removed,
         keeps_backends=True,
         flows=50,
-        # Kubernetes gives a node up when its Lease is 40 s old, and looks every few seconds.
+        # The cluster marks a node as not ready when its Lease is 40 s old, and checks every few seconds.
         promise={**ALWAYS, "back_s": 1.0, "silent_s": 1.0, "whole_s": 45.0},
     ),
 )

@@ -1,4 +1,4 @@
-"""Speakers are asked to end (SIGTERM) and started again: one of them, or all, one after the other."""
+"""One speaker gets SIGTERM and restarts, or all do so in a rolling update."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ async def _restart(stage: Stage, node: str) -> float:
 
 
 async def start_rollout(stage: Stage) -> None:
-    """What `kubectl rollout restart daemonset/speaker` does."""
+    """Do the same as `kubectl rollout restart daemonset/speaker`."""
     annotations = {"kubectl.kubernetes.io/restartedAt": f"{time.time():.6f}"}
     await stage.lab.api.patch(
         SPEAKERS, {"spec": {"template": {"metadata": {"annotations": annotations}}}}, msgspec.Raw
@@ -25,7 +25,7 @@ async def start_rollout(stage: Stage) -> None:
 
 
 async def roll(stage: Stage, _node: str) -> float:
-    """Start a rollout; returns once all Pods are of the new template and ready."""
+    """Restart all speakers by a rolling update, wait until they are ready, and return when it began."""
     started = time.monotonic()
     await start_rollout(stage)
     await speakers_rolled(stage)

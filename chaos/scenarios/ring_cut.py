@@ -1,4 +1,4 @@
-"""The ring is cut, at one node or between all, while the data path lives: no address may move."""
+"""The ring's port is blocked on one node or on all, while the data path works. That must move no address."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ async def _short(stage: Stage, node: str) -> float:
 
 
 async def _choose(stage: Stage, node: str) -> None:
-    """Which node is to lose power inside the cut: one that owns something, and no backend of it may matter."""
+    """Choose another owner that will lose power during the cut, and withdraw its backend."""
     owning = sorted(set(stage.scene.owners.values()) - {node})
     if not owning:
         raise ChaosError(f"{node} owns every address; nothing could be seen of a power-off inside the cut")
@@ -84,8 +84,10 @@ async def _wait_until(at: float) -> None:
 
 
 async def _until_held(stage: Stage, node: str, began: float) -> None:
-    """Wait until an heir calls an address held by its owner; `vipring explain` has to say so too. Which of them is the first
-    depends on whom memberlist's timers give up first."""
+    """Wait until any other speaker has a claim in the state `held`, and check that `explain` shows it.
+
+    Which speaker is first depends on the order in which memberlist's timers declare members dead.
+    """
     scene, held_ones = stage.scene, list[tuple[str, str]]()
 
     async def held() -> bool:
@@ -114,7 +116,7 @@ async def _until_held(stage: Stage, node: str, began: float) -> None:
 
 
 async def _new_service(stage: Stage) -> str:
-    """A Service that comes while the ring is cut; its address, once it was announced."""
+    """Create a Service during the cut, wait until its address is announced, and return that address."""
     await stage.lab.apply([stage.echo_service(_ADDED)])
     address = (await stage.external_ips([_ADDED], 40))[_ADDED]
 
@@ -133,7 +135,11 @@ async def _new_service(stage: Stage) -> str:
 def announcers_until_hit(
     seen: recorder_figures.FrameRecord, vip: str, hit: Mapping[str, float], *, since: float, until: float
 ) -> int:
-    """How many MAC addresses announced a VIP, up to `until`, or to when the first of them was hit: then another has to."""
+    """Count the MACs that announced a VIP between `since` and `until`.
+
+    `hit` maps MACs to the time at which their speakers were stopped. The count ends when the first announcer is
+    stopped, because another node must then take over.
+    """
     told = (frame for frame in seen.frames if frame.kind == "announcement" and frame.sender == vip)
     first = next((frame.mac for frame in told if frame.at >= since), None)
     end = min(until, hit.get(first, until)) if first is not None else until
@@ -141,7 +147,7 @@ def announcers_until_hit(
 
 
 def _look_at_covered(stage: Stage, seen: recorder_figures.FrameRecord, off: str, at: float) -> None:
-    """What the packet record says of the addresses that lost their owner."""
+    """Record as `covered_s` the time from the power cut until all addresses of `off` were announced again."""
     scene, mac = stage.scene, stage.lab.node_mac(off)
     of_off = {vip: mac for vip, owner in scene.owners.items() if owner == off}
     covered = recorder_figures.back_s(seen, of_off, since=at)
@@ -151,8 +157,12 @@ def _look_at_covered(stage: Stage, seen: recorder_figures.FrameRecord, off: str,
 
 
 def look(evidence: Evidence) -> dict[str, float]:
-    """How long nobody answered for the client's address, whose owner nothing but the cut happens to; and how many addresses
-    moved in the cut or when it healed: of whatever node, but of those that were ended only up to that time."""
+    """Compute the figures that show the effect of the cut alone.
+
+    `own_silent_s` is the longest time without an answer for the client's VIP, whose owner has no other fault.
+    `moved_in_the_cut` counts the addresses that moved during the cut or its healing. A move does not count if the
+    scenario had stopped the owner before it.
+    """
     since, until = evidence.fault, evidence.end
     silent_s = observer_figures.longest_silence_s(
         evidence.observer, since=since, until=until, vips=[evidence.vip]

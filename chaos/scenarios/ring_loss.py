@@ -18,7 +18,7 @@ LOSS_PERCENT = 5
 
 
 async def lose(stage: Stage) -> None:
-    """Every node loses so many of the packets that come to the ring's port, UDP and TCP."""
+    """Make every node drop `LOSS_PERCENT` of the UDP and TCP packets that arrive at the ring's port."""
     rule = f"meta l4proto {{ tcp, udp }} th dport {RING_PORT} numgen random mod 100 < {LOSS_PERCENT} counter drop"
     table = f"table inet ringloss {{\nchain input {{\ntype filter hook input priority 0;\n{rule}\n}}\n}}"
     for node in stage.nodes:
@@ -26,7 +26,7 @@ async def lose(stage: Stage) -> None:
 
 
 async def lose_nothing(stage: Stage) -> None:
-    """Undo `lose`, on the nodes whose rules did not go with their power."""
+    """Undo `lose`. A node that is powered off has already lost the rule."""
     for node in stage.nodes:
         if node not in stage.scene.off:
             await run(stage.lab, node, ["nft", "delete table inet ringloss"])

@@ -1,4 +1,4 @@
-"""Speakers and controller of a release are replaced by today's, one speaker after the other, and back again."""
+"""A release is upgraded to the current version by a rolling update, and then rolled back."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from chaos.stage import Stage
 
 
 async def _use(stage: Stage, manifest: str) -> None:
-    """What `kubectl apply` of this manifest does; returns once all speakers are of it, and ready."""
+    """Apply the manifest, and wait until all speakers are up to date and ready."""
     await stage.lab.apply(install.documents(manifest))
     await speakers_rolled(stage)
 

@@ -1,1 +1,1 @@
-"""What several scenarios do to a lab."""
+"""Steps that several scenarios share."""

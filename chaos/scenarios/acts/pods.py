@@ -1,4 +1,4 @@
-"""What several scenarios do to Pods."""
+"""Steps that replace Pods, and wait for their successors."""
 
 from __future__ import annotations
 
@@ -33,19 +33,19 @@ class _Rolling(msgspec.Struct, frozen=True):
 
 
 async def speakers_rolled(stage: Stage) -> None:
-    """Wait until every speaker Pod is of the DaemonSet's present template, and ready."""
+    """Wait until every speaker Pod is up to date and ready."""
     await rolled(stage, stage.daemon_set)
 
 
 async def roll(stage: Stage, daemon_set: str) -> None:
-    """`kubectl rollout restart` of a DaemonSet, by its path. Returns when every node has a new Pod that is ready."""
+    """Restart the DaemonSet with this API path, and wait until every node has a new, ready Pod."""
     restart = {"spec": {"template": {"metadata": {"annotations": {"restarted": str(time.monotonic())}}}}}
     await stage.lab.api.patch(daemon_set, restart, msgspec.Raw)
     await rolled(stage, daemon_set)
 
 
 async def rolled(stage: Stage, daemon_set: str) -> None:
-    """Wait until every Pod of a DaemonSet is of its present template, and ready."""
+    """Wait until every Pod of a DaemonSet is up to date and ready."""
     generation = (await stage.lab.api.get(daemon_set, _Rolling)).metadata.generation
 
     async def everywhere_new() -> bool:
@@ -63,8 +63,11 @@ async def renew_speaker(stage: Stage, node: str) -> None:
 
 
 async def renew_speakers(stage: Stage, _node: str) -> None:
-    """The same on every node at once: members grant one that was silent and lived more misses for ten minutes, which
-    the next run must not inherit."""
+    """Replace all speaker Pods at once, and wait until the ring is complete.
+
+    A member that has recovered from a silence gets a longer timeout for ten minutes. The next run must not
+    inherit that.
+    """
     await _renew(stage, stage.nodes)
     await stage.ring_is(stage.nodes, 60)
 

@@ -8,7 +8,7 @@ from chaos.stage import Stage
 
 
 async def power_off(stage: Stage, _node: str) -> float:
-    """Cut the power of all victims at once; when the first of them lost it."""
+    """Cut the power of all victims at once, and return when the first one lost it."""
     began: list[float] = []
 
     async def one(node: str) -> None:
@@ -21,6 +21,6 @@ async def power_off(stage: Stage, _node: str) -> float:
 
 
 async def power_on(stage: Stage, _node: str) -> None:
-    """Give all that are off their power back."""
+    """Power on all nodes that are off."""
     for node in sorted(stage.scene.off):
         await stage.lab.power_on(node)

@@ -9,7 +9,7 @@ RING_PORT = 7946
 
 
 async def block(stage: Stage, node: str) -> None:
-    """Drop everything to and from the ring's port, UDP and TCP; the data path is untouched."""
+    """Drop incoming and outgoing UDP and TCP packets for the ring's port. The data path is not affected."""
     await _nft(stage, node, "add table inet ringcut")
     for hook in ("input", "output"):
         chain = f"inet ringcut {hook}"

@@ -1,4 +1,4 @@
-"""Something that answers ARP and NDP for addresses that are not its own, and what the speakers say of it."""
+"""Steps that make a switch or a foreign host answer for the VIPs, and check that speakers report it."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from chaos.scenarios.acts.power import power_off, power_on
 from chaos.stage import Stage, until
 
 ALARM_WITHIN_S: Final = 3.0
-"""How long after the fault the alarm may take to be in the log; the log is read through the API."""
+"""The longest wait for the log event `foreignAnswer`, including the time to read logs through the API."""
 
 _SUPPRESSION: Final = "suppression"
 _STRANGER: Final = "stranger"
 
 
 async def suppress(stage: Stage) -> None:
-    """From now on the switch answers questions to everybody from its cache where it can."""
+    """Turn on ARP and NDP suppression, so that the switch answers requests from its cache where it can."""
     stage.scene.programs[_SUPPRESSION] = await awkward.suppress(stage.lab)
 
 
@@ -32,7 +32,7 @@ async def flood(stage: Stage) -> None:
 
 
 async def meddle(stage: Stage) -> None:
-    """From now on a host that is no node answers every question to everybody."""
+    """Make a foreign host answer every broadcast ARP request and multicast neighbour solicitation."""
     stage.scene.programs[_STRANGER] = await awkward.meddle(stage.lab)
 
 
@@ -42,7 +42,10 @@ async def be_silent(stage: Stage) -> None:
 
 
 async def power_off_and_alarm(stage: Stage, node: str, macs: Collection[str]) -> float:
-    """Cut the power of the victim; `without_alarm` of its addresses no speaker then named one of `macs` for."""
+    """Cut the victim's power, and wait for the survivors to report answers from `macs`.
+
+    `without_alarm` counts the victim's addresses for which no speaker has logged such an answer in time.
+    """
     fault = await power_off(stage, node)
     since = time.time() - (time.monotonic() - fault)
     lost = {vip for vip, owner in stage.scene.owners.items() if owner == node}
@@ -61,7 +64,7 @@ async def power_off_and_alarm(stage: Stage, node: str, macs: Collection[str]) ->
 
 
 def alarmed(log: Iterable[log_figures.Entry], macs: Collection[str], *, since: float) -> set[str]:
-    """The addresses for which a speaker named one of `macs` at or after `since`, seconds of the wall clock."""
+    """Return the addresses for which a speaker has logged one of `macs` since `since` (wall clock)."""
     return {
         entry.line.ip
         for entry in log
@@ -70,7 +73,10 @@ def alarmed(log: Iterable[log_figures.Entry], macs: Collection[str], *, since: f
 
 
 async def power_on_and_renew(stage: Stage, node: str) -> None:
-    """What comes after `power_off_and_alarm`: a speaker repeats no alarm within a minute, but the next run needs its own."""
+    """Clean up after `power_off_and_alarm`.
+
+    All speakers are replaced, because they would not report the same conflict again within a minute.
+    """
     await power_on(stage, node)
     await stage.ring_is(stage.nodes, 60)
     await renew_speakers(stage, node)
