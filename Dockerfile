@@ -1,5 +1,5 @@
 # The image of all processes. Entry point: vipring; the manifests pass "speaker …", "controller …" or "reporter …".
-# Only the stage `build` runs programs, and those are the host's. So no platform needs emulation (docs/decisions/051-images.md).
+# Only the stage `build` runs programs, and those are the host's. So no platform needs emulation (docs/decisions/094-only-what-runs.md#the-build).
 # Keep bookworm: sets that a newer libnftables writes crash the nft of kube-proxy (docs/decisions/049-relay.md).
 ARG BASE=python:3.11-slim-bookworm
 ARG BUILD_BASE=python:3.11-slim-bookworm

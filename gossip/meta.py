@@ -38,7 +38,7 @@ class Meta:
     """The member is about to leave, and must not own addresses.
 
     Speakers respect this flag but never set it, because leaving the ring has the same effect at once
-    (docs/decisions/011-what-meta-says.md).
+    (docs/decisions/027-lost-segments.md).
     """
     eligible: bool = True
     """Whether the member can be elected to own addresses. Those within the prefixes in `lost` are excluded anyway."""

@@ -1,4 +1,4 @@
-"""Finds out whether a rollout would replace a working reporter with this one (docs/decisions/108-reporter-for-everybody.md)."""
+"""Finds out whether a rollout would replace a working reporter with this one (docs/decisions/071-reporter.md#the-installation)."""
 
 from __future__ import annotations
 

@@ -52,7 +52,7 @@ _NO_TLS: Final = re.compile(
     r"HTTP response to HTTPS client|not look like a TLS handshake|:443: connect: connection refused"
 )
 LAYOUTS: Final = {"auto": ("/charts", ""), "nested": ("/charts",), "flat": ("",)}
-"""The paths below REGISTRY that are tried for the charts (docs/decisions/105-registries.md)."""
+"""The paths below REGISTRY that are tried for the charts (docs/decisions/069-two-chart-names.md)."""
 _CHART_DEFAULTS: Final = ("values.yaml", "files/defaults.yaml")
 CHARTS: Final = {"vipring": "null", "metallb": "false"}
 """The chart's names, each with its default of speaker.ignoreExcludeLB (docs/decisions/069-two-chart-names.md)."""

@@ -1,4 +1,4 @@
-"""Floods failure declarations through a large ring (docs/decisions/102-large-rings.md).
+"""Floods failure declarations through a large ring (docs/decisions/013-verdicts-are-not-gossiped.md).
 
 Sending a declaration to every member would fill the sender's ARP or NDP table. So the sender sends it to its partners,
 the few fixed members with which it gossips, and each recipient forwards it to its own partners.

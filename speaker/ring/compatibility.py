@@ -292,7 +292,7 @@ def _inherited(
 
     All speakers must elect alike, so the result is False if any of them ignores the label regardless.
     `--ignore-exclude-lb=always` has that effect. So has a speaker of MetalLB or of the oldest vipring version that
-    ignores the label (docs/decisions/034-the-exclude-label.md).
+    ignores the label (docs/decisions/022-no-flag-to-come-from-metallb.md#the-exclude-label).
 
     `silent` are the speakers that advertise no election settings, and `metas` the advertised settings. `released`: a
     member runs the oldest vipring version. `so_far` is the previous result.

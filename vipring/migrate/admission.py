@@ -1,4 +1,4 @@
-"""Refuses a change whose Pods Kubernetes would not create (docs/decisions/106-pod-admission.md). Pure."""
+"""Refuses a change whose Pods Kubernetes would not create (docs/decisions/050-helm-hook.md#pod-admission). Pure."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """The nftables rules that refuse new TCP connections to a dead node, so that clients need not time out. Pure.
 
-They apply to its API server and its marked Pods (docs/decisions/097-refused-syns.md). They are part of the
+They apply to its API server and its marked Pods (docs/decisions/078-resets.md#refused-syns). They are part of the
 chain `resetrules.CHAIN`, which packets traverse only while there are connections to reset or refuse.
 """
 

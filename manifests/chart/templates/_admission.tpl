@@ -1,4 +1,4 @@
-{{/* The hook checks that Kubernetes will create the other Pods. These templates do so for its own (docs/decisions/106-pod-admission.md). */}}
+{{/* The hook checks that Kubernetes will create the other Pods. These templates do so for its own (docs/decisions/050-helm-hook.md#pod-admission). */}}
 
 {{/* (list $ KIND): the namespace's LimitRanges or ResourceQuotas, as JSON. */}}
 {{- define "vipring.admissionObjects" -}}

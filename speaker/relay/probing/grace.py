@@ -1,7 +1,7 @@
 """The grace period, during which an unreachable node's open connections are not reset. Pure.
 
 If a node is cut off every few seconds, its grace period hardly ever ends, and stale connections wait longer for their
-reset. See docs/decisions/089-one-grace-period.md.
+reset. See docs/decisions/078-resets.md#the-grace-period.
 """
 
 from __future__ import annotations

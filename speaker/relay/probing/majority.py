@@ -1,7 +1,7 @@
 """Decides whether this node reaches enough other nodes to be allowed to reset connections. Pure.
 
 To an isolated node, every other node looks dead. The same holds for a node whose firewall drops the probes, but still
-forwards. See docs/decisions/089-one-grace-period.md.
+forwards. See docs/decisions/078-resets.md#the-grace-period.
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ A reset must never hit a working connection. So each requires all of this (docs/
 * A round of SYN probes to the connection's own destination has just gone unanswered.
 * A majority of nodes has just answered a ping (speaker/relay/probing/majority.py).
 
-New connections to a marked Pod are refused from the same moment on (docs/decisions/097-refused-syns.md).
+New connections to a marked Pod are refused from the same moment on (docs/decisions/078-resets.md#refused-syns).
 So are those to an API server, while another one lives.
 """
 

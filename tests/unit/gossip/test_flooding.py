@@ -1,4 +1,4 @@
-"""How a failure declaration spreads through a large ring (docs/decisions/102-large-rings.md)."""
+"""How a failure declaration spreads through a large ring (docs/decisions/013-verdicts-are-not-gossiped.md)."""
 
 import pytest
 
