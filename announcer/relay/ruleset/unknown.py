@@ -1,8 +1,9 @@
 """The rules that recognise a TCP packet or an ICMP error whose connection this node does not have.
 
 Mostly conntrack has no entry for it. But the entry of a closed connection stays for two minutes, and matches a later one
-with the same ports on another node. Conntrack then calls the packet invalid, or ignores it. It does the same to a stray
-packet of an open connection. So such a packet is relayed with a tag, which keeps other nodes from answering it with a reset.
+with the same ports on another node. So does a stale entry, which stays open because its connection was reset while this
+node was away. Conntrack then calls the packet invalid, or ignores it. It does the same to a stray packet of an open
+connection. So such a packet is relayed with a tag, which keeps other nodes from answering it with a reset.
 
 Limits:
 
@@ -17,10 +18,12 @@ Limits:
 * A Pod's own TIME_WAIT has the same effect under Local. Under Cluster it does if SNAT happens to pick that
   port, which is possible once the relay has deleted the closed entry.
 * With more than 8 nodes, a closed entry can still catch a spread connection whose node is late in the bucket's
-  group. A conntrack timeout policy of less than two minutes then loses packets.
+  group. So can a stale entry. A conntrack timeout policy then loses packets.
+* A stale entry also looks renewed for 0.25 s after each packet from its Pod. The client retransmits what is lost then.
 """
 
 from collections.abc import Mapping
+from itertools import pairwise
 from typing import Final, NamedTuple, Self
 
 from announcer.relay.ruleset.ttl import BUCKET_SEARCH
@@ -43,22 +46,28 @@ _RETURNED_TTL: Final = (BUCKET_SEARCH.top + BUCKET_SEARCH.floor) // 2
 That holds for groups of up to 8 nodes. The return alone is no proof, because a packet can pass a node twice.
 """
 _JUST_NOW_MS: Final = 250
+_MAX_EXPIRATION_S: Final = 2**32 // 1000
+"""The longest timeout that a rule can compare. `ct expiration` has 32 bits, and counts milliseconds."""
 
 
 class Timeouts(NamedTuple):
     """Conntrack's TCP timeouts in seconds.
 
-    `closed` is the longer of those for the states TIME_WAIT and CLOSE. `shorter` has the timeouts below `closed`.
+    `closed` is the longer of those for the states TIME_WAIT and CLOSE. `shorter` has the timeouts below `closed`,
+    and `longer` those above it, both in ascending order.
     """
 
     closed: int = 0
     shorter: tuple[int, ...] = ()
+    longer: tuple[int, ...] = ()
 
     @classmethod
     def of(cls, states: Mapping[str, int]) -> Self:
         """Build an instance from the timeout of each TCP state, named as in the sysctls nf_conntrack_tcp_timeout_*."""
         closed = max(states.get("time_wait", 0), states.get("close", 0))
-        return cls(closed, tuple(sorted({each for each in states.values() if 0 < each < closed})))
+        ascending = sorted(set(states.values()))
+        shorter = tuple(each for each in ascending if 0 < each < closed)
+        return cls(closed, shorter, tuple(each for each in ascending if closed < each <= _MAX_EXPIRATION_S))
 
 
 def accept_known(timeouts: Timeouts, unless_open: str = "") -> str:
@@ -67,10 +76,18 @@ def accept_known(timeouts: Timeouts, unless_open: str = "") -> str:
     The first rule accepts open connections: their entry has seen a reply, and has at least a closed connection's
     timeout left. A reply is required because kube-proxy may have created the entry by sending another node's
     connection to an unreachable Pod. `unless_open` is an extra rule, inserted after the first.
+
+    A packet that fits its entry renews it to one of the timeouts. So the first rule leaves out the times between them.
+    It must not test for each timeout in turn: a reply on another CPU can change the timeout between two comparisons.
     """
+    not_stale = "".join(
+        f" ct expiration != {lower}s1ms-{_renewed(upper)}"
+        for lower, upper in pairwise((timeouts.closed, *timeouts.longer))
+    )
     return f"""
         # An open connection: it has had a reply, and its entry lives at least as long as that of one that has just closed.
-        ct status seen-reply ct expiration >= {_renewed(timeouts.closed)} accept
+        # A time between two timeouts shows that conntrack has ignored the packet, which may be of a later connection.
+        ct status seen-reply ct expiration >= {_renewed(timeouts.closed)}{not_stale} accept
         {unless_open}
         ct status confirmed jump expiring"""
 
@@ -115,13 +132,14 @@ def has_returned(tag: int) -> str:
 
 
 def text(words: Words, timeouts: Timeouts, tag: int) -> str:
-    """The nft sets and chains that detect a packet that matches the conntrack entry of an earlier, closed connection.
+    """The nft sets and chains that detect a packet that matches the conntrack entry of an earlier connection.
 
     Such a packet gets this node's marker `tag`, so that no node answers it with a reset when it is relayed.
 
     A packet of the entry's own connection restarts the entry's timer, so the rules compare the remaining time with
     `timeouts`. That test can pass wrongly: any RST restarts the timer, and an old entry counts down through the
-    shorter timeouts. So two sets remember connections that have failed it, until a SYN reuses their ports.
+    shorter timeouts. So two sets remember connections that have failed it, until a SYN reuses their ports. A packet
+    that an open entry ignores is not remembered, because it is mostly a late duplicate.
 
     The test can also fail wrongly, if the entry has custom timeouts. So a tagged packet is accepted when it comes back
     because no other node has taken it.
@@ -133,7 +151,7 @@ def text(words: Words, timeouts: Timeouts, tag: int) -> str:
     # The connections of which a packet did not fit the entry of conntrack.
     set invalid_packets {{ {kind} }}
     set ignored_packets {{ {kind} }}
-    # The entry expires soon. Accepts a packet that belongs to it, and returns for one that may not.
+    # The entry expires soon, or was not renewed. Accepts a packet that belongs to it, and returns for one that may not.
     chain expiring {{
         meta l4proto != tcp accept
         tcp flags & (syn | urg) != 0 accept
@@ -149,7 +167,7 @@ def text(words: Words, timeouts: Timeouts, tag: int) -> str:
         {tag_untagged(tag)}
         tcp flags & (fin | rst) != 0 return
         ct state invalid update @invalid_packets {{ {connection} }}
-        ct state established update @ignored_packets {{ {connection} }}
+        ct state established ct expiration <= {timeouts.closed}s update @ignored_packets {{ {connection} }}
     }}"""
 
 

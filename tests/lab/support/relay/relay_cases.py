@@ -111,7 +111,27 @@ def bare_ack(
         raw.sendto(segment[:16] + checksum.to_bytes(2) + segment[18:], (VIP[version], 0))
 
 
-def closed_then_open(net: Network, *nodes: Node, send_to: Callable[[Node], None]) -> list:
+def close_in_order(_net: Network, opened: list) -> None:
+    for each in opened:
+        each.server.close()
+        assert each.client.recv(1) == b""
+        each.client.close()
+
+
+def close_unseen(net: Network, opened: list) -> None:
+    """As while the node is away: its entries and its Pod's sockets stay open."""
+    wait("the last ACKs", lambda: all(each.idle for each in opened))
+    net.router.nft("table inet away { chain cut { type filter hook forward priority 0; policy drop; }; }")
+    for each in opened:
+        each.client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        each.client.close()
+        each.server.detach()
+    net.router.nft("delete table inet away")
+
+
+def closed_then_open(
+    net: Network, *nodes: Node, send_to: Callable[[Node], None], close: Callable = close_in_order
+) -> list:
     """Connections on the last node, with the ports of closed ones on each other. In the end, packets go to the first again.
 
     Conntrack ignores a packet if both its numbers are below the old ones, and calls any other invalid. So the client's
@@ -121,12 +141,9 @@ def closed_then_open(net: Network, *nodes: Node, send_to: Callable[[Node], None]
     ports = list(zip(itertools.cycle(VERSIONS), range(10_000, 10_072)))
     for node in others:
         send_to(node)
-        for each in [net.connect(version, port=port, seq=2**31) for version, port in ports]:
-            assert each.node is node
-            assert each.works()
-            each.server.close()
-            assert each.client.recv(1) == b""
-            each.client.close()
+        earlier = [net.connect(version, port=port, seq=2**31) for version, port in ports]
+        assert all(each.node is node and each.works() for each in earlier)
+        close(net, earlier)
     assert net.total().relayed == 0, "closing takes no detour"
     newest = max(lifetimes(others[-1]))
     wait("the entries age", lambda: max(lifetimes(others[-1])) < newest)
@@ -385,6 +402,35 @@ def a_closed_connection_does_not_catch_a_later_one_with_its_port():
 
 
 @case
+def a_stale_open_entry_does_not_catch_a_later_connection_with_its_port():
+    net = Network()
+    net.group()
+    opened = closed_then_open(net, *net.nodes, send_to=net.move, close=close_unseen)
+    assert all(each.works(5000) for each in opened)
+    ends = [(each.client.family, each.client.getsockname()[1]) for each in opened[:2]]
+    close_all(opened, resets=1)
+    # A SYN still reaches the Pod's old socket. Its ACK makes the client reset that socket, and try again.
+    assert all(net.connect(4 if family == socket.AF_INET else 6, port=port).works() for family, port in ends)
+
+
+@case
+def a_late_duplicate_costs_an_idle_connection_no_further_detour():
+    net = Network()
+    a = net.nodes[0]
+    net.group()
+    opened = [net.connect(version, seq=2**31) for version in VERSIONS]
+    newest = max(lifetimes(a))
+    wait("the entries age", lambda: max(lifetimes(a)) < newest - 1)
+    # One of the two acknowledgement numbers is below the Pod's.
+    for (version, each), ack in itertools.product(zip(VERSIONS, opened, strict=True), (1, 1 + 2**31)):
+        bare_ack(net, version, each.client.getsockname()[1], to=80, seq=2**30, ack=ack)
+    wait("four rounds", lambda: net.total().relayed == 4 * len(net.nodes))
+    assert all(each.works(50_000) for each in opened)
+    close_in_order(net, opened)
+    assert net.total().relayed == 4 * len(net.nodes)
+
+
+@case
 def a_closed_entry_catches_nothing_while_it_counts_down():
     net = Network(2)
     a = net.nodes[0]
@@ -431,16 +477,20 @@ def other_timeouts():
             each.server.close()
             assert each.client.recv(1) == b""
 
+    # The rules learn of a lower timeout late. Until then, packets take a detour.
+    a.sysctl("netfilter/nf_conntrack_tcp_timeout_established", 1000)
+    close()
+    before = net.total()
     for state, seconds in (("established", 100), ("fin_wait", 15), ("time_wait", 600), ("close", 0)):
         a.sysctl(f"netfilter/nf_conntrack_tcp_timeout_{state}", seconds)
     a.commit()
     close()
-    assert net.total() == Counters()
+    assert net.total() == before
     # The relay does not know a policy's timeouts. That costs a detour, but no packet.
     a.nft("""table inet own { ct timeout short { protocol tcp; l3proto inet; policy = { established: 77 }; }
         chain early { type filter hook prerouting priority -160; ct timeout set "short"; }; }""")
     close()
-    assert net.total().relayed > 0
+    assert net.total().relayed > before.relayed
 
 
 @case

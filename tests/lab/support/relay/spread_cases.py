@@ -21,6 +21,8 @@ from tests.lab.support.relay.relay_cases import (
     avoided,
     bare_ack,
     close_all,
+    close_in_order,
+    close_unseen,
     closed_then_open,
     queries_are_answered,
     single_datagrams,
@@ -163,13 +165,22 @@ def planned_changes_break_nothing():
 
 @case
 def a_closed_connection_does_not_catch_a_later_one_with_its_port():
+    reuse_ports(close_in_order)
+
+
+@case
+def a_stale_open_entry_does_not_catch_a_later_connection_with_its_port():
+    reuse_ports(close_unseen)
+
+
+def reuse_ports(close) -> None:
     net = Spreading(4)
     _, *others = net.nodes
 
     def send_to(node: Node) -> None:
         net.spread(local(dict.fromkeys(others, 1)), maintenance=set(others) - {node})
 
-    opened = closed_then_open(net, *others, send_to=send_to)
+    opened = closed_then_open(net, *others, send_to=send_to, close=close)
     for owner in reversed(net.nodes):
         net.move(owner)
         assert all_work(opened)

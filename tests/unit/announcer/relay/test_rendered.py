@@ -13,7 +13,7 @@ from announcer.relay.ruleset.unknown import Timeouts
 DIRECTORY = Path(__file__).parents[4] / "docs" / "internals" / "rules"
 TABLES = {"ipv4.nft": (4, False), "ipv4-spreading.nft": (4, True), "ipv6-spreading.nft": (6, True)}
 COMMAND = "python -m tests.unit.announcer.relay.test_rendered"
-DEFAULT_TIMEOUTS = Timeouts(120, (10, 30, 60))
+DEFAULT_TIMEOUTS = Timeouts(120, (10, 30, 60), (300, 3600, 86400))
 
 
 def rendered(version: int, spreading: bool) -> str:
