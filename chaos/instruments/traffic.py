@@ -10,6 +10,8 @@ It runs as a script in the client's network namespace, with the standard library
   end, but notice a reset at once.
 * `downloads` keeps ten connections open, and reads 1 MB a second from each. It records them as connections.
 * `arrivals` opens five connections a second, and keeps them as `connections` does. One that cannot be opened is not recorded.
+* `reconnections` keeps 36 busy connections open. After a reset, each reconnects from its old port, as an NFS client does.
+  It records those that have reconnected or hang, as connections. It needs NET_ADMIN.
 * `flows` starts 20 UDP flows a second, each with 100 datagrams in a second.
 * `download` and `upload` move data on one connection. After SIGTERM they move 1 GB more.
 
@@ -45,6 +47,7 @@ REQUEST_TIMEOUT_S: Final = 1.0
 """The timeout ends before a retransmitted SYN can succeed, so a lost SYN counts as a failed request."""
 CONNECTIONS: Final = 100
 DOWNLOADS: Final = 10
+RECONNECTIONS: Final = 36
 ARRIVALS_PER_S: Final = 5
 HANG_S: Final = 10.0
 """An open connection hangs if it gets neither an answer nor a reset for this long. `--hang-s` changes that."""
@@ -60,6 +63,7 @@ _BLOCK_INTERVAL_S: Final = 0.005
 _TCP_INFO: Final = struct.Struct("B23xI72xI")
 """tcpi_state, tcpi_unacked and tcpi_total_retrans of linux/tcp.h."""
 _ESTABLISHED: Final = 1
+_TCP_REPAIR, _TCP_REPAIR_QUEUE, _TCP_QUEUE_SEQ, _TCP_SEND_QUEUE = 19, 20, 21, 2
 
 
 def _reason(error: OSError) -> str:
@@ -75,6 +79,13 @@ def _all_acknowledged(sock: socket.socket) -> bool:
         sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)
     )
     return (state, unacknowledged, retransmitted) == (_ESTABLISHED, 0, 0)
+
+
+def _set_initial_sequence_number(sock: socket.socket, number: int) -> None:
+    sock.setsockopt(socket.IPPROTO_TCP, _TCP_REPAIR, 1)
+    sock.setsockopt(socket.IPPROTO_TCP, _TCP_REPAIR_QUEUE, _TCP_SEND_QUEUE)
+    sock.setsockopt(socket.IPPROTO_TCP, _TCP_QUEUE_SEQ, struct.pack("I", number % 2**32))
+    sock.setsockopt(socket.IPPROTO_TCP, _TCP_REPAIR, 0)
 
 
 class Client:
@@ -142,7 +153,7 @@ class Client:
                 await asyncio.sleep(due - time.monotonic())
 
     @contextlib.contextmanager
-    def _socket(self, kind: socket.SocketKind = socket.SOCK_STREAM) -> Iterator[socket.socket]:
+    def _socket(self, kind: socket.SocketKind = socket.SOCK_STREAM, port: int = 0) -> Iterator[socket.socket]:
         with socket.socket(socket.AF_INET6 if ":" in self._target[0] else socket.AF_INET, kind) as sock:
             sock.setblocking(False)
             # Closing sends a reset and leaves no TIME_WAIT, so the port is free at once.
@@ -150,7 +161,7 @@ class Client:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             if self._receive_buffer:
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, self._receive_buffer)
-            sock.bind(("", next(self._ports)))
+            sock.bind(("", port or next(self._ports)))
             yield sock
 
     async def _exchange(self, sock: socket.socket) -> list[str]:
@@ -300,8 +311,43 @@ class DownloadClient(Client):
         return block.partition(b"\0")[0].decode().split()
 
 
+class ReconnectingClient(Client):
+    """Each connection keeps its source port, and is opened again after a reset."""
+
+    async def reconnections(self) -> None:
+        """Busy connections that fail only by hanging."""
+        await self.connections(RECONNECTIONS, all_busy=True)
+
+    # The standard library has @override only from Python 3.12 on.
+    async def _connection(self, opened: asyncio.Event, *, busy: bool) -> None:  # type: ignore[explicit-override]
+        port, resets, answered = next(self._ports), 0, time.monotonic()
+        pod, peer, longest, error = "", "", 0.0, ""
+        while error != TIMEOUT and not self._stopped.is_set():
+            with self._socket(port=port) as sock:
+                # Conntrack ignores only numbers below an old entry's. The kernel's own are higher for the first two minutes.
+                _set_initial_sequence_number(sock, -(resets + 1) * 2**26)
+                try:
+                    async with asyncio.timeout(self._hang_s) as limit:
+                        await self._loop.sock_connect(sock, self._target)
+                        while not self._stopped.is_set():
+                            pod, peer = await self._exchange(sock)
+                            opened.set()
+                            now = time.monotonic()
+                            longest, answered, error = max(longest, now - answered), now, ""
+                            limit.reschedule(now + self._hang_s)
+                            await asyncio.sleep(_BUSY_INTERVAL_S)
+                except OSError as failure:
+                    if not opened.is_set():
+                        raise
+                    resets, error = resets + 1, _reason(failure)
+            await asyncio.sleep(_BUSY_INTERVAL_S)
+        if resets:
+            self.record("connection", port, busy, pod, peer, longest, error, time.monotonic())
+
+
 async def _run(args: argparse.Namespace, out: TextIO) -> None:
-    kind = HttpClient if args.http else DownloadClient if args.mode == "downloads" else Client
+    kinds: dict[str, type[Client]] = {"downloads": DownloadClient, "reconnections": ReconnectingClient}
+    kind = HttpClient if args.http else kinds.get(args.mode, Client)
     client = kind((args.address, args.port), range(*args.ports), out, hang_s=args.hang_s)
     await getattr(client, args.mode)()
     client.record("end", time.monotonic())
@@ -317,6 +363,7 @@ def main() -> None:
             "queries",
             "connections",
             "arrivals",
+            "reconnections",
             "downloads",
             "flows",
             "download",

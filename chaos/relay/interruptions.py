@@ -23,6 +23,8 @@ PAUSES_S: Final = (1, 2, 3, 4)
 LONG_GRACE_S: Final = 30
 """The grace period that the cases `pause-20` and `power-cut-30` need."""
 _MOVE_AFTER_S: Final = 20
+_LONG_PAUSE_S: Final = 10
+"""Long enough for the resets, and for the clients to reconnect through the next owner."""
 _ROUNDS: Final = 10
 _SWITCH_S: Final = 10
 _AFTERMATH_S: Final = 19
@@ -71,6 +73,13 @@ def _pause(name: str, seconds: int, move_after_s: int = _MOVE_AFTER_S) -> Case:
         # TCP doubles its wait before each retransmission.
         hang_s=2 * seconds + 10,
     )
+
+
+async def _long_pause(site: Site) -> float:
+    site.patient = True
+    began = await site.lab.pause(site.owner, _LONG_PAUSE_S)
+    await _recovered(site, _LONG_PAUSE_S)
+    return began
 
 
 def _switch_restarts(name: str, *, keep_carrier: bool) -> Case:
@@ -129,6 +138,15 @@ _POWER_CUT: Final = Case(
 _ALL: Final = (
     _pause("pause", 2, move_after_s=2),
     *(_pause(f"pause-{seconds}", seconds) for seconds in (*PAUSES_S, 20)),
+    Case(
+        name="old-ports",
+        summary=f"the owner pauses for {_LONG_PAUSE_S} s, and its clients reconnect from their old ports",
+        setting=_never_silent,
+        act=_long_pause,
+        clients=tuple(itertools.product(("requests", "reconnections"), _POLICIES)),
+        pauses=True,
+        hang_s=2 * _LONG_PAUSE_S,
+    ),
     _switch_restarts("switch-restarts", keep_carrier=True),
     _switch_restarts("switch-restarts-no-carrier", keep_carrier=False),
     Case(

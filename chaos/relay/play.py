@@ -169,7 +169,7 @@ def _count(
                 last_failure_s=max((one.started - fault for one in failed), default=0.0),
                 doomed=min(len(failed), round(_UNREADY_S * traffic.REQUESTS_PER_S)) if unready else 0,
             )
-        case "connections" | "arrivals" | "downloads":
+        case "connections" | "arrivals" | "downloads" | "reconnections":
             spared = [
                 one
                 for one in record.connections
