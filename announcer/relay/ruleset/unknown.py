@@ -19,7 +19,7 @@ Limits:
   port, which is possible once the relay has deleted the closed entry.
 * With more than 8 nodes, a closed entry can still catch a spread connection whose node is late in the bucket's
   group. So can a stale entry. A conntrack timeout policy then loses packets.
-* A stale entry also looks renewed for 0.25 s after each packet from its Pod. The client retransmits what is lost then.
+* A stale entry also looks renewed for 10 ms after each packet from its Pod. The client retransmits what is lost then.
 """
 
 from collections.abc import Mapping
@@ -46,6 +46,12 @@ _RETURNED_TTL: Final = (BUCKET_SEARCH.top + BUCKET_SEARCH.floor) // 2
 That holds for groups of up to 8 nodes. The return alone is no proof, because a packet can pass a node twice.
 """
 _JUST_NOW_MS: Final = 250
+_ONE_TICK_MS: Final = 11
+"""How long an open entry counts as just renewed. Derived: must exceed the kernel's longest tick, 10 ms.
+
+The Pod's old socket renews a stale entry with each retransmission. With a higher value, the client's retransmissions
+can stay in step with those, and are all lost.
+"""
 _MAX_EXPIRATION_S: Final = 2**32 // 1000
 """The longest timeout that a rule can compare. `ct expiration` has 32 bits, and counts milliseconds."""
 
@@ -73,21 +79,26 @@ class Timeouts(NamedTuple):
 def accept_known(timeouts: Timeouts, unless_open: str = "") -> str:
     """The nft rules that accept the packets of connections that this node's conntrack knows.
 
-    The first rule accepts open connections: their entry has seen a reply, and has at least a closed connection's
-    timeout left. A reply is required because kube-proxy may have created the entry by sending another node's
-    connection to an unreachable Pod. `unless_open` is an extra rule, inserted after the first.
+    The first two rules accept open connections: their entry has seen a reply, and the packet has renewed it to a
+    timeout that is at least a closed connection's. A reply is required because kube-proxy may have created the entry
+    by sending another node's connection to an unreachable Pod. `unless_open` is an extra rule, inserted after those.
 
-    A packet that fits its entry renews it to one of the timeouts. So the first rule leaves out the times between them.
-    It must not test for each timeout in turn: a reply on another CPU can change the timeout between two comparisons.
+    The first rule only saves time. The second excludes the times between the timeouts. It must not test for each
+    timeout in turn, because a reply on another CPU can change the timeout between two comparisons.
     """
-    not_stale = "".join(
-        f" ct expiration != {lower}s1ms-{_renewed(upper)}"
-        for lower, upper in pairwise((timeouts.closed, *timeouts.longer))
+    of_open = timeouts.closed, *timeouts.longer
+    exactly = ", ".join(f"{each}s" for each in of_open)
+    # nft lists a range in whole seconds. With a lower start, a saved ruleset would exclude the timeout itself.
+    not_between = "".join(
+        f" ct expiration != {lower + 1}s-{_renewed(upper, _ONE_TICK_MS)}"
+        for lower, upper in pairwise(of_open)
+        if lower + 1 < upper
     )
     return f"""
-        # An open connection: it has had a reply, and its entry lives at least as long as that of one that has just closed.
-        # A time between two timeouts shows that conntrack has ignored the packet, which may be of a later connection.
-        ct status seen-reply ct expiration >= {_renewed(timeouts.closed)}{not_stale} accept
+        # An open connection: it has had a reply, and this packet has renewed its entry to one of the long timeouts.
+        ct status seen-reply ct expiration {{ {exactly} }} accept
+        # The same after a clock tick. A time between two timeouts shows that conntrack has ignored the packet.
+        ct status seen-reply ct expiration >= {_renewed(timeouts.closed)}{not_between} accept
         {unless_open}
         ct status confirmed jump expiring"""
 
@@ -175,6 +186,6 @@ def _connection(words: Words) -> str:
     return f"{words.ip} saddr . tcp sport . {words.ip} daddr . tcp dport"
 
 
-def _renewed(seconds: int) -> str:
-    whole, rest = divmod(max(1000 * seconds - _JUST_NOW_MS, 0), 1000)
+def _renewed(seconds: int, within_ms: int = _JUST_NOW_MS) -> str:
+    whole, rest = divmod(max(1000 * seconds - within_ms, 0), 1000)
     return f"{whole}s{rest}ms"

@@ -414,6 +414,26 @@ def a_stale_open_entry_does_not_catch_a_later_connection_with_its_port():
 
 
 @case
+def a_stale_entry_catches_nothing_soon_after_the_old_socket_has_renewed_it():
+    """A client that lost a packet then would retransmit in step with that socket, and lose those packets too."""
+    net, old_sockets = Network(2), []
+
+    def close(net: Network, earlier: list) -> None:
+        old_sockets.extend(each.server.dup() for each in earlier)
+        close_unseen(net, earlier)
+
+    net.group()
+    opened = closed_then_open(net, *net.nodes, send_to=net.move, close=close)
+    for old in old_sockets:
+        old.send(b"heartbeat")
+    net.nodes[0].pod.ip("link set eth0 down")
+    assert not readable([each.client for each in opened], QUIET_S / 3)
+    for each in opened:
+        each.client.send(b"?")
+        assert readable([each.server], QUIET_S), "the packet is lost"
+
+
+@case
 def a_late_duplicate_costs_an_idle_connection_no_further_detour():
     net = Network()
     a = net.nodes[0]
