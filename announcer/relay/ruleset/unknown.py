@@ -92,7 +92,7 @@ def accept_known(timeouts: Timeouts, unless_open: str = "") -> str:
     not_between = "".join(
         f" ct expiration != {lower + 1}s-{_renewed(upper, _ONE_TICK_MS)}"
         for lower, upper in pairwise(of_open)
-        if lower + 1 < upper
+        if lower + 1 < upper - 1
     )
     return f"""
         # An open connection: it has had a reply, and this packet has renewed its entry to one of the long timeouts.

@@ -116,3 +116,16 @@ def test_an_error_names_the_module_or_the_expression(message, refused, expected)
 def test_an_error_without_a_rule_is_kept():
     assert explain("libnftables.so.1: cannot open", 4) == "libnftables.so.1: cannot open"
     assert explain("", 4) == ""
+
+
+def test_unusual_timeouts_give_no_range_that_nft_refuses():
+    """A saved ruleset has whole seconds, and must load too."""
+    states = {
+        "time_wait": 120,
+        "fin_wait": 121,
+        "syn_sent": 123,
+        "unacknowledged": 300,
+        "established": 5_000_000,
+    }
+    text = rules.script(4, timeouts=Timeouts.of(states), tag=0x8123, keep_elements=False)
+    assert re.findall(r"ct expiration != (\d+)s-(\d+)s", text) == [("124", "299")]
