@@ -29,6 +29,8 @@ SLOW = {
     "conntrack": 2,
     "a_search_ends_where_it_began_in_a_group_of_any_size": 10,
     "a_closed_entry_catches_nothing_while_it_counts_down": 5,
+    "a_stale_entry_catches_nothing_soon_after_the_old_socket_has_renewed_it": 3,
+    "a_late_duplicate_costs_an_idle_connection_no_further_detour": 3,
     "many_next_hops": 2,
     "later_only_a_repeated_syn_is_refused_so_a_new_pod_gets_its_connections": 5,
     "the_probes_of_speakers_and_reporters_are_not_refused": 3,
