@@ -16,12 +16,10 @@ from gossip.member import MemberState
 from speaker.options import DEFAULT_GRACE_S
 from speaker.relay.probing import majority
 from speaker.relay.probing.grace import DETECTION_S, LAST_MISSES, NodeGrace
+from speaker.relay.probing.loss import LOSSY_MISSES
 from speaker.relay.probing.membership import Membership
 from speaker.relay.probing.selection import Needs
-from speaker.relay.probing.targets import (
-    Target,
-    proven_neighbours,
-)
+from speaker.relay.probing.targets import Target
 from speaker.relay.probing.targettable import TargetTable
 from speaker.relay.probing.verdicts import NeighbourChanged, ProbedNeighbour, ProbeResults, State
 from speaker.relay.probing.voters import Voters
@@ -68,7 +66,7 @@ RELAY_PROBE_RETRY_S: Final = 0.05
 RELAY_PROBE_MISSES: Final = 5
 """A neighbour is no longer verified after answering the ping, but not the relay probe, this many times in a row.
 
-With fewer, a few lost packets would take a working neighbour out of the relay.
+With fewer, a few lost packets would take a working neighbour out of the relay. A lossy one gets LOSSY_MISSES.
 """
 BACKOFF: Final = 0.25
 """The interval between failing probes, as a share of the time for which they have failed."""
@@ -258,8 +256,7 @@ class NodeProbes:
         # A node of the wide sample counts only after a fresh reply, even if it has missed no ping.
         self._recount |= not self._majority
         rebooted = target.state is State.SILENT and self._may_have_rebooted(target, now)
-        target.misses, target.echo_pending, target.answered_at = 0, False, now
-        target.echo_lost &= reply.kind is not Kind.ECHO
+        target.record_reply(reply, now)
         target.outlives_speaker = target.place.node in self._members.lost
         if target.state is State.SILENT:
             target.failing_since = target.relay_probe_due = now
@@ -374,13 +371,8 @@ class NodeProbes:
         return self._members.missing_from_ring(name)
 
     def watches(self, name: str) -> bool:
-        """Whether a node is outside the ring, so that failed pings alone make the relay avoid its endpoints.
-
-        False for a node without a speaker that has never answered, because its firewall may simply drop all pings.
-        """
-        if self._members.without_speaker(name):
-            return any(each.answered for each in self.table.by_node.get(name, ()))
-        return self.missing_from_ring(name)
+        """Whether a node is outside the ring, so that failed pings alone make the relay avoid its endpoints."""
+        return self.table.watches(name)
 
     def steady_s(self) -> float:
         """The probe interval for a healthy node. It grows with the number of probed addresses."""
@@ -389,33 +381,7 @@ class NodeProbes:
     def results(self) -> ProbeResults:
         """Return the current probe results. The same object is returned while nothing has changed."""
         if self._results is None:
-            proven, filtering = proven_neighbours(
-                self.table.by_address.values(),
-                self.table.nodes.current,
-                self.table.paths,
-                self.table.selection.assumed_addresses,
-            )
-            avoided = {
-                name: targets
-                for name, targets in self.table.by_node.items()
-                if all(each.down for each in targets) and self.watches(name)
-            }
-            silent = (
-                name for name, found in avoided.items() if all(each.state is State.SILENT for each in found)
-            )
-            heard = (name for name, found in avoided.items() if any(each.answered for each in found))
-            graces = [(each.place.node, each.grace) for each in self.table.by_address.values() if each.grace]
-            self._results = ProbeResults(
-                proven,
-                frozenset(avoided),
-                frozenset(silent),
-                frozenset(node for node, grace in graces if not grace.overdue),
-                filtering,
-                frozenset(heard),
-                frozenset(node for node, grace in graces if grace.awaited),
-                self._majority,
-                frozenset(filter(self._members.without_speaker, avoided)),
-            )
+            self._results = self.table.results(majority=self._majority)
         return self._results
 
     def describe(self) -> list[ProbedNeighbour]:
@@ -474,7 +440,10 @@ class NodeProbes:
 
         Call it before each probe of the target once `grace.until` has passed.
         """
-        if target.state is not State.SILENT:
+        if target.lossy and target.state is not State.PROVEN and target.place.node in self._members.present:
+            # The ring still hears the node. Lost ARP or NDP packets can stop all probes for several seconds.
+            ends, grace.until = False, now + SILENT_S
+        elif target.state is not State.SILENT:
             ends = not target.misses
         elif grace.overdue:
             ends = now >= self._clients_since + self.spared_s
@@ -520,9 +489,12 @@ class NodeProbes:
             self._judge_silence(target, now)
         elif target.relay_probe_pending:
             target.relay_probe_misses += 1
-            if target.relay_probe_misses >= RELAY_PROBE_MISSES:
+            if target.relay_probe_misses >= (LOSSY_MISSES if target.lossy else RELAY_PROBE_MISSES):
+                # Nothing waits for a node outside the ring, whose rules have expired or were removed.
+                if target.state is State.PROVEN and not self.missing_from_ring(target.place.node):
+                    self._begin_grace(target, now, awaited=True)
                 self._set_state(target, State.ALIVE)
-        elif target.state is State.PROVEN and target.paths.count_misses():
+        elif target.state is State.PROVEN and target.paths.count_misses(lossy=target.lossy):
             self._results = None
         if target.booting_until is not None and target.booting_until <= now:
             target.booting_until = self._results = None
@@ -553,7 +525,8 @@ class NodeProbes:
         silent, link = target.state is State.SILENT, target.place.link
         # After a lost ping, also send a relay probe. It bypasses the neighbour's input firewall, so its reply shows
         # that the node is alive.
-        confirms = target.echo_lost and target.state is not State.ALIVE
+        failing = target.state is State.ALIVE and not target.lossy
+        confirms = target.echo_lost and not failing
         target.relay_probe_pending = link is not None and (confirms or self._relay_probe_due(target) <= now)
         target.sent, target.excused = now, False
         target.echo_pending = target.echo_lost = True
@@ -563,7 +536,6 @@ class NodeProbes:
             sources = sorted(set(map(self._client_of, target.paths.works)))
             self._outputs += (Probe(Kind.PATH, address, target.sequence, source=each) for each in sources)
             target.paths.sent()
-            failing = target.state is State.ALIVE
             target.relay_probe_due = now + (
                 self._backoff(target, RELAY_PROBE_RETRY_S) if failing else RELAY_PROBE_RETRY_S
             )
@@ -571,7 +543,7 @@ class NodeProbes:
             target.due = now + self._backoff(target, SILENT_S)
         elif silent and target.grace is not None:
             last_pings = math.inf if target.grace.overdue else max(target.grace.until, now + RETRY_S)
-            target.due = min(now + SILENT_S, last_pings)
+            target.due = min(now + (WATCH_S if target.lossy else SILENT_S), last_pings)
         else:
             target.due = now + (RETRY_S if target.misses < QUICK_MISSES else WATCH_S)
 

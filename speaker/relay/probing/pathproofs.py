@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Final
 
+from speaker.relay.probing.loss import LOSSY_MISSES
 from speaker.relay.topology import Link
 
 MISSES: Final = 5
@@ -30,11 +31,12 @@ class PathProbes:
         self.works: dict[Link, bool | None] = {}
         """Whether the neighbour accepts each secondary network's packets. None until there is a result."""
         self._pending: set[Link] = set()
-        self._misses = 0
+        self._misses: dict[Link, int] = {}
 
     def set_links(self, links: Collection[Link]) -> None:
         """Set the secondary networks whose packets would be relayed to this neighbour's address."""
         self.works = {link: self.works.get(link) for link in links}
+        self._misses = {link: self._misses.get(link, 0) for link in links}
         self._pending.intersection_update(links)
 
     @property
@@ -52,19 +54,17 @@ class PathProbes:
         changed = not all(self.works[link] for link in found)
         self.works.update(dict.fromkeys(found, True))
         self._pending -= found
-        if not self.undecided:
-            self._misses = 0
+        self._misses.update(dict.fromkeys(found, 0))
         return changed
 
-    def count_misses(self) -> bool:
+    def count_misses(self, *, lossy: bool = False) -> bool:
         """Count the secondary networks' unanswered probes, and return whether a result has changed.
 
         Call it when the next probe is due, if the ordinary relay probe was answered.
         """
         missed = [link for link in self._pending if self.works[link] is not False]
-        self._misses += bool(missed)
-        if self._misses < MISSES:
-            return False
-        self.works.update(dict.fromkeys(missed, False))
-        self._misses = 0
-        return True
+        for link in missed:
+            self._misses[link] += 1
+        failed = [link for link in missed if self._misses[link] >= (LOSSY_MISSES if lossy else MISSES)]
+        self.works.update(dict.fromkeys(failed, False))
+        return bool(failed)

@@ -7,7 +7,9 @@ from collections.abc import Collection, Container, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from announcer.relay.probes import Kind, Probe
 from speaker.relay.probing.grace import NodeGrace
+from speaker.relay.probing.loss import Loss
 from speaker.relay.probing.pathproofs import PathProbes
 from speaker.relay.probing.verdicts import State
 from speaker.relay.topology import Link, Place
@@ -50,6 +52,7 @@ class Target:
     """
     grace: NodeGrace | None = None
     paths: PathProbes = field(default_factory=PathProbes)
+    loss: Loss = field(default_factory=Loss)
     assumed: bool = False
     """Whether the state PROVEN (accepts relayed packets) is only an assumption, because probing has just begun."""
 
@@ -68,6 +71,19 @@ class Target:
         """Whether this address passes all applicable probes: pings, and on a local segment also relay probes."""
         best = State.ALIVE if self.place.link is None else State.PROVEN
         return self.state is best and not (self.down or self.misses) and all(self.paths.works.values())
+
+    @property
+    def lossy(self) -> bool:
+        """Whether probes were lost shortly before the latest one, while this address was verified or had no result."""
+        return self.sent < self.loss.until
+
+    def record_reply(self, reply: Probe, now: float) -> None:
+        """Record a reply of any kind, before it changes `state`."""
+        self.misses, self.echo_pending, self.answered_at = 0, False, now
+        self.echo_lost &= reply.kind is not Kind.ECHO
+        # Loss in the other states is ignored, so that the patience with a neighbour that cannot relay has an end.
+        counts = self.state in {State.PROBING, State.PROVEN}
+        self.loss = self.loss.after_reply(reply.sequence, now, counts=counts)
 
 
 def working_links(targets: Collection[Target]) -> set[Link | None]:

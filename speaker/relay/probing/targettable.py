@@ -10,7 +10,15 @@ from gossip.member import MemberState
 from speaker.relay.probing.membership import Membership
 from speaker.relay.probing.nodelist import NodeList
 from speaker.relay.probing.selection import Needs, Selection
-from speaker.relay.probing.targets import Target, answering_links, assumed_target, new_target, working_links
+from speaker.relay.probing.targets import (
+    Target,
+    answering_links,
+    assumed_target,
+    new_target,
+    proven_neighbours,
+    working_links,
+)
+from speaker.relay.probing.verdicts import ProbeResults, State
 from speaker.relay.topology import Link
 
 MOST_NODES: Final = 384
@@ -89,6 +97,45 @@ class TargetTable:
         for name in sorted(self._members.never_seen()):
             if self._may_add(name, optional=True) and self.selection.needs.while_down(name):
                 self._start([name], now)
+
+    def watches(self, name: str) -> bool:
+        """Whether a node is outside the ring, so that failed pings alone make the relay avoid its endpoints.
+
+        False for a node without a speaker that has never answered, because its firewall may simply drop all pings.
+        """
+        if self._members.without_speaker(name):
+            return any(each.answered for each in self.by_node.get(name, ()))
+        return self._members.missing_from_ring(name)
+
+    def results(self, *, majority: bool) -> ProbeResults:
+        """Sum up the states of all addresses. `majority` is whether this node reaches one."""
+        proven, filtering = proven_neighbours(
+            self.by_address.values(),
+            self.nodes.current,
+            self.paths,
+            self.selection.assumed_addresses,
+        )
+        avoided = {
+            name: targets
+            for name, targets in self.by_node.items()
+            if all(each.down for each in targets) and self.watches(name)
+        }
+        silent = (
+            name for name, found in avoided.items() if all(each.state is State.SILENT for each in found)
+        )
+        heard = (name for name, found in avoided.items() if any(each.answered for each in found))
+        graces = [(each.place.node, each.grace) for each in self.by_address.values() if each.grace]
+        return ProbeResults(
+            proven,
+            frozenset(avoided),
+            frozenset(silent),
+            frozenset(node for node, grace in graces if not grace.overdue),
+            filtering,
+            frozenset(heard),
+            frozenset(node for node, grace in graces if grace.awaited),
+            majority,
+            frozenset(filter(self._members.without_speaker, avoided)),
+        )
 
     def _may_add(self, name: str, *, optional: bool) -> bool:
         full = optional and len(self.by_node) >= MOST_NODES
