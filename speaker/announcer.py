@@ -45,6 +45,14 @@ class JournalWrite:
 
 
 @dataclass(frozen=True, slots=True)
+class ProbeResponder:
+    """A request to probe a node's responder by ARP or NDP, on the segment where the node has `address`."""
+
+    name: str
+    address: Address
+
+
+@dataclass(frozen=True, slots=True)
 class MemberProbed:
     """The result of an ARP or NDP probe of a ring member.
 
@@ -87,6 +95,7 @@ Output = (
     | Line
     | AddressClaimed
     | JournalWrite
+    | ProbeResponder
     | MemberProbed
     | LinksChanged
     | NeighboursProven
@@ -257,6 +266,9 @@ class NodeMonitor(ABC):
     def set_speakers(self, nodes: Collection[str]) -> None:
         """Replace the names of the nodes that have a speaker Pod."""
 
+    def member_probed(self, result: MemberProbed) -> None:  # noqa: B027 - optional
+        """Handle the result of an ARP or NDP probe, whoever has asked for it."""
+
 
 class ConnectionResetter(ABC):
     """Resets the connections that lead to a dead node."""
@@ -292,6 +304,9 @@ class Prober(ABC):
     @abstractmethod
     def probe(self, view: MemberView) -> None:
         """Probe a member that has missed a heartbeat."""
+
+    def probe_at(self, name: str, address: Address) -> None:  # noqa: B027 - optional
+        """Probe a node's responder on the segment where the node has `address`. The ring may use another one."""
 
     def refuted(self) -> None:  # noqa: B027 - optional, because released subclasses lack it
         """Called after another member has gossiped that this node is suspect or dead, and this node has refuted that."""

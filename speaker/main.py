@@ -54,6 +54,7 @@ from speaker.announcer import (
     NeighboursProven,
     NotReady,
     Output,
+    ProbeResponder,
 )
 from speaker.bgp.announcer import Bgp
 from speaker.bgp.events import SessionEvents
@@ -413,6 +414,17 @@ class Speaker:
         for prober in self.state.probers():
             prober.probe(view)
 
+    def _probe_responder(self, request: ProbeResponder) -> None:
+        for prober in self.state.probers():
+            prober.probe_at(request.name, request.address)
+
+    def _probed(self, result: MemberProbed) -> None:
+        self.members.probed(link_proven=result.link_proven)
+        if self._ring is not None:
+            self._ring.wire_evidence(result.name, result.answer, proven=result.link_proven)
+        for monitor in self.state.node_monitors():
+            monitor.member_probed(result)
+
     def _apply(self, outputs: Iterable[Output]) -> None:
         """Act on the announcers' outputs, which are their only way to change the election's inputs or the ring."""
         arrival: Arrival | None = None
@@ -431,10 +443,10 @@ class Speaker:
                     arrival = self.state.journal.announced(output.address, output.at)
                 case JournalWrite():
                     output.write(self.state.journal)
+                case ProbeResponder():
+                    self._probe_responder(output)
                 case MemberProbed():
-                    self.members.probed(link_proven=output.link_proven)
-                    if self._ring is not None:
-                        self._ring.wire_evidence(output.name, output.answer, proven=output.link_proven)
+                    self._probed(output)
                 case LinksChanged():
                     self._update_eligibility()
                 case NeighboursProven():

@@ -294,6 +294,11 @@ class Layer2(
         self.claims.probe_member(view)
 
     @override
+    def probe_at(self, name: str, address: Address) -> None:
+        if address.version == self.version:
+            self._responder.ask(name, address)
+
+    @override
     def refuted(self) -> None:
         self.claims.refuted()
 

@@ -36,12 +36,14 @@ from speaker.announcer import (
     KubeProxyFound,
     Listener,
     Loop,
+    MemberProbed,
     MissingRules,
     NeighboursProven,
     NodeMonitor,
     NotReady,
     Output,
     Prerequisite,
+    ProbeResponder,
     ReadinessCheck,
     Spreader,
 )
@@ -157,6 +159,10 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeMonitor, Spre
     @override
     def member_doubted(self, view: MemberView) -> None:
         self._input(partial(self._core.member_doubted, view))
+
+    @override
+    def member_probed(self, result: MemberProbed) -> None:
+        self._core.responder_probed(result.name, result.answer)
 
     @override
     def set_speakers(self, nodes: Collection[str]) -> None:
@@ -402,6 +408,8 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeMonitor, Spre
         for output in self._core.take_outputs():
             if isinstance(output, NeighbourChanged):
                 self._emit(logevents.neighbour_line(output))
+            elif isinstance(output, ProbeResponder):
+                self._emit(output)
             elif isinstance(output, DeathSummary):
                 self._record(output)
             elif isinstance(output, ApiServerDead):

@@ -12,14 +12,17 @@ from announcer.relay.segments import LocalSegment
 from cluster.address import Address
 from cluster.markedpods import MarkedNode
 from election.model import NodeView
+from gossip.fastlane.watch import WireAnswer
 from gossip.member import MemberView
 from gossip.meta import Meta
+from speaker.announcer import ProbeResponder
 from speaker.decide.changes import Decisions
 from speaker.decide.readonly import DecisionView
 from speaker.options import DEFAULT_GRACE_S
 from speaker.relay.planning.avoidance import AvoidedEndpoint
 from speaker.relay.planning.origins import node_numbers
 from speaker.relay.planning.planner import Group, Planner
+from speaker.relay.probing.frozen import FrozenNodes
 from speaker.relay.probing.heldpackets import HeldPackets
 from speaker.relay.probing.nodeprobes import NodeProbes
 from speaker.relay.probing.podprobes import PodProbes
@@ -31,7 +34,7 @@ from speaker.relay.resetting.resetcounts import DeathSummary, ResetCounts, Reset
 from speaker.relay.resetting.resets import ApiServerDead, ResetOptions, Resets
 from speaker.relay.topology import Link, NodeAddresses, link_of, node_segments
 
-Output: TypeAlias = Probe | Command | NeighbourChanged | DeathSummary | ApiServerDead
+Output: TypeAlias = Probe | ProbeResponder | Command | NeighbourChanged | DeathSummary | ApiServerDead
 
 _VERSIONS: Final = frozenset({4, 6})
 
@@ -76,6 +79,7 @@ class RelayCore:
         self._resets = Resets(resets, self._node_probes, view.node_object, self.reset_counts)
         self._idle_clients = IdleClients(self._planner.origins.number_of, self.reset_counts)
         self._held_packets = HeldPackets(self._node_probes)
+        self._frozen = FrozenNodes(self._node_probes, view.node_object)
         self.kube_proxy: Final = KubeProxyWait(view.in_use)
         self._held = False
         self._nodes: dict[str, NodeAddresses] = {}
@@ -190,6 +194,10 @@ class RelayCore:
         self._node_probes.probe_now(view.name, now)
         self._pod_probes.probe_now(view.name, now)
 
+    def responder_probed(self, name: str, answer: WireAnswer) -> None:
+        """Record the result of an ARP or NDP probe of a node's responder."""
+        self._frozen.responder_probed(name, answer)
+
     def set_speakers(self, nodes: Iterable[str], now: float) -> None:
         """Set the nodes that have a speaker Pod."""
         self._speakers = frozenset(nodes)
@@ -218,6 +226,7 @@ class RelayCore:
         """Handle the reply to a probe of a node or Pod."""
         if reply.endpoint is None:
             self._node_probes.receive_reply(reply, now)
+            self._frozen.kernel_answered(reply.address, now)
         else:
             self._pod_probes.receive_reply(reply, now)
             self._resets.receive_reply(reply)
@@ -229,6 +238,7 @@ class RelayCore:
         Call `receive_reply` for pending replies first.
         """
         self._node_probes.handle_timer(now)
+        self._frozen.follow()
         self._pod_probes.follow(now)
         self._pod_probes.handle_timer(now)
         self._resets.follow(now)
@@ -288,6 +298,7 @@ class RelayCore:
         return [
             *self._node_probes.take_outputs(),
             *self._pod_probes.take_outputs(),
+            *self._frozen.take_outputs(),
             *commands,
             *self._resets.take_outputs(),
             *self.reset_counts.take_outputs(),

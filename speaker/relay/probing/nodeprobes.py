@@ -238,6 +238,15 @@ class NodeProbes:
         for target in self.table.by_node.get(name, ()):
             self._show(target)
 
+    def set_frozen(self, name: str, *, frozen: bool) -> None:
+        """Set whether a node's processes have stopped. It then counts as failing its relay probes."""
+        if frozen != (name in self._members.frozen):
+            self._members.frozen ^= {name}
+            self._results = None
+            for target in self.table.by_node.get(name, ()):
+                if target.state is State.PROVEN:
+                    self._set_state(target, State.ALIVE)
+
     def retry_relay_probes(self, now: float) -> None:
         """Restart the relay probes' backoff for unverified neighbours, which may have just written their rules."""
         for target in self.table.by_address.values():
@@ -265,7 +274,7 @@ class NodeProbes:
             if target.grace is not None:
                 target.grace.answered(now)
             self._set_state(target, State.ALIVE)
-        if target.place.link is None:
+        if target.place.link is None or target.place.node in self._members.frozen:
             self._set_state(target, State.ALIVE)
         elif reply.kind is Kind.PROOF:
             target.relay_probe_misses, target.relay_probe_pending, target.booting_until = 0, False, None

@@ -135,6 +135,7 @@ class TargetTable:
             frozenset(node for node, grace in graces if grace.awaited),
             majority,
             frozenset(filter(self._members.without_speaker, avoided)),
+            frozenset(self._members.frozen),
         )
 
     def _may_add(self, name: str, *, optional: bool) -> bool:

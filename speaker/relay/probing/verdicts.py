@@ -19,7 +19,7 @@ class State(StrEnum):
     PROVEN = "proven"
     """A verified neighbour: it receives and forwards relayed packets. Only such nodes are in relay groups."""
     ALIVE = "alive"
-    """The node's kernel or one of its Pods answers, but it cannot relay: it is behind a router, or fails relay probes."""
+    """Its kernel or a Pod answers, but it cannot relay: it is behind a router, fails relay probes, or is frozen."""
     SILENT = "silent"
 
 
@@ -79,6 +79,8 @@ class ProbeResults:
     """Whether at least half of the speakers' nodes answer."""
     without_speaker: frozenset[str] = frozenset()
     """The nodes in `avoided` that run no speaker. The ring cannot confirm their death, so their connections are kept."""
+    frozen: frozenset[str] = frozenset()
+    """The nodes of which only the kernel is known to run. Connections through them end, but not those to their Pods."""
 
     @property
     def dead(self) -> frozenset[str]:

@@ -21,7 +21,7 @@ class IdleClients:
         self._probed: dict[str, ProbeClients] = {}
 
     def follow(self, results: ProbeResults, now: float, *, behind: bool) -> list[ProbeClients]:
-        """Return the commands that start or stop TCP keepalive probes to the clients of dead nodes.
+        """Return the commands that start or stop TCP keepalive probes to the clients of dead or frozen nodes.
 
         No client is probed while an unreachable node may still return, or while this node reaches no majority of
         nodes. The relay may then drop the clients' replies instead of answering with a reset.
@@ -29,7 +29,7 @@ class IdleClients:
         `behind` means that the relay's rules do not reflect `results` yet. No new probing starts then.
         """
         waits = results.awaited or not results.majority
-        dead = frozenset() if waits else results.dead - results.in_grace
+        dead = frozenset() if waits else (results.dead | results.frozen) - results.in_grace
         commands = [self._probed.pop(node)._replace(stop=True) for node in sorted(self._probed.keys() - dead)]
         for node in () if behind else sorted(dead - self._probed.keys()):
             command = self._probed[node] = ProbeClients(self._number_of(node))

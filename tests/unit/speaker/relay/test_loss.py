@@ -16,8 +16,8 @@ from tests.unit.speaker.relay.probing.probes_bench import ALIVE, CLIENTS, DEAD, 
 RELAY_PROBES = "n1", Kind.PROOF
 
 
-@pytest.mark.parametrize(("count", "loss"), [(3, 0.3), (3, 0.45), (5, 0.45), (3, 0.6)])
-def test_maintenances_of_an_owner_with_a_lossy_cable_reset_nothing(count, loss):
+@pytest.mark.parametrize(("count", "loss", "times"), [(3, 0.3, 5), (3, 0.45, 20), (5, 0.45, 5), (3, 0.6, 5)])
+def test_maintenances_of_an_owner_with_a_lossy_cable_reset_nothing(count, loss, times):
     cluster = started(count, seed=chosen_seed())
     sick = cluster.owner(VIP)
     to_sick, owners = to(sick), {sick}
@@ -31,7 +31,7 @@ def test_maintenances_of_an_owner_with_a_lossy_cable_reset_nothing(count, loss):
             assert owners <= set(path) or any(VIP.packed in cluster[on].kernel.keys(InGrace) for on in path)
 
     cluster.after_commit = packets_reach_every_owner_or_are_held
-    for labels in [{MAINTENANCE_LABEL: "true"}, {}] * 20:
+    for labels in [{MAINTENANCE_LABEL: "true"}, {}] * times:
         cluster.set_node(sick, labels)
         for _ in range(5):
             for other in sorted(cluster.machines.keys() - {sick}):
