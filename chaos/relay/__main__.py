@@ -34,6 +34,7 @@ async def _run(args: argparse.Namespace) -> None:
         second_network=args.second_network,
         layout="firewall" if args.firewall else None,
         spread=args.spread,
+        reporter=args.reporter,
         helm=args.helm,
         speakers=args.speakers,
         grace_s=args.grace_period,
@@ -83,6 +84,7 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
         "--firewall", action="store_true", help="the switch tracks connections, and drops invalid packets"
     )
     parser.add_argument("--spread", action="store_true", help=f"give the Services the annotation {SPREAD}")
+    parser.add_argument("--reporter", action="store_true", help="add the reporter and --reset-connections")
     parser.add_argument(
         "--helm",
         choices=["helm3", "helm4"],
@@ -104,6 +106,8 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
         parser.error(f"unknown case {unknown[0]}; --help lists the cases")
     if not args.helm and (needy := [name for name in args.cases if name not in _WITHOUT_KUBELETS]):
         parser.error(f"{needy[0]} needs real kubelets; add --helm=helm4")
+    if args.reporter and (args.helm or args.speakers in RELEASES):
+        parser.error("--reporter works only with today's speakers, and without --helm")
     if args.helm and args.family is not Family.IPV4:
         parser.error("--helm works with IPv4 only")
     if args.second_network == "unaddressed" and args.announce != "layer2":

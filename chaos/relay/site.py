@@ -80,6 +80,8 @@ class Variant:
     layout: layouts.Layout | None = None
     spread: bool = False
     """The Services have the annotation, unless a case removes it."""
+    reporter: bool = False
+    """The reporter runs, and today's speakers have --reset-connections. Not with `helm`."""
     helm: HelmVersion | None = None
     """With a version, real kubelets run the image, and this Helm installs the chart. IPv4 only."""
     speakers: Literal["default", "quick", "released", "latest"] = "default"
@@ -91,7 +93,9 @@ class Variant:
 
     @override
     def __str__(self) -> str:
-        more = f"-{self.nodes}-nodes" * (self.nodes != 4) + "-spread" * self.spread
+        more = (
+            f"-{self.nodes}-nodes" * (self.nodes != 4) + "-spread" * self.spread + "-reporter" * self.reporter
+        )
         more += "".join(f"-{each}" for each in (self.helm, self.second_network, self.layout) if each)
         more += f"-{self.speakers}" * (self.speakers != "default")
         more += f"-grace-{self.grace_s}" * bool(self.grace_s)
@@ -109,6 +113,7 @@ class Variant:
     def speaker_flags(self) -> list[str]:
         """What the speakers get beside their usual flags."""
         return [
+            *["--reset-connections"] * self.reporter,
             *["--relay=off"] * (self.relay == "off"),
             *["--failure-detection=quick"] * (self.speakers == "quick"),
             *[f"--connection-grace-period={self.grace_s}s"] * bool(self.grace_s),
@@ -470,6 +475,8 @@ async def _install(site: Site) -> None:
     else:
         await lab.apply(install.manifest("crds.yaml"))
         await lab.apply([install.secret(install.random_key()), *install.documents(variant.manifest)])
+        if variant.reporter:
+            await lab.apply(install.manifest("reporter.yaml"))
     if way is not None:
         await way.listen()
         await lab.apply(way.routing.config(variant.family))
