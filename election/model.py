@@ -100,6 +100,10 @@ class Reason(enum.StrEnum):
         "segmentLost",
         "no working link there to the segment of the address, or no rules of kube-proxy (`vipring status` says which)",
     )
+    PACKET_LOSS = (  # The election sees this as SEGMENT_LOST. Only /status tells the two apart.
+        "packetLoss",
+        "its link loses packets, or did so recently: announces only what no other node can",
+    )
     ADDRESS_OF_ANOTHER_NODE = "addressOfAnotherNode", "the address is another Node's own"
     NO_READY_ENDPOINT = "noReadyEndpoint", "no ready endpoint there"
     NO_LOCAL_ENDPOINTS = "noLocalEndpoints", "externalTrafficPolicy Local, and no endpoint there"

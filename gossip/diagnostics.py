@@ -1,6 +1,18 @@
 """What a ring member reports about its heartbeats, as one value that the application passes on unchanged."""
 
+from enum import Enum, auto
+
 import msgspec
+
+
+class PathQuality(Enum):
+    """What the last seconds' heartbeats show about the network path to a monitored member."""
+
+    CLEAN = auto()
+    LOSSY = auto()
+    """Heavy and lasting loss of signed pings and ICMP echoes alike, while the remaining acks are prompt."""
+    IMPAIRED = auto()
+    """Any other trouble: lighter or shorter loss, an outage, a full queue or a stalled process."""
 
 
 class RingDiagnostics(msgspec.Struct, frozen=True, kw_only=True):

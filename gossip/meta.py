@@ -85,6 +85,10 @@ class Meta:
     """
     gave_up: bool = False
     """After booting, the member waited for Pods on other nodes to answer its probes, and that wait timed out."""
+    lossy: bool = False
+    """The member yields addresses through `lost`, because its link loses packets (speaker/ring/lossylink.py)."""
+    lossy_peer: int | None = None
+    """The name hash of a member to which this one loses many heartbeats, while it reaches the others well."""
 
     def encode(self) -> bytes:
         """Return the metadata in its wire format.
@@ -116,10 +120,10 @@ class Meta:
             fields["ru"] = self.unproven
         if self.kube_proxy:
             fields["k"] = self.kube_proxy
-        if self.waiting:
-            fields["w"] = True
-        if self.gave_up:
-            fields["wx"] = True
+        states = {"w": self.waiting, "wx": self.gave_up, "y": self.lossy}
+        fields |= {key: True for key, value in states.items() if value}
+        if self.lossy_peer is not None:
+            fields["yp"] = self.lossy_peer
         body: bytes = msgpack.packb(fields, use_bin_type=False)
         if len(_MAGIC) + len(body) > META_MAX_SIZE:
             raise UsageError(f"meta: {len(_MAGIC) + len(body)} bytes; {META_MAX_SIZE} are allowed")
@@ -175,6 +179,8 @@ class Meta:
             kube_proxy=_numbers(body.get(b"k")) or (),
             waiting=body.get(b"w") is True,
             gave_up=body.get(b"wx") is True,
+            lossy=body.get(b"y") is True,
+            lossy_peer=peer if isinstance(peer := body.get(b"yp"), int) else None,
         )
 
 

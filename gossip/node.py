@@ -14,7 +14,7 @@ from gossip.config import SwimConfig
 from gossip.context import Context
 from gossip.counters import Counters
 from gossip.delegate import Delegate
-from gossip.diagnostics import RingDiagnostics
+from gossip.diagnostics import PathQuality, RingDiagnostics
 from gossip.dissemination import Dissemination, push_pull_scale
 from gossip.errors import RejectReason, UsageError
 from gossip.exchange import Exchanges
@@ -187,6 +187,10 @@ class SwimNode:
     def without_echoes(self) -> list[str]:
         """Return the monitored members that get only signed heartbeats, because ICMP echoes do not work."""
         return list(self.diagnostics(now=0.0).without_echoes)  # This field does not depend on the time.
+
+    def path_qualities(self, now: float) -> dict[str, PathQuality]:
+        """Classify the network path to each monitored member. The result may be empty if all are clean."""
+        return self._lane.monitor.path_qualities(now) if self._lane is not None else {}
 
     def loss_percent(self, now: float) -> dict[str, int]:
         """Return the percentage of lost signed heartbeats, for each monitored member with frequent loss."""

@@ -24,7 +24,7 @@ from anyio.streams.memory import MemoryObjectReceiveStream, MemoryObjectSendStre
 from gossip.config import SwimConfig
 from gossip.connections import Connections, Join, JoinResult, endpoint_of, open_sockets, resolved
 from gossip.counters import Counters
-from gossip.diagnostics import RingDiagnostics
+from gossip.diagnostics import PathQuality, RingDiagnostics
 from gossip.driver import Driver
 from gossip.errors import ConfigError, UsageError
 from gossip.fastlane.watch import WireAnswer
@@ -256,6 +256,10 @@ class Ring:
     def watchers(self, name: str) -> tuple[str, ...]:
         """Return the members that monitor `name` with heartbeats. Empty if the failure detector is off."""
         return self._running().watchers(name)
+
+    def path_qualities(self) -> dict[str, PathQuality]:
+        """Classify the network path to each monitored member. The result may be empty if all are clean."""
+        return self._running().path_qualities(time.monotonic())
 
     def diagnostics(self) -> RingDiagnostics:
         """Return a snapshot of the heartbeat failure detector, for status pages."""

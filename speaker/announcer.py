@@ -361,6 +361,9 @@ class GapFinder(Protocol):
         `successor` is the node that would take the address over, if any.
         """
 
+    def hands_over(self, address: Address, nodes: Collection[str], node_address: Address) -> bool:
+        """Whether a layer 2 address belongs to the interface of `node_address`, and `nodes` relay to each other there."""
+
     def of_routes(self, versions: Iterable[int]) -> Iterable[UnprotectedStatus]:
         """Return why the relay cannot protect the connections of BGP addresses of these IP versions."""
 

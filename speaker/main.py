@@ -77,6 +77,7 @@ from speaker.logevents import (
     ring_insecure_line,
     ring_off_line,
 )
+from speaker.lossyield import LossYield
 from speaker.memberspage import MembersPage
 from speaker.options import DEFAULT_RING_PORT, RingOptions, SpeakerOptions
 from speaker.readiness import first_reason, sentence
@@ -224,6 +225,7 @@ class Speaker:
             members=keeper.members if keeper is not None else None,
             watchers=keeper.watchers if keeper is not None else lambda _: (),
             ring_diagnostics=keeper.diagnostics if keeper is not None else RingDiagnostics,
+            is_lossy=keeper.is_lossy if keeper is not None else lambda _: False,
             node_gone=keeper.node_gone if keeper is not None else lambda _: None,
             ring_queue=keeper.queue_depth if keeper is not None else None,
             last_iteration=started,
@@ -233,6 +235,9 @@ class Speaker:
         table = keeper.table if keeper is not None else MemberTable(node)
         self.members: Final = MembersPage(liveness, table, self._probe)
         self._boot = BootKeeper(self.state, keeper, self._write_line, booted=booted)
+        self._loss = (
+            LossYield(self.state, keeper, self._write_line) if keeper and options.yield_on_loss else None
+        )
         self._health_checks = HealthChecks(decider, self._put)
         self._startup = StartupCheck(self.state, lambda: self._bgp.routers, skip=options.ready_without_bgp)
         self._session_events = SessionEvents(self._events.record_on_node)
@@ -514,6 +519,8 @@ class Speaker:
             # Decide nothing before joining the ring: knowing no other member, this node would win every address.
             if self.state.joined and not self._leaving:
                 self._boot.update(now, tick=tick)
+                if self._loss is not None:
+                    self._loss.update(now, tick=tick)
                 if self.state.decider.pending:
                     self._perform(self.state.decider.take(now))
                     if self.state.decider.warmup.has_unchecked:

@@ -36,6 +36,8 @@ that a client's fifth TCP retransmission, which comes then, is answered with the
 GRACE_ALLOWED_S = (3.0, 30.0)
 IDLE_CLIENTS_FLAG = "reset-idle-clients"
 IDLE_CLIENTS_VARIABLE = "VIPRING_RESET_IDLE_CLIENTS"
+YIELD_FLAG = "yield-on-loss"
+YIELD_VARIABLE = "VIPRING_YIELD_ON_LOSS"
 RELAY_MODES = ("auto", "on", "off")
 LOCAL_PREF_ALLOWED = (0, 2**32 - 1)
 MAX_SECRET_BYTES = 64 * 1024
@@ -125,6 +127,8 @@ class SpeakerOptions:
     """How long open TCP connections wait for an unreachable node before a reset, counted from its last reply."""
     reset_idle_clients: bool = True
     """Whether a neighbour node records this node's clients, so that idle ones get a TCP reset if this node dies."""
+    yield_on_loss: bool = True
+    """Whether a node whose link loses many packets leaves its layer 2 addresses to other nodes."""
 
     @property
     def resets(self) -> bool:

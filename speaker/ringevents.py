@@ -99,7 +99,7 @@ class RingEventHandler:
 
     def _own_eligibility_changed(self, ring: RingKeeper) -> None:
         state, lost = self._state, lost_by(ring.advertised_meta)
-        self._set_lost(state.node, lost)
+        self._set_lost(state.node, lost, lossy=state.is_lossy(state.node))
         for listener in state.listeners():
             listener.eligibility_changed()
         state.decider.set_member(state.node, lost, "joined")
@@ -110,9 +110,13 @@ class RingEventHandler:
         self.eligible = candidates(members)
         for name, lost in self.eligible.items():
             if name != self._state.node:
-                self._state.journal.eligibility(name, time.monotonic(), full=not lost)
+                self._state.journal.eligibility(
+                    name, time.monotonic(), full=not lost, lossy=self._state.is_lossy(name)
+                )
         # Use the local copy of this speaker's metadata, because the ring's member list may still have the old one.
-        self._set_lost(self._state.node, lost_by(self.ring.advertised_meta))
+        self._set_lost(
+            self._state.node, lost_by(self.ring.advertised_meta), lossy=self._state.is_lossy(self._state.node)
+        )
         for listener in self._state.listeners():
             listener.set_members(members.values())
         self._stale = True
@@ -156,15 +160,18 @@ class RingEventHandler:
         self._write(member_line(event))
         for listener in self._state.listeners():
             listener.member_changed(event.view)
-        self._set_lost(event.view.name, seen(event.view))
+        meta = Meta.decode(event.view.meta) if event.view.state.present else None
+        self._set_lost(event.view.name, seen(event.view), lossy=meta is not None and meta.lossy)
         if not isinstance(event, MemberSuspect):
             self._stale = True
         if self._decides:
             self._state.decider.set_member(event.view.name, self.eligible.get(event.view.name), name)
 
-    def _set_lost(self, name: str, lost: frozenset[Network] | None) -> None:
+    def _set_lost(self, name: str, lost: frozenset[Network] | None, *, lossy: bool) -> None:
         """Store the prefixes in which a member may own no address. None means that it may own no address at all."""
-        self._state.journal.eligibility(name, time.monotonic(), full=lost is not None and not lost)
+        self._state.journal.eligibility(
+            name, time.monotonic(), full=lost is not None and not lost, lossy=lossy
+        )
         if lost is None:
             self.eligible.pop(name, None)
         else:

@@ -107,6 +107,7 @@ class SpeakerState:
     members: Final[Callable[[], Mapping[str, MemberView]] | None] = None
     watchers: Final[Callable[[str], tuple[str, ...]]] = lambda _: ()
     ring_diagnostics: Final[Callable[[], RingDiagnostics]] = RingDiagnostics
+    is_lossy: Final[Callable[[str], bool]] = lambda _: False
     node_gone: Final[Callable[[str], None]] = lambda _: None
     ring_queue: Final[Callable[[], int] | None] = None
     ring_counters: RingCounters | None = None
@@ -311,9 +312,13 @@ class SpeakerState:
 
     def _member(self, view: MemberView) -> MemberStatus:
         meta = Meta.decode(view.meta)
-        # Show no failed links for a member that waits for its service proxy or Pod network. It uses `meta.lost` to give
-        # up addresses although its links work.
-        lost = meta.lost if meta is not None and view.state.present and not meta.waiting else None
+        # Show no failed links for a member that waits for its service proxy or Pod network, or loses packets. It uses
+        # `meta.lost` to give up addresses although its links are up.
+        lost = (
+            meta.lost
+            if meta is not None and view.state.present and not (meta.waiting or meta.lossy)
+            else None
+        )
         event, moment = self.last_events.get(view.name, ("", None))
         return MemberStatus(
             name=view.name,
@@ -329,6 +334,7 @@ class SpeakerState:
             last_event=event,
             last_event_at=self.wall(moment) if moment is not None else "",
             lost=tuple(map(str, lost or ())),
+            yields_for_loss=self.is_lossy(view.name),
         )
 
 
@@ -372,7 +378,7 @@ class StatusPage:
             if self._key is None or self._key in decider.users(address):
                 wires = [each.status(address, state.wall) for each in advertisers]
                 if decider.is_elected(address):
-                    vip = vip_status(address, decider, wires, state.wall)
+                    vip = vip_status(address, decider, wires, state.wall, state.is_lossy)
                     self._vips.append(briefly(vip) if self._view else vip)
                     self._note_gaps(address, vip)
                 if not self._view and (route := route_status(address, decider, wires)) is not None:

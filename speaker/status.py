@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from cluster.address import Address
+from election.model import Reason
 from speaker.decide.anycast import Alike
 from speaker.decide.diagnosis import Diagnosis
 from speaker.decide.queries import DecisionState
@@ -81,6 +82,8 @@ class MemberStatus(msgspec.Struct, frozen=True):
     last_event: str = ""
     last_event_at: str = ""
     lost: tuple[str, ...] = ()
+    yields_for_loss: bool = False
+    """Whether the member leaves its layer 2 addresses to others, because its link loses packets or recently did."""
 
 
 class OutsiderStatus(msgspec.Struct, frozen=True):
@@ -590,10 +593,12 @@ def vip_status(
     decider: DecisionState,
     wires: Sequence[WireStatus],
     wall: Callable[[float], str],
+    is_lossy: Callable[[str], bool] = lambda _: False,
 ) -> VipStatus:
     """Build the status of a layer 2 address.
 
     `wires` has each announcer's state for the address. `wall` turns monotonic seconds into RFC 3339.
+    `is_lossy` tells whether a node yields its addresses because of packet loss.
     """
     ranking = decider.ranking(address)
     return VipStatus(
@@ -603,7 +608,10 @@ def vip_status(
         announcing=any(wire.announcing for wire in wires if not wire.routes),
         since=wall(decider.since[address]),
         ranking=tuple(ranking.nodes),
-        excluded={node: str(reason) for node, reason in sorted(ranking.excluded.items())},
+        excluded={
+            node: str(Reason.PACKET_LOSS if reason is Reason.SEGMENT_LOST and is_lossy(node) else reason)
+            for node, reason in sorted(ranking.excluded.items())
+        },
         interfaces=tuple(name for wire in wires for name in wire.interfaces),
         claim=next((wire.claim for wire in wires if wire.claim is not None), None),
     )

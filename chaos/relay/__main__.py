@@ -13,13 +13,19 @@ import msgspec
 from chaos.errors import ChaosError
 from chaos.family import Family
 from chaos.lab.errors import LabError
-from chaos.relay import cases, dns, edits, interruptions, nodes, sickness, spread
+from chaos.relay import cases, dns, edits, interruptions, lossyowner, nodes, sickness, spread
 from chaos.relay.play import describe, play
 from chaos.relay.site import RELEASES, SPREAD, Variant, running_site
 from cluster.errors import ClusterError
 
 _WITHOUT_KUBELETS: Final = (
-    cases.CASES | dns.CASES | edits.CASES | interruptions.CASES | sickness.CASES | spread.CASES
+    cases.CASES
+    | dns.CASES
+    | edits.CASES
+    | interruptions.CASES
+    | lossyowner.CASES
+    | sickness.CASES
+    | spread.CASES
 )
 _CASES: Final = _WITHOUT_KUBELETS | nodes.CASES
 

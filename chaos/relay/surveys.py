@@ -201,7 +201,30 @@ class Growth(msgspec.Struct, frozen=True, tag="growth"):
         )
 
 
-Survey = Shares | Affinity | Throughput | PacketCost | Wait | Diagnosis | Growth
+class Moves(msgspec.Struct, frozen=True, tag="moves"):
+    """When an address moved to which node, in seconds after a fault, and how often a node yielded for packet loss."""
+
+    moves: tuple[tuple[float, str], ...]
+    due_s: tuple[tuple[float, float], ...]
+    """The earliest and the latest time of each move. If it is empty, only the yields are judged."""
+    yields: int
+    most_yields: int
+
+    @property
+    def kept(self) -> bool:
+        """Whether exactly the expected moves happened, and no further yield."""
+        punctual = len(self.moves) == len(self.due_s) and all(
+            first <= at <= last for (at, _), (first, last) in zip(self.moves, self.due_s, strict=True)
+        )
+        return self.yields <= self.most_yields and (punctual or not self.due_s)
+
+    @override
+    def __str__(self) -> str:
+        moves = ", ".join(f"to {node} after {at:.1f} s" for at, node in self.moves)
+        return f"yields: {self.yields}; moves: {moves or 'none'}"
+
+
+Survey = Shares | Affinity | Throughput | PacketCost | Wait | Diagnosis | Growth | Moves
 Measure = Callable[[Site], Awaitable[Survey]]
 
 

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from itertools import groupby
 from typing import Final
 
+from gossip.diagnostics import PathQuality
 from gossip.fastlane.probes import LIFETIME_S
 
 WINDOW_S: Final = 30.0
@@ -21,6 +22,20 @@ _SCATTERED: Final = 2
 _LEAST_GAPS: Final = 5
 """Packet loss is reported only after this many separate runs of lost pings."""
 _LEAST_PERCENT: Final = 5
+
+_SETTLE_S: Final = 0.5
+"""A path's quality leaves out younger pings, whose acks may be on their way."""
+_PERIODS: Final = 3
+_PERIOD_S: Final = 2.0
+_LASTING_SHARE: Final = 0.2
+"""Loss is lasting if it exceeds this share in each of the last _PERIODS periods of _PERIOD_S."""
+_CLEAN_SHARE: Final = 0.1
+_HEAVY_PERCENT: Final = 33
+"""A ping and its ack both cross a link, so this is a loss of nearly 20 % in each direction."""
+_LEAST_ACKS: Final = 10
+"""Heavy loss is measured as far back as it takes to find this many acks, which tell it from an outage."""
+_PROMPT_S: Final = 0.05
+"""Unless a third of the acks are this fast, loss is put down to a full queue or an overloaded process."""
 
 
 class PacketLoss:
@@ -54,15 +69,30 @@ class PacketLoss:
     def percent(self, now: float) -> int:
         """Return the percentage of recent pings that got no ack, or 0 if the loss is too rare to report."""
         lost = [self._acked_at[each] is None for at, each in self._sent if LIFETIME_S <= now - at <= WINDOW_S]
-        runs = [(is_gap, len(list(run))) for is_gap, run in groupby(lost)]
-        gaps = [length for is_gap, length in runs if is_gap]
-        answered = [length for is_gap, length in runs if not is_gap]
-        if len(gaps) < _LEAST_GAPS:
-            return 0
-        outage = _OUTAGE * (_median(gaps) if _median(answered) <= _SCATTERED else 1)
-        gaps = [length for length in gaps if length < outage]
-        percent = 100 * sum(gaps) // (sum(gaps) + sum(answered))
-        return percent if len(gaps) >= _LEAST_GAPS and percent >= _LEAST_PERCENT else 0
+        return _percent(lost)
+
+    def quality(self, now: float, *, echoes_lost: bool) -> PathQuality:
+        """Classify the path by the last seconds' pings. `echoes_lost`: ICMP echoes are unreliable too."""
+        periods: list[list[bool]] = [[] for _ in range(_PERIODS)]
+        lost: list[bool] = []
+        prompt: list[bool] = []
+        for at, each in reversed(self._sent):
+            period, acked_at = int((now - _SETTLE_S - at) // _PERIOD_S), self._acked_at[each]
+            if period < 0:
+                continue
+            if period < _PERIODS:
+                periods[period].append(acked_at is None)
+            elif len(prompt) >= _LEAST_ACKS:
+                break
+            lost.append(acked_at is None)
+            if acked_at is not None:
+                prompt.append(acked_at - at <= _PROMPT_S)
+        if sum(map(sum, periods)) <= _CLEAN_SHARE * sum(map(len, periods)):
+            return PathQuality.CLEAN
+        lasting = all(sum(each) > _LASTING_SHARE * len(each) for each in periods)
+        if echoes_lost and lasting and 3 * sum(prompt) >= len(prompt) and _percent(lost) > _HEAVY_PERCENT:
+            return PathQuality.LOSSY
+        return PathQuality.IMPAIRED
 
     def round_trip_s(self, now: float) -> float | None:
         """Return the recent round-trip time, or None if fewer than half of the last ROUND_TRIP_S seconds had an ack.
@@ -75,6 +105,19 @@ class PacketLoss:
                 second = int(now - acked_at)
                 fastest[second] = min(acked_at - at, fastest.get(second, WINDOW_S))
         return _median(list(fastest.values())) if 2 * len(fastest) >= ROUND_TRIP_S else None
+
+
+def _percent(lost: Sequence[bool]) -> int:
+    """Return the percentage of lost pings in a series, without its outages. 0 if the loss is too rare to report."""
+    runs = [(is_gap, len(list(run))) for is_gap, run in groupby(lost)]
+    gaps = [length for is_gap, length in runs if is_gap]
+    answered = [length for is_gap, length in runs if not is_gap]
+    if len(gaps) < _LEAST_GAPS:
+        return 0
+    outage = _OUTAGE * (_median(gaps) if _median(answered) <= _SCATTERED else 1)
+    gaps = [length for length in gaps if length < outage]
+    percent = 100 * sum(gaps) // (sum(gaps) + sum(answered))
+    return percent if len(gaps) >= _LEAST_GAPS and percent >= _LEAST_PERCENT else 0
 
 
 def _median(values: Sequence[float]) -> float:

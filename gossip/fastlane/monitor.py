@@ -5,7 +5,7 @@ from itertools import islice
 from typing import Final
 
 from gossip.context import Context
-from gossip.diagnostics import RingDiagnostics
+from gossip.diagnostics import PathQuality, RingDiagnostics
 from gossip.fastconfig import MISSES_MAX, QUICK_RETRY_S, FastLaneConfig
 from gossip.fastlane.circle import WATCHERS, Circle, is_later
 from gossip.fastlane.echoes import NONCE_BYTES
@@ -99,6 +99,13 @@ class Monitor:
                 if (seconds := each.round_trip_s(now)) is not None
             },
         )
+
+    def path_qualities(self, now: float) -> dict[str, PathQuality]:
+        """Classify the path to each permanently monitored member. Empty while all answer their ICMP echoes."""
+        regular = [each for name, each in self._watches.items() if name in self._targets]
+        if all(each.echoes.reliable for each in regular):
+            return {}
+        return {each.name: each.loss.quality(now, echoes_lost=not each.echoes.reliable) for each in regular}
 
     def silent_since(self) -> dict[str, float]:
         """Return the time of the first missed heartbeat for each monitored member that is currently silent."""

@@ -19,6 +19,8 @@ class Cause(StrEnum):
     LINK_RESTORED = "linkRestored"
     MAINTENANCE = "maintenance"
     MAINTENANCE_OVER = "maintenanceOver"
+    PACKET_LOSS = "packetLoss"
+    PACKET_LOSS_OVER = "packetLossOver"
     NODE_CHANGED = "nodeChanged"
     ENDPOINTS_CHANGED = "endpointsChanged"
     CONFIG_CHANGED = "configChanged"
@@ -38,6 +40,8 @@ _WORDS: Final[dict[str, str]] = {
     Cause.LINK_RESTORED: "{owner} can announce again",
     Cause.MAINTENANCE: "{previous} is in maintenance",
     Cause.MAINTENANCE_OVER: "the maintenance of {owner} is over",
+    Cause.PACKET_LOSS: "the link of {previous} loses packets",
+    Cause.PACKET_LOSS_OVER: "{owner} no longer yields for packet loss",
     Cause.NODE_CHANGED: "a Node changed",
     Cause.ENDPOINTS_CHANGED: "the endpoints changed",
     Cause.CONFIG_CHANGED: "the configuration changed",
@@ -62,7 +66,9 @@ _OF_ELECTION: Final = {
 _OF_RING: Final = ("joined", "memberJoined", "memberAlive", "memberUpdated")
 _OF_GONE: Final = {"memberDead": Cause.NODE_DEAD, "memberLeft": Cause.SPEAKER_LEFT}
 
-OF_PREVIOUS: Final = frozenset({Cause.NODE_DEAD, Cause.SPEAKER_LEFT, Cause.LINK_LOST, Cause.MAINTENANCE})
+OF_PREVIOUS: Final = frozenset(
+    {Cause.NODE_DEAD, Cause.SPEAKER_LEFT, Cause.LINK_LOST, Cause.MAINTENANCE, Cause.PACKET_LOSS}
+)
 """The causes that attribute an address's move to the state of its previously elected owner.
 
 Such a cause is discarded if ARP or NDP replies show that a different node was answering for the address.
@@ -94,15 +100,17 @@ class Causes:
         self._gone: dict[str, Cause] = {}
         self._able: set[str] = set()
         self._limited: set[str] = set()
-        self._restored: set[str] = set()
+        self._lossy: set[str] = set()
+        self._restored: dict[str, Cause] = {}
         self._maintained: set[str] = set()
 
     def member(self, name: str, event: str) -> None:
         """Record a membership event. `event` is its name in the log, such as `memberDead`."""
         if event in _OF_GONE:
             self._gone[name] = _OF_GONE[event]
-            for names in (self._able, self._limited, self._restored):
+            for names in (self._able, self._limited, self._lossy):
                 names.discard(name)
+            self._restored.pop(name, None)
         elif event == "memberJoined":
             self._gone.pop(name, None)
 
@@ -110,13 +118,23 @@ class Causes:
         """Whether a member has died or left, and has not joined again."""
         return name in self._gone
 
-    def eligibility(self, name: str, *, full: bool) -> bool:
-        """Record whether a live member may own every address (`full`). Returns True if it has just lost or regained that."""
+    def eligibility(self, name: str, *, full: bool, lossy: bool = False) -> bool:
+        """Record whether a live member may own every address (`full`). Returns True if it has just lost or regained that.
+
+        `lossy`: it yields because of packet loss. That is a planned move, and does not count as such a change.
+        """
+        if lossy:
+            self._lossy.add(name)
+            self._restored[name] = Cause.LINK_RESTORED
+            return False
+        if name in self._lossy:
+            self._lossy.remove(name)
+            self._restored[name] = Cause.PACKET_LOSS_OVER
         changed = name in (self._limited if full else self._able)
         (self._able.add if full else self._able.discard)(name)
         if changed:
             (self._limited.discard if full else self._limited.add)(name)
-            self._restored.add(name)
+            self._restored[name] = Cause.LINK_RESTORED
         return changed
 
     def keep(self, exists: Callable[[str], bool]) -> None:
@@ -136,6 +154,8 @@ class Causes:
     def _of_previous(self, name: str, in_maintenance: Callable[[str], bool]) -> Cause | None:
         if name in self._gone:
             return self._gone[name]
+        if name in self._lossy:
+            return Cause.PACKET_LOSS
         if name in self._limited:
             return Cause.LINK_LOST
         if in_maintenance(name):
@@ -145,7 +165,7 @@ class Causes:
 
     def _of_owner(self, name: str | None, reason: str) -> Cause:
         if reason in _OF_RING:
-            return Cause.LINK_RESTORED if name in self._restored else Cause.SPEAKER_JOINED
+            return self._restored.get(name or "", Cause.SPEAKER_JOINED)
         if reason == "nodeChanged" and name in self._maintained:
             return Cause.MAINTENANCE_OVER
         return _OF_ELECTION.get(reason, Cause.UNKNOWN)

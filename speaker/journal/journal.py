@@ -149,12 +149,13 @@ class Journal:
         if self._joined is not None and event != "memberUpdated":
             self._note("members", now, event.removeprefix("member").lower(), name, by)
 
-    def eligibility(self, name: str, now: float, *, full: bool) -> None:
+    def eligibility(self, name: str, now: float, *, full: bool, lossy: bool = False) -> None:
         """Record a live member's change of eligibility as the journal event `limited` or `restored`.
 
         `full` is false if the member is barred from some or all addresses, for example after a link failure.
+        `lossy`: it yields because of packet loss, which appears only as the cause of its moves.
         """
-        if self._causes.eligibility(name, full=full):
+        if self._causes.eligibility(name, full=full, lossy=lossy):
             for log in ("members", "local") if name == self._node else ("members",):
                 self._note(log, now, "restored" if full else "limited", name)
 

@@ -15,7 +15,7 @@ from anyio.abc import TaskGroup
 
 from cluster.address import Network
 from election.order import Order
-from gossip.diagnostics import RingDiagnostics
+from gossip.diagnostics import PathQuality, RingDiagnostics
 from gossip.errors import UsageError
 from gossip.fastlane.watch import WireAnswer
 from gossip.member import MemberState, MemberView
@@ -81,6 +81,8 @@ def meta(
     gave_up: bool = False,
     heeds_cordon: bool = False,
     segments: tuple[bytes, ...] = (),
+    lossy: bool = False,
+    lossy_peer: int | None = None,
 ) -> bytes:
     """Encode the metadata that this speaker advertises in the ring. `instance` differs for each process start.
 
@@ -107,6 +109,8 @@ def meta(
         gave_up=gave_up,
         heeds_cordon=heeds_cordon,
         segments=segments,
+        lossy=lossy,
+        lossy_peer=lossy_peer,
     )
     try:
         return made.encode()
@@ -185,6 +189,8 @@ class RingKeeper:
         self._kube_proxy = frozenset[int]()
         self._waiting = self._gave_up = False
         self._withheld: frozenset[Network] | None = frozenset()
+        self._lossy: frozenset[Network] | None = None
+        self._lossy_peer: int | None = None
         self.ring: Ring | None = None
         self.table: Final = MemberTable(node)
         """The members as of the last call of `on_event`."""
@@ -276,6 +282,18 @@ class RingKeeper:
             self._blocked, self._yielded = segments, yielded
             self._advertise_meta(urgent=True)
 
+    def set_lossy(self, yielded: frozenset[Network] | None) -> None:
+        """Advertise the prefixes that this node leaves to others because of packet loss. None ends that."""
+        if yielded != self._lossy:
+            self._lossy = yielded
+            self._advertise_meta(urgent=True)
+
+    def set_lossy_peer(self, name_hash: int | None) -> None:
+        """Advertise the only member to which this node loses heartbeats, or None."""
+        before, self._lossy_peer = self._lossy_peer, name_hash
+        if name_hash != before and self.ring is not None:
+            self.ring.set_meta(self._meta())
+
     def _advertise_meta(self, *, urgent: bool = False) -> None:
         if self.ring is not None:
             self.ring.set_meta(self._meta(), urgent=urgent)
@@ -287,6 +305,10 @@ class RingKeeper:
         """Whether the ring encrypts all outgoing traffic, and rejects incoming plain text."""
         both = self._config.gossip_verify_incoming and self._config.gossip_verify_outgoing
         return self._secret is not None and both
+
+    def is_lossy(self, name: str) -> bool:
+        """Whether a member, which may be this speaker, yields its addresses because of packet loss."""
+        return self._lossy is not None if name == self._node else name in self.table.lossy
 
     def members(self) -> Mapping[str, MemberView]:
         """Return a copy of all known members, including this speaker. Frequent callers should read `table` instead."""
@@ -313,6 +335,10 @@ class RingKeeper:
     def diagnostics(self) -> RingDiagnostics:
         """Return a snapshot of the heartbeat failure detector, for /status."""
         return self.ring.diagnostics() if self.ring is not None else RingDiagnostics()
+
+    def path_qualities(self) -> dict[str, PathQuality]:
+        """Classify the network path to each monitored member. The result may be empty if all are clean."""
+        return self.ring.path_qualities() if self.ring is not None else {}
 
     def queue_depth(self) -> int:
         """Messages waiting to be gossiped."""
@@ -431,7 +457,7 @@ class RingKeeper:
             ignores_label=self._ignores_label,
             always_ignores_label=self._always_ignores_label,
             label_inherited=self._label_inherited,
-            lost=self._eligibility.lost.union(self._withheld or (), self._yielded),
+            lost=self._eligibility.lost.union(self._withheld or self._lossy or (), self._yielded),
             segments=self._blocked,
             relays=self._relays,
             unproven=self._unproven,
@@ -439,6 +465,8 @@ class RingKeeper:
             waiting=self._waiting,
             gave_up=self._gave_up,
             heeds_cordon=self._heeds_cordon,
+            lossy=self._lossy is not None,
+            lossy_peer=self._lossy_peer,
         )
 
     async def _become_eligible(self, ring: Ring, tasks: TaskGroup, api_synced: anyio.Event) -> None:

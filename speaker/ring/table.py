@@ -39,6 +39,12 @@ class MemberTable:
         self.gave_up: Final[set[str]] = set()
         self.blocked: Final = Index[tuple[bytes, ...]]()
         """The hashes of the pools that a member's interfaces cannot serve (`Meta.segments`), for members with any."""
+        self.lossy: Final[set[str]] = set()
+        """The members that yield their addresses because of packet loss."""
+        self.lossy_peers: Final = Index[int]()
+        """The name hash of the peer that a member reports as lossy (`Meta.lossy_peer`), for members with one."""
+        self.revision = 0
+        """Increases whenever a member's metadata may have changed."""
         self.replace(views)
 
     def update(self, view: MemberView) -> None:
@@ -75,6 +81,7 @@ class MemberTable:
 
     def _store_meta(self, name: str, view: MemberView | None) -> None:
         self._changed.add(name)
+        self.revision += 1
         meta, present = None, view is not None
         if view is None:
             del self.metas[name]
@@ -86,6 +93,8 @@ class MemberTable:
             (self.eligible, lost_by(meta) is not None),
             (self.waiting, meta is not None and meta.waiting),
             (self.gave_up, meta is not None and meta.gave_up),
+            (self.lossy, meta is not None and meta.lossy),
         ):
             (names.add if present and applies else names.discard)(name)
+        self.lossy_peers.put(name, meta.lossy_peer if meta is not None else None)
         self.blocked.put(name, meta.segments if meta is not None and meta.segments else None)

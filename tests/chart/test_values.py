@@ -262,6 +262,7 @@ def test_the_programs_understand_their_settings(helm: Helm) -> None:
         ({"speaker": {"connectionGracePeriod": "7.5s"}}, "connection_grace_s", 7.5),
         ({}, "reset_idle_clients", True),
         ({"speaker": {"resetIdleClients": False}}, "reset_idle_clients", False),
+        ({"speaker": {"yieldOnLoss": False}}, "yield_on_loss", False),
         # Helm reads `relay: off` as false.
         ({"speaker": {"relay": False}}, "relay", "off"),
         ({"speaker": {"relay": "on"}}, "relay", "on"),

@@ -35,6 +35,8 @@ from speaker.options import (
     RESET_FLAG,
     RESET_VARIABLE,
     SECRET_FILE,
+    YIELD_FLAG,
+    YIELD_VARIABLE,
     SpeakerOptions,
 )
 from vipring import __version__
@@ -318,6 +320,12 @@ def _add_relay_flags(parser: argparse.ArgumentParser) -> None:
         "after the grace period, also reset idle connections that went through a dead node; this records "
         f"each client's address and port in another node's kernel ({IDLE_CLIENTS_VARIABLE}; default: true)",
     )
+    _switch(
+        parser,
+        f"--{YIELD_FLAG}",
+        "move layer 2 addresses off a node whose link keeps losing packets, if the relay can keep their TCP "
+        f"connections ({YIELD_VARIABLE}; default: true)",
+    )
 
 
 def controller_parser() -> argparse.ArgumentParser:
@@ -404,6 +412,7 @@ def parse_speaker(argv: Sequence[str], env: Mapping[str, str]) -> SpeakerOptions
         reset_connections=source.switch(RESET_FLAG, RESET_VARIABLE),
         connection_grace_s=source.duration(GRACE_FLAG, DEFAULT_GRACE_S, GRACE_ALLOWED_S, GRACE_VARIABLE),
         reset_idle_clients=source.switch(IDLE_CLIENTS_FLAG, IDLE_CLIENTS_VARIABLE, default=True),
+        yield_on_loss=source.switch(YIELD_FLAG, YIELD_VARIABLE, default=True),
         version=__version__,
     )
 

@@ -61,6 +61,7 @@ _PLANNED_MOVES: Final[dict[str, str]] = {
     Cause.SPEAKER_JOINED: "took over addresses after joining",
     Cause.MAINTENANCE: "handed over addresses for maintenance",
     Cause.MAINTENANCE_OVER: "took over addresses after maintenance",
+    Cause.PACKET_LOSS_OVER: "took over addresses after packet loss",
     Cause.LINK_RESTORED: "took over addresses once able to announce",
 }
 _MEMBERS: Final = {

@@ -19,6 +19,7 @@ speaker:
   relay: auto
   connectionGracePeriod: 5s
   resetIdleClients: true
+  yieldOnLoss: true
   netAdmin: true
   ignoreExcludeLB: null
   cordonIsMaintenance: false

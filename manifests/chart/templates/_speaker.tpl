@@ -48,6 +48,9 @@ spec:
         {{- if not $speaker.resetIdleClients }}
         - --reset-idle-clients=false
         {{- end }}
+        {{- if not $speaker.yieldOnLoss }}
+        - --yield-on-loss=false
+        {{- end }}
         {{- if ne $speaker.failureDetection "default" }}
         - --failure-detection={{ $speaker.failureDetection }}
         {{- end }}

@@ -50,6 +50,16 @@ class Gaps:
             if (gap := self._known[alike]) is not None:
                 yield gap
 
+    def hands_over(self, address: Address, nodes: Collection[str], node_address: Address) -> bool:
+        """Whether a layer 2 address belongs to the interface of `node_address`, and `nodes` relay to each other there."""
+        groups = self._core.groups(address) if address.version in self._versions else ()
+        # The clients of an address outside all subnets may arrive on any interface.
+        subnets, own = map(self._core.interfaces_containing, (address, node_address))
+        used = [each for each in groups if each.interface in subnets or not subnets]
+        return bool(used) and all(
+            each.interface in own and set(nodes).issubset(each.members) for each in used
+        )
+
     def of_routes(self, versions: Iterable[int]) -> Iterator[UnprotectedStatus]:
         """Yield why the relay cannot protect the BGP addresses of each IP version.
 

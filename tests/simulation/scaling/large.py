@@ -57,7 +57,7 @@ class StubRing:
     """Its first join brings all members at once, as an exchange of state does."""
 
     queue_depth = 0
-    doubts = dict
+    doubts = path_qualities = dict
 
     def __init__(self, nodes):
         self._unmet = [member(node) for node in nodes if node != OWN]

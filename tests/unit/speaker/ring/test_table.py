@@ -18,6 +18,7 @@ METAS = (
     b"",
     our_meta(lost=None),
     meta("0", eligible=True, order="current", heeds_cordon=True, gave_up=True),
+    meta("0", eligible=True, lossy=True, lossy_peer=7),
     meta("0", eligible=False, order="v0.9", waiting=True, label_inherited=True),
     meta("0", eligible=True, order="v0.9", order_given=True, ignores_label=True),
     meta("0", eligible=True, order="current", order_given=True, segments=(b"pool",)),
@@ -29,7 +30,11 @@ PROGRAMS = (
 
 
 def contents(table):
-    return {name: getattr(each, "groups", each) for name, each in vars(table).items() if name != "_changed"}
+    return {
+        name: getattr(each, "groups", each)
+        for name, each in vars(table).items()
+        if name not in ("_changed", "revision")
+    }
 
 
 def test_the_table_and_the_mode_do_not_depend_on_the_history():

@@ -201,6 +201,7 @@ def test_an_insecure_ring_must_be_asked_for() -> None:
         (["--connection-grace-period=2.9s"], {}, ["--connection-grace-period", "'2.9s'", "3s to 30s"]),
         (["--connection-grace-period=10"], {}, ["'10'", "with a unit, such as 5s"]),
         ([], {"VIPRING_CONNECTION_GRACE_PERIOD": "31s"}, ["VIPRING_CONNECTION_GRACE_PERIOD", "3s to 30s"]),
+        (["--yield-on-loss=no"], {}, ["--yield-on-loss", "'no'", "true, false"]),
         (["--reset-idle-clients=no"], {}, ["--reset-idle-clients", "'no'", "true, false"]),
         (["--gratuitous-arp-interval=-1"], {}, ["--gratuitous-arp-interval", "from 0 to 2147483647"]),
         (["--gratuitous-arp-interval=30s"], {}, ["--gratuitous-arp-interval", "from 0 to 2147483647"]),

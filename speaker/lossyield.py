@@ -1,0 +1,82 @@
+"""Moves the layer 2 addresses off a node whose link loses packets. speaker/ring/lossylink.py decides when.
+
+The node advertises the prefixes that it leaves to others, as after a boot. So earlier releases elect the same owners.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from ipaddress import ip_address, ip_network
+from typing import Final
+
+from cluster.address import Network
+from speaker.announcer import Spreader
+from speaker.boot.withheld import fits, withheld
+from speaker.logevents import Line
+from speaker.ring.lossylink import LossyLink
+from speaker.ring.shell import RingKeeper
+from speaker.state import SpeakerState
+
+_EVERYTHING: Final = frozenset({ip_network("0.0.0.0/0"), ip_network("::/0")})
+"""Unlike an ineligible node, one that yields these prefixes still counts as an announcer of its BGP routes."""
+
+
+class LossYield:
+    """Applies the decisions of `LossyLink` to the ring's metadata, and logs them. The main loop drives it."""
+
+    def __init__(self, state: SpeakerState, ring: RingKeeper, write: Callable[[Line], None]) -> None:
+        self._state = state
+        self._ring = ring
+        self._write = write
+        self._link = LossyLink(state.node)
+        self._prefixes: frozenset[Network] | None = None
+        self._inputs: object = None
+
+    def update(self, now: float, *, tick: bool) -> None:
+        """Call it before each batch of decisions. `tick` is true for the main loop's periodic call."""
+        link, ring, decider = self._link, self._ring, self._state.decider
+        if tick:
+            link.update(ring.path_qualities(), ring.table, self._can_move, now)
+            ring.set_lossy_peer(link.lossy_peer)
+        inputs = (decider.batches, ring.table.revision) if link.yields else None
+        if inputs == self._inputs or decider.pending:
+            return
+        self._inputs, before = inputs, self._prefixes
+        self._prefixes = self._left_to(self._takers()) if link.yields else None
+        ring.set_lossy(self._prefixes)
+        if self._prefixes is None and link.yields:
+            link.stop(now)
+        if before is None and self._prefixes is not None:
+            text = "this node's link loses packets, so its addresses move to other nodes; check its cable and switch port"
+            self._write(Line("warning", "lossYieldStarted", {"msg": text}))
+        elif before is not None and self._prefixes is None:
+            self._write(Line("info", "lossYieldEnded", {}))
+
+    def _takers(self) -> set[str]:
+        """Return the nodes that are better owners. A lossy node is better than one that cannot forward, or may reboot."""
+        members, maintained = self._ring.table, self._state.decider.election.maintenance_nodes
+        return members.eligible.difference(members.waiting, members.lossy, members.blocked.values, maintained)
+
+    def _left_to(self, takers: set[str]) -> frozenset[Network] | None:
+        """Return the prefixes to yield, or None if they cannot be advertised in a form that all members read."""
+        state = self._state
+        found = withheld(state.decider.election, state.node, takers)
+        prefixes = _EVERYTHING if found is None else found
+        return prefixes if fits(prefixes, by_segment=state.mode.by_segment) else None
+
+    def _can_move(self) -> bool:
+        """Whether some Service's address would move, and the relay would keep the connections of all that do."""
+        state, decider, takers = self._state, self._state.decider, self._takers()
+        relay = next((each.gaps() for each in state.announcers if isinstance(each, Spreader)), None)
+        own = self._ring.table.present.values.get(state.node)
+        if relay is None or own is None or decider.pending:
+            return False
+        ring_address, election = ip_address(own), decider.election
+        moving = [
+            each for each in decider.owned() if decider.users(each) and election.can_serve(each, takers)
+        ]
+        return (
+            bool(moving)
+            and all(relay.hands_over(each, election.ranking(each).nodes[:2], ring_address) for each in moving)
+            and self._left_to(takers) is not None
+        )

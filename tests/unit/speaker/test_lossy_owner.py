@@ -1,0 +1,163 @@
+"""What a node with a lossy link tells the ring, given its heartbeats and what the other members say."""
+
+from dataclasses import replace
+from ipaddress import ip_address
+
+import pytest
+
+from gossip.diagnostics import PathQuality
+from speaker.announcer import Spreader
+from speaker.decide.changes import OwnerChange
+from speaker.journal.causes import Causes
+from speaker.lossyield import LossYield
+from speaker.ring.lossylink import HOLD_S, TURN_S, LossyLink
+from speaker.ring.members import lost_by
+from speaker.ring.table import MemberTable
+from speaker.status import vip_status
+from tests.unit.speaker.boot_builders import EVERYWHERE, ONLY_HERE, decider, settled
+from tests.unit.speaker.booted import RUNNING, Booted
+from tests.unit.speaker.builders import view
+
+CLEAN, LOSSY = PathQuality.CLEAN, PathQuality.LOSSY
+ALONE = ip_address("198.18.1.200")
+YIELDING = replace(RUNNING, lossy=True)
+
+
+def naming(node):
+    """The metadata of a member that loses heartbeats only to `node`."""
+    link = LossyLink("witness")
+    link.update({node: LOSSY, "other": CLEAN}, MemberTable("witness"), lambda: False, 0.0)
+    return replace(RUNNING, lossy_peer=link.lossy_peer)
+
+
+class Relay(Spreader):
+    works = True
+
+    def gaps(self):
+        return self
+
+    def hands_over(self, *_):
+        return self.works
+
+    def shares(self, address):
+        return {}, ""
+
+
+class Owner:
+    """n1 owns `address`, which n2 could take, and ALONE, which no other node can."""
+
+    def __init__(self, **others):
+        shared = [(f"198.18.1.{number}", "Local", EVERYWHERE) for number in range(1, 7)]
+        self.decider = decider(*shared, (str(ALONE), "Local", ONLY_HERE))
+        self.address = min(self.decider.owned())
+        self.others = {"n2": RUNNING, "n3": naming("n1"), **others}
+        self.now, self.lines, self.relay = 0.0, [], Relay()
+        booted = Booted(self.decider, booted=False)
+        self.ring = booted.ring
+        self.keeper = LossYield(replace(booted.state, announcers=[self.relay]), self.ring, self.lines.append)
+
+    def keeps(self, quality, seconds=3):
+        """Let time pass, and return whether n1 then owns `address`."""
+        self.ring.path_qualities = lambda: dict.fromkeys(["n2", "n3"], quality)
+        members = {"n1": RUNNING, **self.others}
+        self.ring.table.replace(
+            view(name, f"198.18.0.{name[1]}", meta=said.encode()) for name, said in members.items()
+        )
+        for _ in range(int(seconds)):
+            self.now += 1
+            self.keeper.update(self.now, tick=True)
+            self.decider.set_member("n1", lost_by(self.ring.advertised_meta), "joined")
+            settled(self.decider)
+        assert self.decider.owner(ALONE) == "n1"
+        return self.decider.owner(self.address) == "n1"
+
+
+def test_it_yields_while_the_loss_lasts_and_for_the_hold_time():
+    owner = Owner()
+    assert owner.keeps(LOSSY, 2)
+    assert not owner.keeps(LOSSY, 1)
+    assert (
+        vip_status(owner.address, owner.decider, [], str, owner.ring.is_lossy).excluded["n1"] == "packetLoss"
+    )
+    assert not owner.ring.advertised_meta.waiting
+    assert not owner.keeps(PathQuality.IMPAIRED, 2 * HOLD_S)
+    assert not owner.keeps(CLEAN, HOLD_S - 1)
+    assert owner.keeps(CLEAN, 1)
+    assert [each.event for each in owner.lines] == ["lossYieldStarted", "lossYieldEnded"]
+
+
+def test_the_hold_time_doubles_if_the_loss_returns_with_the_address():
+    owner = Owner()
+    for hold_s in (HOLD_S, 2 * HOLD_S, 4 * HOLD_S):
+        assert (owner.keeps(LOSSY), owner.keeps(CLEAN, hold_s - 1), owner.keeps(CLEAN)) == (
+            False,
+            False,
+            True,
+        )
+
+
+@pytest.mark.parametrize(
+    "others",
+    [{"n3": RUNNING}, {"n2": naming("n4")}, {"n4": YIELDING}, {"n2": replace(RUNNING, waiting=True)}],
+    ids=["unconfirmed", "another is lossy", "another yields", "no successor"],
+)
+def test_it_yields_only_among_healthy_nodes(others):
+    owner = Owner(**others)
+    assert (owner.keeps(LOSSY, 60), owner.lines) == (True, [])
+
+
+def test_it_yields_only_if_the_relay_keeps_the_connections():
+    owner = Owner()
+    owner.relay.works = False
+    assert owner.keeps(LOSSY, 60)
+    owner.relay.works = True
+    assert not owner.keeps(LOSSY)
+
+
+@pytest.mark.parametrize("trouble", [{"waiting": True}, {"eligible": False}, {"segments": (b"pool",)}])
+def test_it_takes_an_address_back_from_a_successor_that_cannot_serve(trouble):
+    owner = Owner()
+    assert not owner.keeps(LOSSY)
+    owner.others["n2"] = replace(RUNNING, **trouble)
+    assert owner.keeps(LOSSY, 1)
+
+
+def test_of_two_that_yield_one_stops_and_waits_for_its_turn():
+    owner = Owner()
+    assert not owner.keeps(LOSSY)
+    owner.others["n4"] = YIELDING
+    assert not owner.keeps(LOSSY)
+    owner.others |= {"n0": YIELDING, "n4": RUNNING}
+    assert owner.keeps(LOSSY)
+    del owner.others["n0"]
+    assert (owner.keeps(LOSSY, TURN_S - 1), owner.keeps(LOSSY)) == (True, False)
+
+
+def test_an_overload_that_follows_the_address_is_taken_back_and_kept():
+    owner = Owner()
+    assert not owner.keeps(LOSSY)
+    owner.others["n3"] = naming("n2")
+    assert not owner.keeps(LOSSY, 10)
+    assert owner.keeps(CLEAN, 10)
+    owner.others["n3"] = naming("n1")
+    assert owner.keeps(LOSSY, 3 * HOLD_S)
+    assert (owner.keeps(CLEAN, HOLD_S), owner.keeps(LOSSY)) == (True, False)
+
+
+def test_the_journal_names_the_loss_and_no_failed_link():
+    causes = Causes()
+    causes.eligibility("n1", full=True)
+    for lossy, previous, owner, cause in (
+        (True, "n1", "n2", "packetLoss"),
+        (False, "n2", "n1", "packetLossOver"),
+    ):
+        assert not causes.eligibility("n1", full=not lossy, lossy=lossy)
+        change = OwnerChange(
+            ip=ALONE,
+            services=("default/web",),
+            owner=owner,
+            previous=previous,
+            reason="memberUpdated",
+            owned_before=True,
+        )
+        assert causes.of(change, lambda _: False) == cause
