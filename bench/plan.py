@@ -86,7 +86,7 @@ PLAN: Final[Mapping[str, Plan]] = {
     "cleared-padding-power-off": Plan(1, 25),
     "ring-loss": Plan(run_s=24, lasts_s=10),
     "ring-loss-power-off": Plan(run_s=15, beside=True),
-    "heavy-loss": Plan(1, 300, beside=True),
+    "heavy-loss": Plan(1, 370, beside=True),
     "frozen-node": Plan(1, 40, beside=True),
     "cpu-starvation": Plan(run_s=28, lasts_s=15),
     "api-down": Plan(run_s=39, lasts_s=15, beside=True),

@@ -30,7 +30,8 @@ _EMPTY_AT_REST: Final = (
     *("in_grace", "avoided_pairs", "rejected_pairs", "dropped", "avoided", "rejected_endpoints"),
     *("refused_pods", "refused_ports", "unanswered_pods", "unanswered_ports", "to_reset"),
 )
-_CAUSED_BY_THE_SOAK: Final = frozenset({"SpeakerRestarting"})
+_CAUSED_BY_THE_SOAK: Final = frozenset({("SpeakerRestarting", "warning"), ("PacketLoss", "note")})
+"""These findings outlast their fault by minutes."""
 _ASKED_FORMER: Final = 40
 """The observer asks for so many of the addresses that were given up, the latest first."""
 
@@ -196,7 +197,7 @@ async def commands(site: Site, view: View) -> AsyncIterator[str]:
     """`vipring status` has no finding. It and `vipring plan --live` name the real owners and routes."""
     status, plan = await site.vipring("status"), await site.vipring("plan", "--live")
     for each in status["findings"]:
-        if each["id"] not in _CAUSED_BY_THE_SOAK:
+        if (each["id"], each["severity"]) not in _CAUSED_BY_THE_SOAK:
             yield f"status finds {each['id']} of {each['object']}: {each['cause']}"
     named = {
         "status": {each["address"]: each["owner"] for each in status["addresses"] if each["owner"]},

@@ -105,7 +105,7 @@ CATALOG: Final[dict[str, Kind]] = {
         caveat="clients may not reach a pool",
     ),
     "InterfaceMissing": Kind("error", ("AddressNotAnnounced",)),
-    "PacketLoss": Kind("warning", _OF_A_BAD_LINK, subject=_RING),
+    "PacketLoss": Kind("warning", _OF_A_BAD_LINK, subject=_RING, caveat="a node has recently lost packets"),
     "LongRoundTrip": Kind("note", _OF_A_BAD_LINK, subject=_RING, caveat="a node answers slowly"),
     "SpeakerSilent": Kind(
         "warning", subject=_SPEAKER, mention="a speaker does not answer through the API server"

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final
 
+from cluster.text import few
 from speaker.status import RingStatus
 from vipring.health.catalog import Finding
 from vipring.health.snapshot import Snapshot
@@ -16,14 +17,27 @@ LONG_ROUND_TRIP_MS: Final = 80.0
 
 
 def check_packet_loss(snapshot: Snapshot) -> Iterator[Finding]:
-    """Report live nodes with a high loss rate of heartbeats."""
+    """Report live nodes with a high loss rate of heartbeats, and those that still yield their addresses after it."""
     nodes, worst = _at_fault(snapshot, lambda ring: ring.loss_percent, least=1)
+    # A lossy node's own speaker may not have answered. The table has all members.
+    statuses = filter(None, (*snapshot.heard().values(), snapshot.table))
+    yielding = {member.name for each in statuses for member in each.ring.members if member.yields_for_loss}
+    if recovered := sorted(yielding.difference(nodes)):
+        yield of_nodes(
+            "PacketLoss",
+            recovered,
+            "its link has recently lost packets, so it still leaves its addresses to other nodes",
+            "wait until it takes them back, usually five minutes after the loss, or delete its speaker's Pod",
+            severity="note",
+        )
     if nodes:
         remedy = "check the cable, the switch port and the errors in `ip -s link`"
+        cause = f"up to {worst} % of the heartbeats to or from other nodes are lost, so requests on that network are slow or fail"
+        moved = sorted(yielding.intersection(nodes))
         yield of_nodes(
             "PacketLoss",
             nodes,
-            f"up to {worst} % of the heartbeats to or from other nodes are lost, so requests on that network are slow or fail",
+            f"{cause}; {few(moved)} leaves its addresses to other nodes" if moved else cause,
             remedy if len(nodes) == 1 else f"{remedy} on each; only one of them may be at fault",
         )
 

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from speaker.status import RelayNeighbourStatus, RelayStatus
 from tests.clusters import snapshot
-from tests.unit.vipring.health.snapshots import says, speaker, told
+from tests.unit.vipring.health.snapshots import each_of, says, speaker, told
 from vipring.health.findings import findings
 from vipring.health.overview import overview
 
@@ -55,3 +55,13 @@ def test_a_speaker_behind_a_bad_link_needs_no_open_port(field, value, kind):
     (found,) = findings(known)
     assert "does not answer" in found.cause
     assert "7472" not in found.remedy
+
+
+def test_a_node_that_yields_is_named_during_the_loss_and_after_it():
+    known = snapshot()
+    own = [each for each in known.heard()["n3"].ring.members if each.is_self]
+    after = ring_says(known, "n3", members=each_of(yields_for_loss=True)(own))
+    assert told(after) == [("note", "PacketLoss", "n3")]
+    during = ring_says(after, "n1", "n2", loss_percent={"n3": 51})
+    assert told(during) == [("warning", "PacketLoss", "n3")]
+    assert "n3 leaves its addresses" in findings(during)[0].cause
