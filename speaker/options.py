@@ -129,6 +129,8 @@ class SpeakerOptions:
     """Whether a neighbour node records this node's clients, so that idle ones get a TCP reset if this node dies."""
     yield_on_loss: bool = True
     """Whether a node whose link loses many packets leaves its layer 2 addresses to other nodes."""
+    arp_limit: int = 0
+    """The ARP frames per second that the switch allows on a port; 0 for no limit."""
 
     @property
     def resets(self) -> bool:

@@ -22,6 +22,7 @@ from announcer.layer2.messages import (
 )
 from announcer.layer2.pings import Pings
 from announcer.layer2.priority import Priorities
+from announcer.layer2.segment.arplimit import Use
 from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.segment.requesters import Requesters
 from announcer.layer2.wire.frame import unpacked
@@ -157,7 +158,8 @@ class AddressTable:
                     self._conflicts.alarm(output, now)
         self._outputs += self._conflicts.take_events()
         for address in self._conflicts.take_defended():
-            self._neighbours.sender.announce(address, self._neighbours.hellos.listeners)
+            if self._neighbours.sender.limit.free_at(Use.ROUTINE) <= now:
+                self._neighbours.sender.announce(address, self._neighbours.hellos.listeners)
 
     def _add(self, address: bytes, now: float) -> None:
         if address in self._table:

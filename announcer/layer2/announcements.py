@@ -162,6 +162,7 @@ class Announcements:
         """Encode a scheduled announcement, usually as one frame.
 
         If it is meant for other speakers (`due.for_members`), return a copy for each signing key in use.
+        An ARP limit has room for only one.
         """
         wire = self._neighbours.sender.wire
         if due.to is not None:
@@ -175,7 +176,7 @@ class Announcements:
         if signer is None:
             return [wire.encode(frame)]
         listeners = self._neighbours.hellos.listeners
-        if due.for_members:
+        if due.for_members and not self._neighbours.sender.limit.frames_per_s:
             return signer.sign_for_all(frame, Kind.ANNOUNCEMENT, to=listeners)
         flags = FLAG_PERIODIC if due.periodic else 0
         # While the ring's secret is rotated, successive frames are signed with alternating keys. A member that has only

@@ -13,6 +13,7 @@ from announcer.layer2.claims.states import Alarm
 from announcer.layer2.conflicts import Contest, Who
 from announcer.layer2.messages import ForeignAnswer
 from announcer.layer2.ratelimit import RateLimiter
+from announcer.layer2.segment.arplimit import Use
 from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.segment.places import Places
 from announcer.layer2.wire.frame import REPLY, Said, unpacked
@@ -150,7 +151,7 @@ class ConflictDetector:
 
     def ask(self, announced: Collection[bytes], now: float) -> None:
         """Send a conflict probe for the next announced address, if one is due. Call it every PROBE_S."""
-        if now < self._probe_at or not announced:
+        if now < max(self._probe_at, self._neighbours.sender.limit.free_at(Use.REPEAT)) or not announced:
             return
         # The interval grows with the ring, so that the total rate of all members' probes stays bounded.
         self._probe_at = now + max(0.0, (self._neighbours.ring.living + 1) / RING_PROBES_PER_S - PROBE_S / 2)

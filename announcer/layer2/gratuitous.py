@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from announcer.layer2.priority import LAST_TURN
+from announcer.layer2.segment.arplimit import ArpLimit, Use
 from announcer.layer2.segment.requesters import Requester
 from announcer.layer2.wire.frame import REPLY, REQUEST
 
@@ -39,6 +40,8 @@ A host that replies to the first frame does not get the second.
 """
 _DIRECTED_STEP: Final = 1
 """The sort key of unicast ARP or NDP updates in the send queue. They rank with a burst's second broadcast."""
+_USES: Final = {0: Use.ANNOUNCEMENT, _DIRECTED_STEP: Use.ROUTINE}
+"""The steps of a burst that an ARP limit prefers to mere repeats."""
 
 
 class Due(NamedTuple):
@@ -106,12 +109,19 @@ class GratuitousSchedule:
     At most `frames_per_s` frames are sent per second, and at most `burst` at once, or fewer at a low rate. Every
     address's first frame precedes all second frames. Within each step, priority decides
     (announcer/layer2/priority.py). A first frame is sent however late it is, but any other is skipped if it is too
-    late.
+    late. The frames also wait for `limit`, which they share with all other ARP frames.
     """
 
     def __init__(
-        self, *, frames_per_s: float, burst: int, now: float, forms: tuple[int, ...] = (REQUEST, REPLY)
+        self,
+        *,
+        frames_per_s: float,
+        burst: int,
+        now: float,
+        forms: tuple[int, ...] = (REQUEST, REPLY),
+        limit: ArpLimit | None = None,
     ) -> None:
+        self._limit = limit or ArpLimit()
         self._forms = forms
         self._burst = burst
         self.set_rate(frames_per_s)
@@ -131,10 +141,14 @@ class GratuitousSchedule:
     @property
     def allowed_at(self) -> float:
         """When the rate limit allows the next frame. After `take(now)`, it is later than `now` if a frame still waits."""
-        return self._allowed_at
+        if not self._limit.frames_per_s:
+            return self._allowed_at
+        use = _USES.get(self._ready[0].step, Use.REPEAT) if self._ready else Use.REPEAT
+        return max(self._allowed_at, self._limit.free_at(use))
 
-    def count_frame(self) -> None:
-        """Count one frame against the rate limit."""
+    def count_frame(self, interface: int) -> None:
+        """Count one frame against the rate limits."""
+        self._limit.count_gratuitous(interface)
         self._allowed_at += self._interval
 
     def start(
@@ -228,7 +242,7 @@ class GratuitousSchedule:
     def next_deadline(self) -> float | None:
         """Return the earliest time at which `take` may return a frame (monotonic seconds), or None for never."""
         if self._ready:
-            return self._allowed_at
+            return self.allowed_at
         return self._waiting[0][0] if self._waiting else None
 
     def take(self, now: float) -> list[Due]:
@@ -238,10 +252,10 @@ class GratuitousSchedule:
         # A token bucket, stored as the earliest time of the next frame. Idle time earns at most `_saved` of credit.
         self._allowed_at = max(self._allowed_at, now - self._saved)
         frames: list[Due] = []
-        while self._ready and self._allowed_at <= now:
+        while self._ready and self.allowed_at <= now:
             entry = heapq.heappop(self._ready)
             if self._alive(entry) and (due := self._next(entry, now)) is not None:
-                self.count_frame()
+                self.count_frame(due.interface)
                 frames.append(due)
         return frames
 

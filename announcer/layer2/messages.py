@@ -145,6 +145,14 @@ class Pace(NamedTuple):
     frames_per_s: Annotated[int, range(1, 2**32)]
 
 
+class LimitArp(NamedTuple):
+    """Keep all ARP frames under a switch's limit; 0 for none."""
+
+    epoch: int
+    at: float
+    frames_per_s: Annotated[int, range(2**31)]
+
+
 class RepeatEvery(NamedTuple):
     """Announce every owned address again at this interval; 0 for never."""
 
@@ -205,6 +213,7 @@ Command: TypeAlias = (
     | ForgetAddresses
     | ForgetMembers
     | RepeatEvery
+    | LimitArp
 )
 
 

@@ -61,7 +61,7 @@ class PeriodicAnnouncements:
             if (due := next(self._round, None)) is None:
                 self._round = None
             else:
-                self._schedule.count_frame()
+                self._schedule.count_frame(due.interface)
                 frames.append(due)
         return frames
 

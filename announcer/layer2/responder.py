@@ -43,6 +43,7 @@ from announcer.layer2.messages import (
     InterfaceFailed,
     Introduce,
     LeaseExpired,
+    LimitArp,
     Locate,
     Lose,
     MemberEvidence,
@@ -134,11 +135,16 @@ class ResponderCore:
         self._gap_s = gap_s
         self._ran = now
         self._counts = Counts(now)
+        self._neighbours = neighbours = Neighbours(wire)
+        self._limit = neighbours.sender.limit
         self._schedule = GratuitousSchedule(
-            frames_per_s=frames_per_s, burst=frames_at_once, now=now, forms=wire.announced_as
+            frames_per_s=frames_per_s,
+            burst=frames_at_once,
+            now=now,
+            forms=wire.announced_as,
+            limit=self._limit,
         )
         self._outputs: list[ResponderEvent] = []
-        self._neighbours = neighbours = Neighbours(wire)
         self._groups = None
         if wire.version == 6:
             # Import the IPv6 modules only here, to keep them out of the ARP responder's memory.
@@ -227,6 +233,7 @@ class ResponderCore:
 
         True if the process has stalled.
         """
+        self._limit.observe(now)
         gap = now - self._ran
         self._ran = max(self._ran, now)
         if gap <= self._gap_s:
@@ -269,10 +276,10 @@ class ResponderCore:
                 self._forget(command)
             case Repeat(addresses=addresses):
                 self._claims.repeat(addresses, now)
-            case Pace() | RepeatEvery() | Ping() | Confine():
+            case Pace() | LimitArp() | RepeatEvery() | Ping() | Confine():
                 self._set(command, now)
             case Ask(name=member, address=address):
-                self._member_probes.ask(member, address, now)
+                self._member_probes.ask(member, address, now, alive=self._neighbours.ring.is_alive(member))
             case Renew() | Add() | Remove() | HandOver() if command.epoch == self._lease.epoch:
                 if self._renew(command, now):
                     self._addresses.change(command, now)
@@ -293,10 +300,12 @@ class ResponderCore:
         self._outputs += self._heard.news(now)
         return not (self._outputs or self.waits)
 
-    def _set(self, command: Pace | RepeatEvery | Ping | Confine, now: float) -> None:
+    def _set(self, command: Pace | LimitArp | RepeatEvery | Ping | Confine, now: float) -> None:
         match command:
             case Pace(frames_per_s=frames_per_s):
                 self._schedule.set_rate(frames_per_s)
+            case LimitArp(frames_per_s=frames_per_s):
+                self._limit.frames_per_s = frames_per_s
             case RepeatEvery(interval_s=interval_s):
                 self._periodic.set_interval(interval_s, now)
             case Ping(more=more, networks=networks):
@@ -369,7 +378,8 @@ class ResponderCore:
         """
         # Every line before the reply adds latency, because the code leaves the CPU caches between requests.
         # So an ordinary request gets only the work that it needs.
-        if now > self._ran + self._gap_s:
+        limited = self._limit.frames_per_s
+        if limited or now > self._ran + self._gap_s:
             self.observe(now)
         self._ran = now
         if now > self._lease.ends:
@@ -393,6 +403,8 @@ class ResponderCore:
                 or (self._has_echoes and frame[_SENDER_IP] >= MULTICAST)
             ):
                 reply = self._slow_path(interface, frame, reply, now)
+            if limited:
+                reply = self._limit.filter_reply(view, frame, reply)
         # Test for `bytes`, because `isinstance` with the enum DropReason is slower.
         if isinstance(reply, bytes):
             return reply
@@ -456,8 +468,7 @@ class ResponderCore:
 
         Unlike those of `take_frames`, they are not reported to `frame_sent`.
         """
-        frames, self._neighbours.sender.frames = self._neighbours.sender.frames, []
-        return frames
+        return self._neighbours.sender.take(self._ran)
 
     def has_bursts(self) -> bool:
         """Whether more gratuitous frames are scheduled."""
@@ -494,6 +505,7 @@ class ResponderCore:
             self._link_check.next_deadline(),
             self._watch_at if len(self._claims) else None,
             self._neighbours.hellos.next_deadline(),
+            self._neighbours.sender.next_deadline(),
             self._groups.next_deadline() if self._groups is not None else None,
             self._answered.next_deadline(),
         )
@@ -504,6 +516,7 @@ class ResponderCore:
 
         After a stall, pass in the queued commands first.
         """
+        self._limit.observe(now)
         self._expire_if_due(now)
         self._answered.count(now)
         if not self.stalled:

@@ -13,13 +13,14 @@ import msgspec
 from chaos.errors import ChaosError
 from chaos.family import Family
 from chaos.lab.errors import LabError
-from chaos.relay import cases, dns, edits, interruptions, lossyowner, nodes, sickness, spread
+from chaos.relay import arplimit, cases, dns, edits, interruptions, lossyowner, nodes, sickness, spread
 from chaos.relay.play import describe, play
 from chaos.relay.site import RELEASES, SPREAD, Variant, running_site
 from cluster.errors import ClusterError
 
 _WITHOUT_KUBELETS: Final = (
     cases.CASES
+    | arplimit.CASES
     | dns.CASES
     | edits.CASES
     | interruptions.CASES
@@ -44,6 +45,7 @@ async def _run(args: argparse.Namespace) -> None:
         helm=args.helm,
         speakers=args.speakers,
         grace_s=args.grace_period,
+        arp_limit=args.arp_limit,
     )
     every = spread.cases_for(variant) if args.spread else list((nodes if args.helm else cases).CASES)
     if args.helm:
@@ -105,6 +107,7 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
     parser.add_argument(
         "--grace-period", type=int, metavar="SECONDS", help="the speakers' --connection-grace-period"
     )
+    parser.add_argument("--arp-limit", type=int, metavar="N", help="the speakers' --arp-limit")
     parser.add_argument("--runs", type=int, default=1)
     parser.add_argument("--json", type=Path, metavar="FILE", help="append a line for each run")
     args = parser.parse_args(argv)

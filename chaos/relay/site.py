@@ -90,6 +90,8 @@ class Variant:
     """The speakers' --connection-grace-period, if it is not the default."""
     client_lists: bool = True
     """The speakers' --reset-idle-clients."""
+    arp_limit: int | None = None
+    """The speakers' --arp-limit."""
 
     @override
     def __str__(self) -> str:
@@ -99,6 +101,7 @@ class Variant:
         more += "".join(f"-{each}" for each in (self.helm, self.second_network, self.layout) if each)
         more += f"-{self.speakers}" * (self.speakers != "default")
         more += f"-grace-{self.grace_s}" * bool(self.grace_s)
+        more += f"-arp-{self.arp_limit}" * bool(self.arp_limit)
         more += "-no-lists" * (not self.client_lists)
         return f"{self.announce}-{self.family}-{self.proxy_mode}-{self.relay}{more}"
 
@@ -117,6 +120,7 @@ class Variant:
             *["--relay=off"] * (self.relay == "off"),
             *["--failure-detection=quick"] * (self.speakers == "quick"),
             *[f"--connection-grace-period={self.grace_s}s"] * bool(self.grace_s),
+            *[f"--arp-limit={self.arp_limit}"] * bool(self.arp_limit),
             *["--reset-idle-clients=false"] * (not self.client_lists),
         ]
 

@@ -224,7 +224,28 @@ class Moves(msgspec.Struct, frozen=True, tag="moves"):
         return f"yields: {self.yields}; moves: {moves or 'none'}"
 
 
-Survey = Shares | Affinity | Throughput | PacketCost | Wait | Diagnosis | Growth | Moves
+class ArpFrames(msgspec.Struct, frozen=True, tag="arp"):
+    """The most ARP frames that each node's port received in any second, and the switch's limit, if any."""
+
+    most: dict[str, int]
+    limit: int | None
+    failover_s: float | None
+    """From the owner's failure until the last of its IPv4 addresses was announced."""
+
+    @property
+    def kept(self) -> bool:
+        """Whether frames were counted, the switch would have shut no port, and the failover took at most 3 s."""
+        most = max(self.most.values())
+        return 0 < most <= (self.limit or most) and (self.failover_s or 0) <= 3
+
+    @override
+    def __str__(self) -> str:
+        counts = ", ".join(f"{node} {count}" for node, count in self.most.items())
+        failover = f"; all addresses were announced after {self.failover_s:.2f} s" if self.failover_s else ""
+        return f"most ARP frames in a second: {counts}; the limit is {self.limit or 'off'}{failover}"
+
+
+Survey = Shares | Affinity | Throughput | PacketCost | Wait | Diagnosis | Growth | Moves | ArpFrames
 Measure = Callable[[Site], Awaitable[Survey]]
 
 

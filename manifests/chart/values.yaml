@@ -57,6 +57,8 @@ speaker:
   defaultLocalPref: null
   # Seconds between repeats of each address's gratuitous ARP or NDP. Unset or 0: only when the address moves.
   gratuitousARPInterval: null
+  # ARP packets per second that the switch allows on a port, such as 15 with Cisco's ARP inspection. It slows failovers.
+  arpLimit: null
   # The Secret with the ring's key. Empty: FULLNAME-memberlist. The hook creates it if it is missing, and never changes it.
   secretName: ""
   memberlist:

@@ -129,6 +129,7 @@ def speaker(argv: Sequence[str]) -> int:
         options = replace(parse_speaker(argv, os.environ), excluded_interfaces=tuple(excluded or ()))
         process = parse_process(speaker_parser(), argv, os.environ)
         require_raw_sockets()
+        responder.limit_arp(options.arp_limit)
         responder.pace(options.gratuitous_per_s)
         responder.repeat_every(options.gratuitous_interval_s)
         return _speaker(options, responder, ndp, relay, process)

@@ -13,6 +13,7 @@ from typing import Final
 
 from announcer.layer2.gratuitous import FRAMES_PER_S, FRAMES_PER_S_ALLOWED
 from announcer.layer2.periodic import INTERVAL_S_ALLOWED
+from announcer.layer2.segment.arplimit import ARP_LIMIT_ALLOWED
 from controller.options import ControllerOptions
 from reporter.options import DEFAULT_SPEAKER_LABELS, ReporterOptions
 from speaker.options import (
@@ -263,6 +264,12 @@ def speaker_parser() -> argparse.ArgumentParser:
         f"speakers have this setting ({CORDON_VARIABLE}; default: false)",
     )
     parser.add_argument(
+        "--arp-limit",
+        metavar="N",
+        help="ARP packets per second that the switch allows on a port, {} to {}; ".format(*ARP_LIMIT_ALLOWED)
+        + "the speaker paces its packets to stay below, so a failover takes longer (default: no limit)",
+    )
+    parser.add_argument(
         "--gratuitous-rate",
         metavar="N",
         help="maximum gratuitous ARP packets per second, {} to {} ".format(*FRAMES_PER_S_ALLOWED)
@@ -399,6 +406,7 @@ def parse_speaker(argv: Sequence[str], env: Mapping[str, str]) -> SpeakerOptions
         order=source.one_of("order", "", ORDERS, "") if flags.order is not None else "",
         ignore_exclude_lb=ignore != "false",
         always_ignore_exclude_lb=ignore == ALWAYS,
+        arp_limit=source.number("arp-limit", 0, ARP_LIMIT_ALLOWED) if flags.arp_limit else 0,
         gratuitous_per_s=source.number("gratuitous-rate", FRAMES_PER_S, FRAMES_PER_S_ALLOWED),
         gratuitous_interval_s=source.number("gratuitous-arp-interval", 0, INTERVAL_S_ALLOWED),
         namespace=source.text("namespace", "METALLB_NAMESPACE")[0] or None,

@@ -291,7 +291,7 @@ class ClaimBook:
         if claim is None:
             return
         if claim.state in (State.ASKING, State.HELD, State.CONFLICTED):
-            self._machine.announce(address, claim, Reason.TOLD_TO, now, trailer.name)
+            self._machine.accept_offer(address, claim, trailer.name, now)
         elif claim.state is State.HANDING_OVER and (
             claim.successor == ANYONE or self._ranks_higher(trailer, address)
         ):
@@ -313,7 +313,7 @@ class ClaimBook:
         if claim is None:
             return
         if claim.state is State.HELD and claim.holder == name:
-            self._machine.announce(address, claim, Reason.TOLD_TO, now, name)
+            self._machine.accept_offer(address, claim, name, now)
         elif claim.state is State.ANNOUNCING:
             self._neighbours.sender.announce_to(interface, address, name)
 

@@ -34,6 +34,7 @@ class Claim:
         "reason",
         "release_at",
         "since",
+        "skipped",
         "started",
         "state",
         "successor",
@@ -51,6 +52,8 @@ class Claim:
         self.since = 0.0
         self.started = 0.0
         self.probes = 0
+        self.skipped = False
+        """Whether the current series of probes only tests the link, and so says nothing about the address."""
         self.nonce = b""
         self.earlier_nonces = b""
         """The nonces before `nonce`, newest first. They are concatenated, which takes the least memory."""

@@ -13,6 +13,7 @@ from collections import OrderedDict, deque
 from collections.abc import Callable, Collection, Iterable
 from typing import Final
 
+from announcer.layer2.segment.arplimit import Use
 from announcer.layer2.segment.membertable import MemberTable
 from announcer.layer2.segment.ringmembers import MANY, RingMembers
 from announcer.layer2.segment.sender import Sender
@@ -192,14 +193,16 @@ class HealProbes:
 
     def _interval_s(self) -> float:
         """The interval between this node's probes of dead members. It grows with the live members that share the work."""
-        return PROBE_S * max(1.0, (self._ring.living + 1) / len(self._rotation))
+        return self._sender.limit.slowed(PROBE_S) * max(1.0, (self._ring.living + 1) / len(self._rotation))
 
     def handle_timer(self, now: float) -> None:
         """Send ARP or NDP probes to the next few dead members, if the probe interval has passed."""
+        limit = self._sender.limit
+        self._due = max(self._due, limit.free_at(Use.ROUTINE))
         if not self._rotation or now < self._due:
             return
         self._due = now + self._interval_s()
-        share = len(self._rotation) // (self._ring.living + 1)
+        share = 1 if limit.frames_per_s else len(self._rotation) // (self._ring.living + 1)
         for _ in range(min(MEMBERS_PER_ROUND, max(1, share))):
             name = self._rotation.popleft()
             lost = self._lost[name]

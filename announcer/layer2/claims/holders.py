@@ -1,11 +1,13 @@
 """Polls the members that hold addresses which this node should own, until they release them or stop replying. Sans-IO.
 
 Each poll covers only a few of a member's addresses, in rotation, however many it holds.
+Under an ARP limit, it covers one address, and one member is polled at a time.
 """
 
 from collections.abc import Callable, Iterable
 from typing import Final
 
+from announcer.layer2.segment.arplimit import Use
 from announcer.layer2.segment.evidence import APART_S, PROBES_PER_WINDOW
 from announcer.layer2.segment.membertable import MemberTable
 from announcer.layer2.segment.selection import InterfaceSelection
@@ -112,14 +114,19 @@ class Holders:
                 missing += self._end_poll(holder, now)
             else:
                 waiting.append(name)
-        if now >= self._period_start + POLL_S:
+        limit = self._sender.limit
+        period_s, at_once = limit.slowed(POLL_S), 1 if limit.frames_per_s else POLLED_AT_ONCE
+        if now >= self._period_start + period_s:
             self._period_start, self._period_polls = now, 0
         # Start with owners that left their last probes unanswered. They may be dead, and then nobody answers for their
         # addresses.
         waiting.sort(key=lambda name: not self._holders[name].empty)
         for name in waiting:
-            if self._period_polls >= POLLED_AT_ONCE:
-                self._holders[name].due = self._period_start + POLL_S
+            if self._period_polls >= at_once:
+                self._holders[name].due = self._period_start + period_s
+                continue
+            if (free_at := limit.free_at(Use.ROUTINE)) > now:
+                self._holders[name].due = free_at
                 continue
             self._period_polls += 1
             holder = self._holders[name] = self._holders.pop(name)
@@ -130,7 +137,7 @@ class Holders:
         holder.polling = True
         holder.nonce = self._entropy(NONCE_BYTES)
         holder.answered.clear()
-        holder.probed = list(holder.addresses)[:POLL_ADDRESSES]
+        holder.probed = list(holder.addresses)[: 1 if self._sender.limit.frames_per_s else POLL_ADDRESSES]
         for address in holder.probed:
             holder.addresses[address] = holder.addresses.pop(address)
         for index, neighbour in self._members.find(name):
@@ -149,7 +156,7 @@ class Holders:
         holder.empty = 0 if holder.answered else holder.empty + 1
         if holder.empty >= EMPTY_POLLS:
             return list(holder.addresses)
-        if not holder.answered:
+        if not holder.answered and not self._sender.limit.frames_per_s:
             return []
         # Return the polled addresses for which the owner did not reply. Probing for them again shows whether it has
         # released them, or frames were lost.

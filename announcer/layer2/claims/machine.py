@@ -8,7 +8,7 @@ from typing import Final
 
 from announcer.layer2.claims.claim import BACK_OFF_S, Claim
 from announcer.layer2.claims.holders import Holders
-from announcer.layer2.claims.silence import ALONE_S, reason_to_announce
+from announcer.layer2.claims.silence import ALONE_S, probing_is_futile, reason_to_announce
 from announcer.layer2.claims.states import (
     ANSWERING,
     ANYONE,
@@ -25,6 +25,7 @@ from announcer.layer2.claims.steps import StepQueue
 from announcer.layer2.claims.transitions import TRANSITIONS
 from announcer.layer2.claims.unanswered import Unanswered
 from announcer.layer2.priority import Priorities
+from announcer.layer2.segment.arplimit import Use
 from announcer.layer2.segment.evidence import APART_S, PROBES_PER_WINDOW
 from announcer.layer2.segment.membertable import UNHEARD_S
 from announcer.layer2.segment.neighbours import Neighbours
@@ -35,6 +36,8 @@ OFFER_S: Final = 0.3
 
 With a higher value, a lost request prolongs the handover more. A lower one costs frames for each moving address.
 """
+_TAKEOVER_FRAMES: Final = PROBES_PER_WINDOW + 2
+"""A takeover needs the probes for the address, one link probe and the first announcement."""
 
 
 class ClaimMachine:
@@ -52,6 +55,7 @@ class ClaimMachine:
         self.unknown_hellos: dict[int, float] = {}
         """When a speaker that could not be identified last advertised its presence, by interface index."""
         self._neighbours = neighbours
+        self._limit = neighbours.sender.limit
         self._entropy = entropy
         self._unanswered = Unanswered()
 
@@ -125,8 +129,16 @@ class ClaimMachine:
         self.set_state(address, claim, State.ANNOUNCING, reason, holder=previous_owner)
         if reason is Reason.TOLD_TO:
             claim.taken = now
+            # The previous owner answers until it hears the announcement, so a delay would leave two owners.
+            self._limit.owe_announcements(len(self._neighbours.selection.home(address)))
         else:
             self.outputs.append(TellMembers(address))
+
+    def accept_offer(self, address: bytes, claim: Claim, owner: bytes, now: float) -> None:
+        """Take an offered address over, if the ARP limit allows its announcement. Otherwise the offer is repeated."""
+        if self._limit.claim_at(1) <= now:
+            self._limit.reserve(self._neighbours.selection.home(address), 1)
+            self.announce(address, claim, Reason.TOLD_TO, now, owner)
 
     def hand_over(self, address: bytes, claim: Claim, now: float) -> None:
         """Start offering the address to the claim's successor, and keep answering until that node takes over.
@@ -177,6 +189,8 @@ class ClaimMachine:
         match claim.state:
             case State.ASKING if claim.reason is Reason.LINK_DOWN:
                 self.start_probing(address, claim, now, Reason.WANTED)
+            case State.ASKING if claim.probes == 0:
+                self._start_window(address, claim, now)
             case State.ASKING if claim.probes < PROBES_PER_WINDOW:
                 self._send_probes(address, claim, now)
             case State.ASKING:
@@ -186,8 +200,10 @@ class ClaimMachine:
             case State.HANDING_OVER if claim.release_at is not None and now >= claim.release_at:
                 self.end(address, claim, Reason.NOT_TAKEN)
             case State.HANDING_OVER:
-                self._offer(address, claim)
-                self.steps.schedule(address, claim, min(now + OFFER_S, claim.release_at or float("inf")))
+                if (due := self._limit.free_at(Use.REPEAT)) <= now:
+                    self._offer(address, claim)
+                    due = now + self._limit.slowed(OFFER_S)
+                self.steps.schedule(address, claim, min(due, claim.release_at or float("inf")))
             case State.ANNOUNCING:
                 self.defend(address, claim, now)
             case _:
@@ -232,12 +248,37 @@ class ClaimMachine:
         claim.renew_nonce(self._entropy(NONCE_BYTES))
         self.steps.schedule(address, claim, at)
 
+    def _start_window(self, address: bytes, claim: Claim, now: float) -> None:
+        """Send the first probe, or wait until the ARP limit has room for the whole takeover.
+
+        On a silent link, only the link is probed, because silence for the address would decide nothing.
+        """
+        home, links = self._neighbours.selection.home(address), self._neighbours.link_probes
+        claim.skipped = probing_is_futile(self._neighbours.members, links, home, claim, now)
+        if claim.skipped:
+            free_at = links.free_at()
+        elif claim.back_off > BACK_OFF_S[0]:
+            # An address conflict may last for ever, so its probes must not make other frames wait.
+            free_at = self._limit.free_at(Use.ROUTINE, _TAKEOVER_FRAMES)
+        else:
+            free_at = self._limit.claim_at(_TAKEOVER_FRAMES)
+        if free_at > now:
+            if claim.started < claim.since:
+                # No probe was sent yet, so this wait must not count as time without a reply.
+                claim.since = free_at
+            self.steps.schedule(address, claim, free_at)
+            return
+        if not claim.skipped:
+            # The further probes and the announcement follow without another wait.
+            self._limit.reserve(home, PROBES_PER_WINDOW)
+        claim.started = now
+        self._send_probes(address, claim, now)
+
     def _send_probes(self, address: bytes, claim: Claim, now: float) -> None:
-        if claim.probes == 0:
-            claim.started = now
         claim.probes += 1
         for index in self._neighbours.selection.home(address):
-            self._neighbours.sender.probe(index, address, claim.nonce, anonymous=True)
+            if not claim.skipped:
+                self._neighbours.sender.probe(index, address, claim.nonce, anonymous=True)
             self._neighbours.link_probes.probe_neighbours(index, claim.nonce, now, since=claim.started)
         self.steps.schedule(address, claim, now + APART_S)
 
@@ -246,10 +287,13 @@ class ClaimMachine:
         claim.fresh = False
         home = self._neighbours.selection.home(address)
         reason = reason_to_announce(self._neighbours.members, self._neighbours.link_probes, home, claim, now)
-        if reason is not None:
+        if reason is not None and claim.skipped:
+            self._retry_unanswered(home, now)
+            self.open_window(address, claim, now)
+        elif reason is not None:
             self.announce(address, claim, reason, now)
         elif now - claim.since < ALONE_S:
-            self.open_window(address, claim, now)
+            self.open_window(address, claim, now + self._limit.slowed(0.0))
         else:
             self.set_state(address, claim, State.ASKING, Reason.LINK_NOT_PROVEN)
             self.open_window(address, claim, now + self._unanswered.add(address, home))

@@ -43,6 +43,15 @@ def reason_to_announce(
     return None
 
 
+def probing_is_futile(
+    members: MemberTable, link_probes: LinkProbes, home: Collection[int], claim: Claim, now: float
+) -> bool:
+    """Whether all interfaces in `home` are silent, and `reason_to_announce` gives no reason while they stay so."""
+    return all(map(link_probes.is_silent, home)) and not (
+        now - claim.since >= LONELY_S and _hears_only_hosts(members, link_probes, home, now)
+    )
+
+
 def _hears_only_hosts(
     members: MemberTable, link_probes: LinkProbes, silent: Collection[int], now: float
 ) -> bool:

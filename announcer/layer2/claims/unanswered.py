@@ -6,7 +6,7 @@ RETRY_S: Final = 0.2
 """The minimum pause before the ARP or NDP probes for an address are retried, on a link where no neighbour replies."""
 AT_ONCE: Final = 16
 """The most addresses whose probes are retried per RETRY_S on the same interfaces. If more wait, the back-off grows.
-Without this limit, a node that receives nothing would flood the segment with probes.
+Without this limit, a node that receives nothing would spend its CPU time on retries.
 """
 
 

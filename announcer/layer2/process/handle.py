@@ -31,6 +31,7 @@ from announcer.layer2.messages import (
     HandOver,
     Introduce,
     LeaseExpired,
+    LimitArp,
     Locate,
     Lose,
     Members,
@@ -145,6 +146,10 @@ class Responder:
     def pace(self, frames_per_s: int) -> None:
         """Limit the rate of gratuitous frames, unicast ones included."""
         self._send(Pace(*self._stamp(), frames_per_s))
+
+    def limit_arp(self, frames_per_s: int) -> None:
+        """Keep all ARP frames under a switch's limit; 0 for none. Not for the NDP responder."""
+        self._send(LimitArp(*self._stamp(), frames_per_s))
 
     def repeat_every(self, interval_s: int) -> None:
         """Announce every owned address again at this interval; 0 for never."""

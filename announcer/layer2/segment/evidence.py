@@ -4,6 +4,7 @@ from collections.abc import Callable
 from enum import IntEnum
 from typing import Final, NamedTuple
 
+from announcer.layer2.segment.arplimit import COUNTED_S, Use
 from announcer.layer2.segment.linkprobes import LinkProbes
 from announcer.layer2.segment.membertable import MemberTable
 from announcer.layer2.segment.sender import Sender
@@ -14,6 +15,8 @@ APART_S: Final = 0.03
 """The seconds to wait for a member's reply after each liveness probe, before probing again or giving up."""
 MAX_OPEN: Final = 256
 """The most members that are probed at once. Further ones are not probed, which only delays declaring them dead."""
+_IN_A_ROW_S: Final = 0.15
+"""Two requests to probe a member within this time stem from consecutive heartbeats."""
 
 
 class Answer(IntEnum):
@@ -60,16 +63,44 @@ class MemberProbes:
         self._entropy = entropy
         self._open: dict[bytes, _Window] = {}
         self._results: list[Evidence] = []
+        self._requested: dict[bytes, float] = {}
+        self._probed: dict[bytes, float] = {}
+        """Under an ARP limit: when a probe of each member was last requested, and when one last began."""
 
-    def ask(self, name: bytes, address: bytes, now: float) -> None:
-        """Probe the member with this hashed name and ring address, unless that is under way."""
+    def ask(self, name: bytes, address: bytes, now: float, *, alive: bool = True) -> None:
+        """Probe the member with this hashed name and ring address, unless that is under way.
+
+        `alive` is its state in the ring. A probe that the ARP limit does not allow has no result.
+        """
         if name in self._open:
             return
-        if not self._members.find_signing(name, address) or len(self._open) >= MAX_OPEN:
+        places = self._members.find_signing(name, address)
+        if not places or len(self._open) >= MAX_OPEN:
             self._results.append(Evidence(name, Answer.NO_WIRE, proven=False))
             return
+        if self._sender.limit.frames_per_s and not self._fits_limit(name, now, alive=alive):
+            return
+        self._sender.limit.reserve((index for index, _ in places), PROBES_PER_WINDOW - 1)
         self._open[name] = _Window(now, address, self._entropy(NONCE_BYTES))
         self.handle_timer(now)
+
+    def _fits_limit(self, name: bytes, now: float, *, alive: bool) -> bool:
+        """Whether to probe under an ARP limit: once a second, and not for a single lost heartbeat.
+
+        Each probe costs the member two frames, because its kernel replies too.
+        """
+        self._requested = {one: at for one, at in self._requested.items() if now - at < _IN_A_ROW_S}
+        self._probed = {one: at for one, at in self._probed.items() if now - at < COUNTED_S}
+        single = alive and name not in self._requested
+        self._requested[name] = now
+        if (
+            single
+            or name in self._probed
+            or self._sender.limit.free_at(Use.ROUTINE, PROBES_PER_WINDOW + 1) > now
+        ):
+            return False
+        self._probed[name] = now
+        return True
 
     def nonce(self, name: bytes) -> bytes | None:
         """The nonce that the member's reply must sign. None if it is not being probed."""

@@ -106,6 +106,7 @@ class LinkCheck:
     def handle_timer(self, now: float) -> None:
         """Evaluate the last probe and send the next."""
         for index, check in self._checks.items():
+            check.due = max(check.due, self._witnesses.free_at())
             if check.due <= now:
                 self._run_check(index, check, now)
 

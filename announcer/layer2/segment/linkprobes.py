@@ -6,6 +6,7 @@ from collections.abc import Container, Mapping
 from itertools import cycle
 from typing import Final
 
+from announcer.layer2.segment.arplimit import Use
 from announcer.layer2.segment.gatewayprobes import GATEWAY_MISSES, GatewayProbes
 from announcer.layer2.segment.gateways import Gateway
 from announcer.layer2.segment.membertable import SEVERAL, MemberTable, SegmentMember
@@ -19,7 +20,7 @@ from announcer.layer2.wire.frame import (
 
 PROBED_MEMBERS: Final = 2
 """How many members are probed at a time, in addition to the gateway, to test whether a link works.
-One member fewer is probed if the gateway answered its last probe.
+One member fewer is probed if the gateway answered its last probe, and one fewer under an ARP limit.
 """
 ROUTINE_TARGETS: Final = 4
 """On a large segment, routine link probes go to only this many members: the next ones in name hash order.
@@ -30,6 +31,12 @@ _ROUND_GAP_S: Final = 0.02
 With a lower value, a takeover of many addresses sends more probes. With a higher one, claims wait longer to learn that
 their link works.
 """
+SILENT_ROUNDS: Final = 10
+"""After this many unanswered rounds of link probes, a link counts as silent, and gets fewer probes.
+With a lower value, packet loss or a few dead members could slow a takeover down.
+"""
+_SILENT_GAP_S: Final = 0.1
+"""Replaces _ROUND_GAP_S on a silent link. With a higher value, the link's return is noticed later."""
 _RECENT_TARGETS: Final = 64
 """How many of an interface's latest probes to members are remembered, to match replies against them.
 Sending that many takes more than half a second, which leaves time for a reply.
@@ -53,6 +60,8 @@ class LinkProbes:
         self._probed: dict[int, deque[tuple[bytes, bytes]]] = {}
         self._noticed: dict[int, float] = {}
         self._rotation: Counter[int] = Counter()
+        self._rounds: Counter[int] = Counter()
+        """The rounds of link probes that each interface has sent in a row, without hearing a neighbour in between."""
 
     # The methods below record changes of gateways and interfaces, and received frames.
 
@@ -81,6 +90,7 @@ class LinkProbes:
             self._probed,
             self._noticed,
             self._rotation,
+            self._rounds,
         ):
             known.pop(interface, None)
 
@@ -152,6 +162,14 @@ class LinkProbes:
         """Whether a neighbour must reply if the link works: a member, or a gateway that has replied before."""
         return self._expects_gateway(interface) or self._members.expects_members(interface)
 
+    def is_silent(self, interface: int) -> bool:
+        """Whether neighbours should reply on the interface, but none was heard during the last SILENT_ROUNDS."""
+        return self._unanswered_rounds(interface) >= SILENT_ROUNDS and self.expects_reply(interface)
+
+    def _unanswered_rounds(self, interface: int) -> int:
+        heard = self.proved_since(interface, self._last_probed.get(interface, float("-inf")))
+        return 0 if heard else self._rounds[interface]
+
     def never_received(self, interface: int) -> bool:
         """Whether the interface has never received a frame, which suggests that its link was dead from the start.
 
@@ -180,6 +198,10 @@ class LinkProbes:
 
     # The methods below send ARP or NDP probes to test whether a link works.
 
+    def free_at(self) -> float:
+        """When the ARP limit allows a routine link probe of the gateway and a member."""
+        return self._sender.limit.free_at(Use.ROUTINE, 2)
+
     def probe_neighbours(
         self,
         interface: int,
@@ -192,16 +214,22 @@ class LinkProbes:
         """Probe the gateway and some members other than `but`, to check that the link works.
 
         Nothing is sent if a neighbour's frame has already shown that after the time `since`. Calls within _ROUND_GAP_S
-        of the last one that probed on this interface send nothing either.
+        of the last one that probed on this interface send nothing either. On a silent link, that gap is longer for
+        calls with `since`. The link check passes none, because it counts each call as a probe.
         """
+        gap_s = _ROUND_GAP_S
+        if since <= now and self.is_silent(interface):
+            gap_s = self._sender.limit.slowed(_SILENT_GAP_S)
         if (
             self.proved_since(interface, since)
-            or now - self._last_probed.get(interface, float("-inf")) < _ROUND_GAP_S
+            or now - self._last_probed.get(interface, float("-inf")) < gap_s
         ):
             return
+        self._rounds[interface] = self._unanswered_rounds(interface) + 1
         self._last_probed[interface] = now
         gateway = self._gateways.get(interface)
         count = PROBED_MEMBERS - (gateway is not None and bool(gateway.mac) and not gateway.unanswered)
+        count -= bool(self._sender.limit.frames_per_s)
         self.probe_gateway(interface, now)
         members = self._members.on(interface)
         excluded = self._ring.ineligible_at(interface) | ({but} if but else set())

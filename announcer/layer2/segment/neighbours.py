@@ -35,6 +35,7 @@ class Neighbours:
         """Set the interfaces in use. Broadcast this node's MAC to the members on each one that came up or changed."""
         before = self.selection.interfaces
         self.selection.use(interfaces)
+        self.sender.limit.set_interfaces(interfaces, now)
         self.ring.interfaces_changed()
         self.repeated.clear()
         for index in before.keys() - interfaces.keys():

@@ -3,6 +3,7 @@
 from collections.abc import Set as AbstractSet
 from typing import Final
 
+from announcer.layer2.segment.arplimit import ArpLimit, Use
 from announcer.layer2.segment.interfaces import Address
 from announcer.layer2.segment.membertable import MemberTable
 from announcer.layer2.segment.selection import InterfaceSelection
@@ -32,7 +33,7 @@ Outgoing = tuple[int, bytes]
 
 
 class Sender:
-    """Builds frames and queues them in `frames`, which the caller drains. Signed frames need `signer` to be set."""
+    """Builds frames and queues them in `frames`, which `take` drains. Signed frames need `signer` to be set."""
 
     def __init__(self, wire: Wire, selection: InterfaceSelection, members: MemberTable) -> None:
         self.wire = wire
@@ -40,8 +41,27 @@ class Sender:
         self.unspecified = bytes(ADDRESS_BYTES[wire.version])
         self.signer: Signer | None = None
         self.frames: list[Outgoing] = []
+        self.limit: Final = ArpLimit()
+        """Counts every queued frame. Hellos wait for it here. Callers wait for it before they send anything else."""
+        self._hellos: dict[Use, dict[Outgoing, None]] = {Use.GREETING: {}, Use.ROUTINE: {}}
         self._selection = selection
         self._members = members
+
+    def take(self, now: float) -> list[Outgoing]:
+        """Return the frames to send now."""
+        for use, waiting in self._hellos.items():
+            while waiting and self.limit.free_at(use) <= now:
+                hello = next(iter(waiting))
+                del waiting[hello]
+                self._queue(*hello)
+        frames, self.frames = self.frames, []
+        return frames
+
+    def next_deadline(self) -> float | None:
+        """When the ARP limit allows the next waiting hello, or None if none waits."""
+        return min(
+            [self.limit.free_at(use) for use, waiting in self._hellos.items() if waiting], default=None
+        )
 
     def probe(
         self, interface: int, target: bytes, nonce: bytes, *, to: bytes = BROADCAST, anonymous: bool = False
@@ -55,7 +75,7 @@ class Sender:
         request = self._request_frame(interface, target, to, anonymous=anonymous)
         if anonymous and to != BROADCAST and self._members.unsigned_at(interface, to) is not None:
             request = request._replace(sender_ip=echo.sender(nonce))
-        self.frames.append((interface, self.signer.probe(request, nonce)))
+        self._queue(interface, self.signer.probe(request, nonce))
 
     def probe_unsigned(self, interface: int, target: bytes) -> None:
         """Broadcast an ordinary probe for an address, as any host does before it uses one."""
@@ -76,8 +96,8 @@ class Sender:
             frame = gratuitous(
                 self.wire.announced_as[0], mac=self._selection.interfaces[index].mac, address=address
             )
-            signed = self.signer.sign_for_all(frame, Kind.ANNOUNCEMENT, to=listeners)
-            self.frames += [(index, one) for one in signed]
+            for signed in self.signer.sign_for_all(frame, Kind.ANNOUNCEMENT, to=listeners):
+                self._queue(index, signed)
 
     def offer(self, address: bytes, to: bytes) -> None:
         """Ask a member to take the address over, on the address's segment."""
@@ -112,14 +132,14 @@ class Sender:
             frame = frame._replace(target_mac=GREET_ME)
         # If the frame requests replies (`welcome`), sign it with every key: an unknown member may use any of them.
         to = None if welcome else listeners
-        signed = self.signer.sign_for_all(frame, Kind.HELLO, to=to, flags=flags)
-        self.frames += [(interface, one) for one in signed]
+        for signed in self.signer.sign_for_all(frame, Kind.HELLO, to=to, flags=flags):
+            self._queue_hello(interface, signed, Use.GREETING if welcome else Use.ROUTINE)
 
     def greet(self, interface: int, name: bytes, mac: bytes) -> None:
         """Advertise this node's MAC and address to one member, in a signed unicast frame."""
         if self.signer is not None:
             frame = self._hello_frame(interface, mac)
-            self.frames.append((interface, self.signer.sign(frame, Kind.HELLO, to=name)))
+            self._queue_hello(interface, self.signer.sign(frame, Kind.HELLO, to=name), Use.GREETING)
 
     def own_addresses(self, interface: int) -> list[Address]:
         """This node's addresses of the responder's IP version on an interface, lowest first.
@@ -134,17 +154,27 @@ class Sender:
             return [one for one in own if one.is_link_local] or own
         return [one for one in own if one.network.prefixlen < _HOST_BITS] or own
 
+    def _queue(self, interface: int, frame: bytes) -> None:
+        self.limit.count(interface)
+        self.frames.append((interface, frame))
+
+    def _queue_hello(self, interface: int, frame: bytes, use: Use) -> None:
+        if self.limit.frames_per_s:
+            self._hellos[use][interface, frame] = None
+        else:
+            self._queue(interface, frame)
+
     def _send_to_member(self, interface: int, address: bytes, to: bytes, kind: Kind) -> None:
         """Send the member `to` a signed ARP/NDP reply for `address`, if its MAC on the interface is known."""
         member = self._members.on(interface).get(to)
         if self.signer is not None and member is not None:
             mac = self._selection.interfaces[interface].mac
             frame = Said(member.mac, mac, REPLY, mac, address, member.mac, member.address)
-            self.frames.append((interface, self.signer.sign(frame, kind, to=to)))
+            self._queue(interface, self.signer.sign(frame, kind, to=to))
 
     def _send_request(self, interface: int, target: bytes, to: bytes, *, anonymous: bool = False) -> None:
-        self.frames.append(
-            (interface, self.wire.encode(self._request_frame(interface, target, to, anonymous=anonymous)))
+        self._queue(
+            interface, self.wire.encode(self._request_frame(interface, target, to, anonymous=anonymous))
         )
 
     def _hello_frame(self, interface: int, to: bytes) -> Said:

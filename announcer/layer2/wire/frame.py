@@ -48,6 +48,8 @@ class DropReason(StrEnum):
     """The frame was queued while this process was stalled, so a reply could be outdated."""
     SIGNED = "signed"
     """The frame is a speaker's signed message other than a probe, so it needs no reply."""
+    ARP_LIMIT = "arpLimit"
+    """The reply to a client could have exceeded the switch's rate limit (--arp-limit)."""
 
 
 class Said(NamedTuple):

@@ -26,6 +26,7 @@ speaker:
   failureDetection: default
   defaultLocalPref: null
   gratuitousARPInterval: null
+  arpLimit: null
   secretName: ""
   memberlist:
     enabled: true

@@ -57,6 +57,9 @@ spec:
         {{- with int64 $speaker.gratuitousARPInterval }}
         - --gratuitous-arp-interval={{ . }}
         {{- end }}
+        {{- with int64 $speaker.arpLimit }}
+        - --arp-limit={{ . }}
+        {{- end }}
         {{- if $speaker.cordonIsMaintenance }}
         - --cordon-is-maintenance
         {{- end }}

@@ -72,6 +72,7 @@ class Trial:
             lans=schedule.lans,
             version=schedule.version,
             released=schedule.released,
+            arp_limit=schedule.arp_limit,
         )
         self.segment.able_changed = self._spread
         self.segment.conflicted = self._held_back

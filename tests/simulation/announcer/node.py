@@ -17,6 +17,7 @@ from announcer.layer2.messages import (
     InterfacesChanged,
     Introduce,
     LeaseExpired,
+    LimitArp,
     LinkProven,
     Locate,
     Lose,
@@ -157,6 +158,7 @@ class Node:
         self.life = object()
         self.up, self.stalled, self.hung, self.leaving = True, False, False, False
         self.core = ResponderCore(now=self.now, entropy=self.segment.rng.randbytes, wire=self.segment.wire)
+        self.core.receive_command(LimitArp(0, self.now, self.segment.arp_limit), now=self.now)
         self.core.set_gateways({lan: Gateway(gateway_of(lan)) for lan in self.ports}, now=self.now)
         self.core.set_interfaces([port.view for port in self.ports.values()], now=self.now)
         self.states: dict[Address, tuple[State, bytes]] = {}
@@ -419,8 +421,8 @@ class Node:
         if not self.up or self.stalled:
             return False
         lan = address.lan
-        if not self.carries(lan):
-            # It must not hear this.
+        if not self.carries(lan) or self.segment.arp_limit:
+            # It must not hear this, or count the reply against its limit.
             return self.states.get(address, (State.IDLE, b""))[0] in ANSWERING
         known = self._answers.get(address)
         if known is None:

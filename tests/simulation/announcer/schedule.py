@@ -83,6 +83,7 @@ class Schedule:
     released: int = 0
     version: int = 4
     quick: bool = False
+    arp_limit: int = 0
 
 
 def draw(seed: int, *, quick: bool = False) -> Schedule:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import heapq
 import random
+from collections import defaultdict
 from collections.abc import Callable
 from functools import partial
 from typing import cast
@@ -50,6 +51,7 @@ class Segment:
         lans: int = 1,
         released: int = 0,
         version: int = 4,
+        arp_limit: int = 0,
     ) -> None:
         first = 1 if version == 4 else IPV6
         numbers = range(first, first + lans)
@@ -57,6 +59,9 @@ class Segment:
         self.rng = rng
         self.now = 1_000.0
         self.loss = loss
+        self.arp_limit = arp_limit
+        self.sent: defaultdict[tuple[str, int], list[float]] = defaultdict(list)
+        """When each node sent its frames on each segment."""
         self.stripping = stripping
         """Whether the switch clears the padding of frames, and the signatures in it."""
         self._ports = 0
@@ -120,6 +125,7 @@ class Segment:
         said, lan = self.wire.parse(frame), self.lans[number]
         if isinstance(sender, Node) and isinstance(said, Said):
             sender.asks(number, said)
+            self.sent[sender.name, number].append(self.now)
         if not sender.carries(number) or self.bursts or lan.outage or not isinstance(said, Said):
             return
         if self.stripping:
@@ -171,7 +177,11 @@ class Segment:
         else:
             if sender is lan.gateway and frame[:6] == to.ports[number].view.mac:
                 to.ports[number].asked_gateway.clear()
-            if self.stripping and to.up and (answer := to.kernel_answers(number, frame)) is not None:
+            if (
+                (self.stripping or self.arp_limit)
+                and to.up
+                and (answer := to.kernel_answers(number, frame)) is not None
+            ):
                 self.send(to, answer, number)
             to.receive(number, frame)
 

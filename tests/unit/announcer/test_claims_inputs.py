@@ -153,6 +153,9 @@ def test_the_watched_interfaces_follow_a_claim_that_replaces_another(end):
 
 def test_a_change_of_links_ends_every_back_off_but_hurries_no_running_probes():
     bench = backing_off()
+    for index in (2, 3):
+        bench.neighbours.link_probes.heard_hello(index, bench.now)
+    bench.now += 1e-6
     for probing in (True, False):
         bench.book.interfaces_changed(bench.now)
         bench.watch()
@@ -164,7 +167,10 @@ def test_a_change_of_links_ends_every_back_off_but_hurries_no_running_probes():
 def test_a_reply_for_another_address_ends_the_back_off_on_its_interface(go):
     bench, another = backing_off(), bytes([198, 18, 1, 2])
     bench.neighbours.selection.confine(another, frozenset(["eth0"]))
-    bench.enter(State.ASKING, (another,)).book.answered(another, OTHER, bench.now, go=go)
+    bench.enter(State.ASKING, (another,))
+    for index in (2, 3):
+        bench.neighbours.link_probes.heard_hello(index, bench.now)
+    bench.book.answered(another, OTHER, bench.now, go=go)
     bench.watch()
     assert bench.probes(VIP)
     assert not bench.probes(SECOND)

@@ -1,5 +1,6 @@
 """Many claims at once: their pace, and whose turn it is."""
 
+from collections import Counter
 from ipaddress import IPv4Interface
 
 from announcer.layer2.claims import steps
@@ -120,11 +121,12 @@ def test_who_hears_nobody_does_not_flood_the_segment_and_goes_on_with_all_once_s
     bench.run(3.0)
     bench.order.clear()
     bench.run(2.0)
-    assert 0 < len(bench.order) < 400, "a second has two questions for 80 addresses at most"
+    assert not bench.order, "only the link is probed"
     assert not announced(bench)
     bench.witness = True
     bench.run(1.0)
     assert len(announced(bench)) == len(vips)
+    assert all(count >= 2 for count in map(Counter(bench.order).__getitem__, vips))
 
 
 def test_another_turn_has_nothing_asked_for_or_announced_again() -> None:

@@ -9,6 +9,7 @@ from announcer.layer2.messages import (
     AddressCounters,
     Counters,
     Introduce,
+    LimitArp,
     Remove,
     Renew,
 )
@@ -85,6 +86,8 @@ def test_every_drop_reason_is_counted() -> None:
     bench.core.receive_command(Introduce(0, bench.now, "n1", (b"key",)), now=bench.now)
     hello = Signer("n2", [b"key"]).sign(good, Kind.HELLO)
     assert bench.core.receive_frame(2, hello, now=bench.now) is None
+    bench.core.receive_command(LimitArp(0, bench.now, 10), now=bench.now)
+    assert not all(bench.ask() for _ in range(10))
     assert bench.counters().drops == dict.fromkeys(DropReason, 1)
 
 

@@ -115,8 +115,10 @@ def test_the_responder_is_told_its_pace(monkeypatch: pytest.MonkeyPatch) -> None
     monkeypatch.setattr(launch, "require_raw_sockets", lambda: None)
     monkeypatch.setattr(resident, "_speaker", lambda *_: 0)
     monkeypatch.setattr(resident, "_end_on_sigterm", lambda: None)
-    assert resident.speaker(["--node-name=n1", "--gratuitous-rate=500", "--gratuitous-arp-interval=30"]) == 0
-    assert [call[0] for call in responder.method_calls] == ["pace", "repeat_every", "close"]
+    flags = ["--gratuitous-rate=500", "--gratuitous-arp-interval=30", "--arp-limit=15"]
+    assert resident.speaker(["--node-name=n1", *flags]) == 0
+    assert [call[0] for call in responder.method_calls] == ["limit_arp", "pace", "repeat_every", "close"]
+    responder.limit_arp.assert_called_once_with(15)
     responder.pace.assert_called_once_with(500)
     responder.repeat_every.assert_called_once_with(30)
 

@@ -205,6 +205,7 @@ def test_an_insecure_ring_must_be_asked_for() -> None:
         (["--reset-idle-clients=no"], {}, ["--reset-idle-clients", "'no'", "true, false"]),
         (["--gratuitous-arp-interval=-1"], {}, ["--gratuitous-arp-interval", "from 0 to 2147483647"]),
         (["--gratuitous-arp-interval=30s"], {}, ["--gratuitous-arp-interval", "from 0 to 2147483647"]),
+        (["--arp-limit=9"], {}, ["--arp-limit", "'9'", "no number from 10 to 1000"]),
         (["--gratuitous-rate=0"], {}, ["--gratuitous-rate", "'0'", "no number from 1 to 50000"]),
         (["--gratuitous-rate=50001"], {}, ["--gratuitous-rate", "'50001'", "no number from 1 to 50000"]),
         (["--gratuitous-rate=1e3"], {}, ["--gratuitous-rate", "'1e3'", "no number from 1 to 50000"]),
