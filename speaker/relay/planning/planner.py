@@ -58,6 +58,11 @@ Maps that are unfinished by then are committed later.
 """
 _READ_WORK: Final = 40
 _VISIT_WORK: Final = 3
+VACANT_S: Final = 60.0
+"""How long after its grace period a dead node's place stays vacant in the relay group of an address that avoids Pods.
+
+Pod avoidance would lead new connections to a replacement. Derived: Kubernetes must have noticed the death by then.
+"""
 _NOBODY: Final = frozenset[str]()
 _NO_PORTS: Final = frozenset[int]()
 _TYPE_NAME: Final = attrgetter("__class__.__name__")
@@ -87,7 +92,7 @@ class _Hop(msgspec.Struct, gc=False):
     via: bytes | None = None
     large: bool = False
     before_loss: tuple[str, ...] = ()
-    """The relay group as it was before a member became unreachable. It is kept during that member's grace period."""
+    """The relay group as it was before a member became unreachable. It is kept while that member's place is vacant."""
 
     def group(self) -> tuple[str, ...]:
         """Return the current relay group, without replacements for unreachable members that may still return.
@@ -157,6 +162,8 @@ class Planner:
 
         They were in no relay group, but may have open connections. They are tracked so that those are not reset early.
         """
+        self._vacant: dict[str, float] = {}
+        """Until when the place of each dead node stays vacant (VACANT_S)."""
         self._spreading = SpreadPlanner(view.node)
         self._spread_ports = SpreadPorts(view)
         self._targets = SpreadTargets(view)
@@ -213,6 +220,7 @@ class Planner:
         self._spreading.set_time(now)
         self.touch(map(ip_address, self._avoidance.expired(now)))
         self.touch(self._former_owners.expire(now))
+        self._end_vacancies([node for node, until in self._vacant.items() if until <= now])
 
     def read_nodes(self) -> None:
         """Re-read which nodes are eligible, in maintenance or cordoned, if any address is spread."""
@@ -256,6 +264,9 @@ class Planner:
             self._to_regroup = list(self._planned.values())
         elif ended := before.awaited - results.awaited:
             self._to_regroup += (each for each in self._planned.values() if each.awaited & ended)
+        dead = (before.awaited - results.awaited) & results.avoided
+        self._vacant |= dict.fromkeys(dead, self._now + VACANT_S)
+        self._end_vacancies(self._vacant.keys() - results.avoided)
 
     # Outputs: computing the rule changes, and queries about the planned rules
 
@@ -280,7 +291,8 @@ class Planner:
 
     def next_deadline(self) -> float | None:
         """When `set_time` is due."""
-        return self._avoidance.next_deadline()
+        deadlines = self._avoidance.next_deadline(), *self._vacant.values()
+        return min((each for each in deadlines if each is not None), default=None)
 
     def step(self, *, may_commit: bool) -> list[Command]:
         """Do one time slice of planning, and return the commands for the relay process.
@@ -391,9 +403,20 @@ class Planner:
         for link, members in self._links.items():
             proven = self.results.proven.get(link, {})
             if proven != members.addresses:
+                # A new node may outrank the members, and must then enter the group at once.
+                if self._vacant and proven.keys() - members.nodes:
+                    self._vacant = {}
                 self._links[link] = _Members(frozenset({self._view.node, *proven}), proven)
                 self._to_regroup = list(self._planned.values())
             self._links[link].silent = self.results.awaited - self._links[link].nodes
+
+    def _end_vacancies(self, nodes: Collection[str]) -> None:
+        if nodes:
+            self._vacant = {node: until for node, until in self._vacant.items() if node not in nodes}
+            self._to_regroup = list(self._planned.values())
+
+    def _has_vacancy(self, planned: _Planned, hop: _Hop) -> bool:
+        return planned.packed in self._avoidance and not self._vacant.keys().isdisjoint(hop.before_loss)
 
     def _links_of(self, address: Address, rule: GroupRule | None, spread: Spread | None) -> list[Link]:
         links = []
@@ -514,7 +537,7 @@ class Planner:
             if (members := self._links.get(hop.link)) is None:
                 continue
             shortlist, nodes = hop.shortlist, members.nodes
-            if released := bool(hop.before_loss) and not awaited:
+            if released := bool(hop.before_loss) and not awaited and not self._has_vacancy(planned, hop):
                 hop.before_loss = ()
             if spread:
                 awaited |= _among(members.silent, shortlist.leaving(nodes))

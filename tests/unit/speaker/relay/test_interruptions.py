@@ -7,6 +7,7 @@ from announcer.relay.probes import Kind
 from speaker.options import DEFAULT_GRACE_S
 from speaker.relay.planning.clientlists import ClientLists
 from speaker.relay.planning.origins import node_numbers
+from speaker.relay.planning.planner import VACANT_S
 from speaker.relay.probing.grace import RETURN_S
 from tests.unit.speaker.relay.common import VIP, members
 from tests.unit.speaker.relay.partitioned import Partitioned, node_ip
@@ -94,8 +95,24 @@ def test_no_node_stands_in_for_an_awaited_member_since_it_would_leave_the_group_
     cluster.sides = {paused: 1}
     cluster.wait(DEFAULT_GRACE_S - 1)
     assert cluster.path(VIP, owner) == [owner, *others]
-    cluster.wait(2)
+    # Pod avoidance would lead new connections there, until Kubernetes has removed the endpoint.
+    cluster.wait(VACANT_S - 1)
+    assert cluster.path(VIP, owner) == [owner, *others]
+    cluster.wait(5)
     assert len(cluster.path(VIP, owner)) == 4
+
+
+def test_a_node_that_returns_enters_a_group_in_which_a_dead_members_place_is_vacant():
+    cluster = serving(Partitioned(7, resets=False))
+    owner, first, second, _ = members(cluster)
+    cluster.sides = {first: 1}
+    cluster.wait(DEFAULT_GRACE_S + VACANT_S + 5)
+    cluster.sides = {first: 1, second: 2}
+    cluster.wait(DEFAULT_GRACE_S + 2)
+    assert len(cluster.path(VIP, owner)) == 3
+    cluster.sides = {second: 2}
+    cluster.wait(5)
+    assert first in cluster.path(VIP, owner)
 
 
 def test_nothing_waits_for_a_node_that_shuts_down_in_order():
