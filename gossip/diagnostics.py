@@ -10,7 +10,7 @@ class PathQuality(Enum):
 
     CLEAN = auto()
     LOSSY = auto()
-    """Heavy and lasting loss of signed pings and ICMP echoes alike, while the remaining acks are prompt."""
+    """Heavy and lasting loss of signed pings and ICMP echoes alike, while some acks are prompt."""
     IMPAIRED = auto()
     """Any other trouble: lighter or shorter loss, an outage, a full queue or a stalled process."""
 

@@ -35,7 +35,7 @@ _HEAVY_PERCENT: Final = 33
 _LEAST_ACKS: Final = 10
 """Heavy loss is measured as far back as it takes to find this many acks, which tell it from an outage."""
 _PROMPT_S: Final = 0.05
-"""Unless a third of the acks are this fast, loss is put down to a full queue or an overloaded process."""
+"""Unless one of the latest acks is this fast, loss is put down to a full queue, which delays every packet."""
 
 
 class PacketLoss:
@@ -90,7 +90,7 @@ class PacketLoss:
         if sum(map(sum, periods)) <= _CLEAN_SHARE * sum(map(len, periods)):
             return PathQuality.CLEAN
         lasting = all(sum(each) > _LASTING_SHARE * len(each) for each in periods)
-        if echoes_lost and lasting and 3 * sum(prompt) >= len(prompt) and _percent(lost) > _HEAVY_PERCENT:
+        if echoes_lost and lasting and any(prompt[:_LEAST_ACKS]) and _percent(lost) > _HEAVY_PERCENT:
             return PathQuality.LOSSY
         return PathQuality.IMPAIRED
 

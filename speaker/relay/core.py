@@ -309,6 +309,10 @@ class RelayCore:
         """Whether the relay process has been told to commit the first full set of rules since this speaker started."""
         return self._planner.committed
 
+    def awaited(self, address: Address) -> frozenset[str]:
+        """Return the unreachable nodes for whose return the address's unknown connections wait."""
+        return self._planner.awaited(address)
+
     def groups(self, address: Address) -> list[Group]:
         """Return the address's relay groups, one per interface. Empty if no suitable segment has a Node's address."""
         return self._planner.groups(address)

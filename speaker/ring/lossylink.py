@@ -67,7 +67,7 @@ class LossyLink:
                 self.stop(now)
             return
         self._overloaded &= min(clean_s, now - self._ended_at) < HOLD_S
-        if len(paths) < 2 or any(each is not PathQuality.LOSSY for each in paths.values()):
+        if len(impaired) < len(paths) or sum(each is PathQuality.LOSSY for each in paths.values()) < 2:
             return
         # The measurement is noisy, so a short dip does not restart the wait.
         if now - self._heavy_at > 2 * CONFIRM_S:

@@ -56,9 +56,9 @@ class Gaps:
         # The clients of an address outside all subnets may arrive on any interface.
         subnets, own = map(self._core.interfaces_containing, (address, node_address))
         used = [each for each in groups if each.interface in subnets or not subnets]
-        return bool(used) and all(
-            each.interface in own and set(nodes).issubset(each.members) for each in used
-        )
+        # Heavy loss takes a member out of the group for moments, during which no connection is reset.
+        needed = set(nodes) - self._core.awaited(address)
+        return bool(used) and all(each.interface in own and needed.issubset(each.members) for each in used)
 
     def of_routes(self, versions: Iterable[int]) -> Iterator[UnprotectedStatus]:
         """Yield why the relay cannot protect the BGP addresses of each IP version.

@@ -342,6 +342,10 @@ class Planner:
                 commands.append(DeleteClosed())
         return commands
 
+    def awaited(self, address: Address) -> frozenset[str]:
+        """Return the unreachable nodes for whose return the address's unknown connections wait."""
+        return self._planned[address].awaited if address in self._planned else _NOBODY
+
     def groups(self, address: Address) -> list[Group]:
         """Return the address's relay group on each of its links."""
         names = self.networks.names

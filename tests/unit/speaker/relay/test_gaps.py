@@ -84,3 +84,12 @@ def test_an_address_is_handed_over_only_to_a_verified_neighbour_on_the_given_net
     assert not gaps.hands_over(VIP, ["n1", "n3"], own)
     assert not gaps.hands_over(VIP, ["n1", "n2"], ip_address("198.19.200.1"))
     assert not Gaps(machine.core, []).hands_over(VIP, ["n1", "n2"], own)
+
+
+def test_an_address_is_handed_over_to_a_neighbour_within_its_grace_period():
+    cluster = started(3)
+    cluster.power_off("n2")
+    own = cluster["n1"].segments[0].address.ip
+    for seconds, possible in ((3, True), (30, False)):
+        cluster.run(seconds)
+        assert Gaps(cluster["n1"].core, [4]).hands_over(VIP, ["n1", "n2"], own) is possible
