@@ -103,6 +103,8 @@ HANDOVER_S: Final = 1.0
 With a lower value, nobody may answer while the next owner still checks by ARP or NDP that an address is free. A higher
 value can delay the exit.
 """
+LIMITED_HANDOVER_S: Final = 6.0
+"""HANDOVER_S under --arp-limit, where takeovers are slow. It must fit into the Pod's termination grace period of 10 s."""
 INPUTS_PER_ITERATION: Final = 500
 """The maximum number of queued inputs that one iteration of the main loop handles.
 
@@ -375,7 +377,7 @@ class Speaker:
             with anyio.move_on_after(LEAVE_S + 1.0):
                 await self._ring.leave()
         if others:
-            with anyio.move_on_after(HANDOVER_S):
+            with anyio.move_on_after(LIMITED_HANDOVER_S if self._options.arp_limit else HANDOVER_S):
                 for announcer in self.state.announcers:
                     if isinstance(announcer, Handover):
                         await announcer.handed_over()

@@ -23,7 +23,10 @@ SLOW_S: Final = 0.5
 _RESERVED_S: Final = 0.1
 """How long room is kept for the frames that follow a first probe. They are due within 60 ms."""
 _STARVED_S: Final = 2 * COUNTED_S
-"""Once no waiting claim has found room for this long, replies to clients yield to the claims too."""
+"""Once no waiting claim has found room for this long, replies to clients yield to the claims too.
+
+After twice this time, only frames that cannot wait are in the way, and a claim gets a larger share.
+"""
 
 
 class Use(Enum):
@@ -37,6 +40,8 @@ class Use(Enum):
     """The first gratuitous frame of a burst. It may use reserved room."""
     CLAIM = auto()
     """The probes before a takeover."""
+    OVERDUE_CLAIM = auto()
+    """The same, if the kernel's replies keep filling the claims' share."""
     ROUTINE = auto()
     """Other hellos, probes of members and links, and the second frame and the unicast frames of a burst."""
     REPEAT = auto()
@@ -44,6 +49,7 @@ class Use(Enum):
 
 
 _PERCENT: Final = {
+    Use.OVERDUE_CLAIM: 94,
     Use.REPLY: 80,
     Use.GREETING: 80,
     Use.ANNOUNCEMENT: 74,
@@ -51,7 +57,7 @@ _PERCENT: Final = {
     Use.ROUTINE: 54,
     Use.REPEAT: 34,
 }
-"""Of a limit of 15, these are 12, 12, 11, 10, 8 and 5 frames.
+"""Of a limit of 15, these are 14, 12, 12, 11, 10, 8 and 5 frames.
 The rest is left for what cannot wait: the kernel's frames, and replies to probes.
 """
 
@@ -111,7 +117,8 @@ class ArpLimit:
 
     def claim_at(self, frames: int) -> float:
         """Like `free_at` for a claim. While it waits, less urgent frames wait too, or they would take its room."""
-        at = self.free_at(Use.CLAIM, frames)
+        overdue = self._claims_wait_since + 2 * _STARVED_S < self._now <= self._claims_wait_until
+        at = self.free_at(Use.OVERDUE_CLAIM if overdue else Use.CLAIM, frames)
         if at <= self._now or self._claims_wait_until < self._now:
             self._claims_wait_since = self._now
         if at > self._now:

@@ -162,3 +162,13 @@ def test_a_member_is_probed_once_a_second_but_not_for_one_lost_heartbeat(apart_s
         bench.tell(Ask, N2.hash, N2_ADDRESS)
         bench.run(apart_s)
     assert [event.answer for event in bench.take(MemberEvidence)] == [Answer.SILENT] * probes
+
+
+def test_the_kernels_replies_do_not_starve_a_takeover_that_fits_beside_them():
+    bench = Limited()
+    for step in range(80):
+        bench.ask(NODE)
+        if step == 16:
+            bench.tell(Add, (OTHER,))
+        bench.run(0.125)
+    assert bench.announced(OTHER)
