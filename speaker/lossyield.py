@@ -6,19 +6,15 @@ The node advertises the prefixes that it leaves to others, as after a boot. So e
 from __future__ import annotations
 
 from collections.abc import Callable
-from ipaddress import ip_address, ip_network
-from typing import Final
+from ipaddress import ip_address
 
 from cluster.address import Network
 from speaker.announcer import Spreader
-from speaker.boot.withheld import fits, withheld
+from speaker.boot.withheld import fits, yielded_prefixes
 from speaker.logevents import Line
 from speaker.ring.lossylink import LossyLink
 from speaker.ring.shell import RingKeeper
 from speaker.state import SpeakerState
-
-_EVERYTHING: Final = frozenset({ip_network("0.0.0.0/0"), ip_network("::/0")})
-"""Unlike an ineligible node, one that yields these prefixes still counts as an announcer of its BGP routes."""
 
 
 class LossYield:
@@ -60,8 +56,7 @@ class LossYield:
     def _left_to(self, takers: set[str]) -> frozenset[Network] | None:
         """Return the prefixes to yield, or None if they cannot be advertised in a form that all members read."""
         state = self._state
-        found = withheld(state.decider.election, state.node, takers)
-        prefixes = _EVERYTHING if found is None else found
+        prefixes = yielded_prefixes(state.decider.election, state.node, takers)
         return prefixes if fits(prefixes, by_segment=state.mode.by_segment) else None
 
     def _can_move(self) -> bool:

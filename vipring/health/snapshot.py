@@ -280,6 +280,12 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, di
             if each.status is not None and not (each.late and each.node in gone)
         }
 
+    def lossy_nodes(self) -> set[str]:
+        """Return the nodes that leave their addresses to others because of packet loss."""
+        # Such a node's own speaker may not have answered. The table has all members.
+        statuses = filter(None, (*self.heard().values(), self.table))
+        return {member.name for each in statuses for member in each.ring.members if member.yields_for_loss}
+
     def member_age_s(self, node: str) -> float:
         """Return the seconds since the node's membership state changed, or 0 if no speaker lists the node.
 

@@ -204,7 +204,9 @@ def plan(
         # because changed objects could make them obsolete.
         snapshot, unchanged = cache(partial(collect, where, where.ask_s)), not files and not changes
         planned = partial(planned, observe=cache(partial(_observe, snapshot, where, sessions=unchanged)))
-        found = about_configuration(snapshot()) if unchanged else []
+        if unchanged:
+            found = about_configuration(snapshot())
+            planned = partial(planned, lossy=snapshot().lossy_nodes())
     result = overlaid(objects, load([*documents, *changes]), planned) if changes else planned(objects)
     # If there are other errors, downgrade unannounced addresses to warnings: those errors are often the cause.
     (result.remarks if result.errors else result.errors).extend(result.unannounced or ())

@@ -6,7 +6,7 @@ is duplicated here.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 
@@ -23,8 +23,10 @@ from controller.allocator import FamilyUsage
 from controller.outcome import Outcome
 from controller.reconcile import Reconciler, Step
 from controller.service import annotations_for, is_ours
+from election.model import Reason
 from election.order import Order
 from speaker.bgp.plan import NodeSession, PeerPlan, RoutePlan
+from speaker.boot.withheld import yielded_prefixes
 from speaker.decide.advertisements import interfaces_of
 from speaker.decide.decider import Decider
 from speaker.decide.relayreports import RelayReport
@@ -187,6 +189,7 @@ def plan(
     observe: Callable[[], Observed] = Observed,
     has_crds: bool = False,
     heed_cordon: bool = False,
+    lossy: Collection[str] = (),
 ) -> PlanResult:
     """Compute the allocations and announcements for `objects`, as after a restart of controller and speakers.
 
@@ -202,6 +205,7 @@ def plan(
 
     `observe` queries the running speakers, and is called only if advertisements use BGP or name interfaces. `has_crds`
     means that the metallb.io CRDs are installed, so a missing configuration is reported as a missing IPAddressPool.
+    `lossy` are the nodes that leave their addresses to others because of packet loss.
     """
     running = installed(objects.pods.values())
     config_name = config_name or running.config_name or CONFIG_NAME
@@ -253,6 +257,7 @@ def plan(
         key: taken[-1].outcome for key, taken in of_service.items() if is_ours(taken[-1].service, lb_class)
     }
     _decide(decider, core.config, objects, outcomes, speakers.live)
+    _yield_for_loss(decider, lossy, speakers.live or ())
     if ignore_exclude_label and not mode.ignores_label:
         remarks += _excluded_warnings(objects)
     remarks += [*speakers.remarks, *_order_warnings(mode)]
@@ -476,12 +481,25 @@ def _decide(
         decider.take(0.0)
 
 
+def _yield_for_loss(decider: Decider, lossy: Collection[str], live: Collection[str]) -> None:
+    takers = set(live).difference(lossy, decider.election.maintenance_nodes)
+    for node in sorted(set(live).intersection(lossy)):
+        decider.set_member(node, yielded_prefixes(decider.election, node, takers), "plan")
+    while decider.pending:
+        decider.take(0.0)
+
+
 def _owners(decider: Decider) -> dict[str, OwnerPlan]:
     """Return the election result for each layer 2 address: its owner, the ranked nodes and the excluded nodes."""
     owners = {}
     for address in decider.addresses():
         ranking = decider.ranking(address)
-        owners[str(address)] = OwnerPlan(ranking.owner, list(ranking.nodes), dict(ranking.excluded))
+        # In a plan, only a lossy node gives up prefixes.
+        excluded = {
+            node: Reason.PACKET_LOSS if reason is Reason.SEGMENT_LOST else reason
+            for node, reason in ranking.excluded.items()
+        }
+        owners[str(address)] = OwnerPlan(ranking.owner, list(ranking.nodes), excluded)
     return owners
 
 

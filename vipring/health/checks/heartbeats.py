@@ -19,9 +19,7 @@ LONG_ROUND_TRIP_MS: Final = 80.0
 def check_packet_loss(snapshot: Snapshot) -> Iterator[Finding]:
     """Report live nodes with a high loss rate of heartbeats, and those that still yield their addresses after it."""
     nodes, worst = _at_fault(snapshot, lambda ring: ring.loss_percent, least=1)
-    # A lossy node's own speaker may not have answered. The table has all members.
-    statuses = filter(None, (*snapshot.heard().values(), snapshot.table))
-    yielding = {member.name for each in statuses for member in each.ring.members if member.yields_for_loss}
+    yielding = snapshot.lossy_nodes()
     if recovered := sorted(yielding.difference(nodes)):
         yield of_nodes(
             "PacketLoss",

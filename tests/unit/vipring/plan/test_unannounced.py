@@ -220,3 +220,12 @@ def test_the_owner_needs_one_of_the_advertised_interfaces(interfaces, problem):
     result = plan(objects, observe=lambda: Observed(interfaces={"n1": {"eth0"}, "n2": {"eth0"}}))
     assert (result.allocations["default/web"].problem or None) == problem
     assert bool(result.unannounced) is bool(problem)
+
+
+def test_a_lossy_node_keeps_only_what_no_other_can_announce():
+    objects = load([("a.yaml", yaml.safe_dump_all([*CLUSTER, pool(), l2("interfaces: []")]))])
+    (usual,) = plan(objects).owners.values()
+    (moved,) = plan(objects, lossy=[usual.node]).owners.values()
+    assert (moved.node, moved.excluded) == (usual.ranking[1], {usual.node: "packetLoss"})
+    (kept,) = plan(objects, members=[usual.node], lossy=[usual.node]).owners.values()
+    assert kept.node == usual.node
