@@ -16,7 +16,6 @@ import anyio
 from chaos import planned_owners
 from chaos.instruments import arpcounter, running
 from chaos.lab.network import awkward
-from chaos.lab.network.switch import SWITCH
 from chaos.relay.cases import Case, owner_dies, roll_speakers
 from chaos.relay.site import CLUSTER, LOCAL, SERVICES, WITHIN_S, Site, service_object
 from chaos.relay.surveys import ArpFrames
@@ -95,14 +94,9 @@ class _Count:
 
 
 async def _lose(site: Site) -> None:
-    port = site.lab.plan.node(site.owner).data_port
-    chains = "".join(
-        f'chain {hook} {{ type filter hook {hook} priority 0; {way} "{port}" numgen random mod 100 < {_LOSS_PERCENT} drop; }}; '
-        for hook, way in (("prerouting", "iifname"), ("postrouting", "oifname"))
-    )
-    await awkward.run(site.lab, SWITCH, ["nft", f"table bridge arploss {{ {chains}}}"])
+    await awkward.lose(site.lab, [site.owner], _LOSS_PERCENT)
     await anyio.sleep(_LOSS_S)
-    await awkward.run(site.lab, SWITCH, ["nft", "delete table bridge arploss"])
+    await awkward.lose_nothing(site.lab)
 
 
 async def _cut(site: Site) -> float:
@@ -115,7 +109,12 @@ async def _cut(site: Site) -> float:
 
 
 def _case(
-    name: str, summary: str, act: Callable[[Site], Awaitable[float | None]], *, owner_off: bool = False
+    name: str,
+    summary: str,
+    act: Callable[[Site], Awaitable[float | None]],
+    *,
+    owner_off: bool = False,
+    pauses: bool = False,
 ) -> Case:
     count = _Count(name, act, owner_off=owner_off)
     return Case(
@@ -124,6 +123,7 @@ def _case(
         setting=count.setting,
         act=count.act,
         clients=(("requests", CLUSTER), ("requests", LOCAL)),
+        pauses=pauses,
         clean_s=_BURST_S,
         surveys=[count.survey],
     )
@@ -133,7 +133,7 @@ _ALL: Final = (
     _case("arp-death", "the owner loses power", owner_dies),
     _case("arp-return", "the owner gets its power back", Site.arrange, owner_off=True),
     _case("arp-update", "all speakers are replaced in turn", roll_speakers),
-    _case("arp-cut", f"the owner is cut off for {_CUT_S} s", _cut),
-    _case("arp-loss", f"the owner's cable loses {_LOSS_PERCENT} % for {_LOSS_S} s", _lose),
+    _case("arp-cut", f"the owner is cut off for {_CUT_S} s", _cut, pauses=True),
+    _case("arp-loss", f"the owner's cable loses {_LOSS_PERCENT} % for {_LOSS_S} s", _lose, pauses=True),
 )
 CASES: Final = {case.name: case for case in _ALL}

@@ -60,6 +60,7 @@ def _case(
     *,
     due_s: tuple[tuple[float, float], ...] = (),
     most_yields: int = 0,
+    most_moves: int | None = None,
 ) -> Case:
     began = 0.0
 
@@ -80,7 +81,7 @@ def _case(
         firsts = (
             next(same) for _, same in itertools.groupby([(0.0, site.owner), *found], lambda each: each[1])
         )
-        return Moves(tuple(firsts)[1:], due_s, yields, most_yields)
+        return Moves(tuple(firsts)[1:], due_s, yields, most_yields, most_moves)
 
     return Case(
         name=name,
@@ -170,6 +171,7 @@ _ALL: Final = (
         "datagrams to the Service overload any owner's link for five minutes",
         _overload,
         most_yields=1,
+        most_moves=2,
     ),
 )
 CASES: Final = {case.name: case for case in _ALL}

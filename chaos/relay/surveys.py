@@ -206,9 +206,10 @@ class Moves(msgspec.Struct, frozen=True, tag="moves"):
 
     moves: tuple[tuple[float, str], ...]
     due_s: tuple[tuple[float, float], ...]
-    """The earliest and the latest time of each move. If it is empty, only the yields are judged."""
+    """The earliest and the latest time of each move. If it is empty, only the counts are judged."""
     yields: int
     most_yields: int
+    most_moves: int | None = None
 
     @property
     def kept(self) -> bool:
@@ -216,7 +217,8 @@ class Moves(msgspec.Struct, frozen=True, tag="moves"):
         punctual = len(self.moves) == len(self.due_s) and all(
             first <= at <= last for (at, _), (first, last) in zip(self.moves, self.due_s, strict=True)
         )
-        return self.yields <= self.most_yields and (punctual or not self.due_s)
+        few = self.most_moves is None or len(self.moves) <= self.most_moves
+        return few and self.yields <= self.most_yields and (punctual or not self.due_s)
 
     @override
     def __str__(self) -> str:
@@ -234,9 +236,9 @@ class ArpFrames(msgspec.Struct, frozen=True, tag="arp"):
 
     @property
     def kept(self) -> bool:
-        """Whether frames were counted, the switch would have shut no port, and the failover took at most 3 s."""
+        """Whether frames were counted, the switch would have shut no port, and the failover took at most 3 s, or 1 s without a limit."""
         most = max(self.most.values())
-        return 0 < most <= (self.limit or most) and (self.failover_s or 0) <= 3
+        return 0 < most <= (self.limit or most) and (self.failover_s or 0) <= (3 if self.limit else 1)
 
     @override
     def __str__(self) -> str:

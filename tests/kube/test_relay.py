@@ -7,7 +7,7 @@ bench/services.py and bench/interruptions.py play all cases, and more variants.
 import pytest
 
 from bench import dns_and_edit_series
-from chaos.relay import interruptions, sickness
+from chaos.relay import interruptions
 from chaos.relay.cases import CASES
 from chaos.relay.site import Variant
 from tests.kube.traffic_cases import broken_in
@@ -38,13 +38,4 @@ async def test_changes_of_the_policy_and_dns_queries():
 async def test_a_power_cut(mode):
     """`make test-kube-newest` runs this, because the relay has to recognise kube-proxy's rules."""
     broken = await broken_in(Variant(proxy_mode=mode), CASES, ("owner-dies", "node-returns"))
-    assert not broken, "\n".join(broken)
-
-
-@pytest.mark.alone
-@pytest.mark.slow(seconds=360)
-@pytest.mark.timeout(900)
-async def test_a_frozen_or_lossy_node():
-    cases = ("freeze-20", "freeze", "lossy-maintenance-45", "management-fails", "only-pods-work")
-    broken = await broken_in(Variant(nodes=3), sickness.CASES, cases)
     assert not broken, "\n".join(broken)
