@@ -9,6 +9,7 @@ import anyio
 
 from chaos.instruments import recorder_figures
 from chaos.lab.network import awkward
+from chaos.lab.settings import LabSettings
 from chaos.scenarios.acts.pods import renew_speakers
 from chaos.scenarios.model import ALWAYS, DETECTED_BY, Scenario
 from chaos.stage import Stage, until
@@ -59,6 +60,7 @@ SCENARIOS: Final = (
         fault=_heavy_loss,
         after=renew_speakers,
         detected_by=frozenset({"ownerChanged"}),
+        settings=LabSettings(relay=True),
         lasts_s=30.0,
         promise={**ALWAYS, "cleared_s": 10.0},
     ),

@@ -149,6 +149,8 @@ def test_the_rules_follow_from_the_state_of_the_cluster(history, monkeypatch):
     monkeypatch.setattr(planner, "WORK_PER_SLICE", 100)
     # Former owners follow from the history. test_relay_edits.py has them.
     monkeypatch.setattr(formerowners, "LINGER_S", 5.0)
+    # So does a dead member's vacant place, which tests/unit/speaker/relay/test_interruptions.py has.
+    monkeypatch.setattr(planner, "VACANT_S", 2.0)
     rng = random.Random(f"{SEED}/{history}")
     cluster = Cluster(7, simulated=["n1", "n2", "n3"]).start_all()
     for _ in range(15):
