@@ -154,7 +154,11 @@ CONTROLS = {
     "refusals": Control(
         "With the reporter, no visitor waits for a proxy's dial timeout.",
         "kube/test_website.py::test_a_power_cut_in_the_ordinary_cluster_leaves_nothing_hanging",
-        ("speaker/relay/resetting/resets.py", "if target.kind is ResetKind.MARKED_POD:", "if False:"),
+        (
+            "speaker/relay/resetting/resets.py",
+            "if target.kind is ResetKind.MARKED_POD:\n            return True",
+            "if target.kind is ResetKind.MARKED_POD:\n            return False",
+        ),
         (r"BROKEN +worst-death, a patient client's longest wait: [23]\d",),
         slow_s=150,
     ),
