@@ -7,6 +7,7 @@ the lab's own network namespaces is touched, and everything is gone at the end.
 from __future__ import annotations
 
 import argparse
+import logging
 import sys
 import time
 from pathlib import Path
@@ -103,6 +104,8 @@ def main(argv: list[str] | None = None) -> int:
     async def demo() -> DemoFacts:
         return await run_demo(json_path=args.json, nodes=args.nodes, say=say, image=args.image, bgp=args.bgp)
 
+    # asyncio warns if Ctrl-C kills a child process at the moment when that ends by itself.
+    logging.getLogger("asyncio").setLevel(logging.ERROR)
     try:
         facts = anyio.run(demo)
     except (ChaosError, LabError, ClusterError, OSError) as error:
