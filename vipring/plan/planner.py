@@ -495,7 +495,7 @@ def _owners(decider: Decider) -> dict[str, OwnerPlan]:
     for address in decider.addresses():
         ranking = decider.ranking(address)
         # In a plan, only a lossy node gives up prefixes.
-        excluded = {
+        excluded: dict[str, str] = {
             node: Reason.PACKET_LOSS if reason is Reason.SEGMENT_LOST else reason
             for node, reason in ranking.excluded.items()
         }
