@@ -21,6 +21,9 @@ _AGAIN: Final = (0, 1, 4, 10)
 The repeats protect against bursts of packet loss, because gossip does not retransmit a failure declaration.
 """
 
+_AGAIN_IF_LOSSY: Final = range(16)
+"""_AGAIN for a node whose own link loses packets. At a loss of 60 %, one recipient in eight would miss four copies."""
+
 
 class Direct:
     """Sends each message at once, and three more times within ten heartbeat intervals."""
@@ -35,9 +38,9 @@ class Direct:
     def __len__(self) -> int:
         return len(self._jobs)
 
-    def send(self, members: Sequence[Member], message: bytes, now: float) -> None:
-        """Send an encoded message to these members."""
-        for intervals in _AGAIN:
+    def send(self, members: Sequence[Member], message: bytes, now: float, *, lossy: bool = False) -> None:
+        """Send an encoded message to these members, and more copies of it if this node's link is `lossy`."""
+        for intervals in _AGAIN_IF_LOSSY if lossy else _AGAIN:
             self._push(now + intervals * self._interval_s, [message], members)
         self.due(now)
 

@@ -232,7 +232,8 @@ class FastLane:
         self._renewed_at = now
         members = self._membership.members
         plain = [members[name] for name in self._plain if name != self._me.name]
-        self._direct.send(self._quorum.others() + plain, self._membership.own_alive(), now)
+        lossy = (meta := Meta.decode(self._me.meta)) is not None and meta.lossy
+        self._direct.send(self._quorum.others() + plain, self._membership.own_alive(), now, lossy=lossy)
         return True
 
     def give_up(self, name: str) -> None:

@@ -68,6 +68,16 @@ def test_the_address_leaves_a_lossy_owner_once_and_returns_after_the_repair(seed
     assert (cluster.owners, cluster.yielded) == (["n0", "n1", "n0"], {"n0"})
 
 
+def test_all_members_hear_of_a_yield_that_gossip_fails_to_spread():
+    """With this seed, gossip and the first four direct copies all miss n1."""
+    cluster = Cluster(5, 1)
+    cluster.lose(0.6, "n0")
+    cluster.run(10)
+    assert all(
+        Meta.decode(cluster.simulation.node(each).members()["n0"].meta).lossy for each in cluster.names
+    )
+
+
 def equal_loss(cluster):
     cluster.lose(0.15, *cluster.names)
     cluster.run(20)
