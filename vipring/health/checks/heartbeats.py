@@ -16,9 +16,14 @@ LONG_ROUND_TRIP_MS: Final = 80.0
 """Near the default heartbeat interval. A ping whose reply misses that interval looks as if a firewall had dropped it."""
 
 
+def packet_loss(snapshot: Snapshot) -> tuple[list[str], float]:
+    """Return the nodes whose links seem to lose heartbeats, and the worst percentage."""
+    return _at_fault(snapshot, lambda ring: ring.loss_percent, least=1)
+
+
 def check_packet_loss(snapshot: Snapshot) -> Iterator[Finding]:
     """Report live nodes with a high loss rate of heartbeats, and those that still yield their addresses after it."""
-    nodes, worst = _at_fault(snapshot, lambda ring: ring.loss_percent, least=1)
+    nodes, worst = packet_loss(snapshot)
     yielding = snapshot.lossy_nodes()
     if recovered := sorted(yielding.difference(nodes)):
         yield of_nodes(

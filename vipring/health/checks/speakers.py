@@ -10,6 +10,7 @@ from announcer.relay.messages import Reason
 from cluster.text import few
 from speaker.status import RelayPart, SpeakerStatus, Unready
 from vipring.health.catalog import Finding, Severity, finding
+from vipring.health.checks.heartbeats import packet_loss
 from vipring.health.checks.interfaces import unexplained
 from vipring.health.checks.nodeaddresses import changed_addresses
 from vipring.health.snapshot import DaemonSetFacts, PodFacts, Snapshot, Speaker, seconds_between
@@ -240,7 +241,9 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
     def log_hint(among: list[str], *, crashed: bool = True) -> str:
         return pod_commands(snapshot.namespace, speakers[among[0]].pod, crashed=crashed)
 
-    pinged = kernel_answers(snapshot, nodes("down"))
+    # A few pings also pass a link whose loss silences the speaker.
+    lossy, _ = packet_loss(snapshot)
+    pinged = kernel_answers(snapshot, set(nodes("down")).difference(lossy))
     frozen = [node for node in nodes("down") if pinged.get(node) and snapshot.missed().get(node) != "left"]
     if down := [node for node in nodes("down") if node not in frozen]:
         yield of_nodes(

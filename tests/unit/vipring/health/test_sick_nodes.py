@@ -29,6 +29,12 @@ def test_a_frozen_node_is_told_from_a_dead_one(ready, what):
     assert frozen.cause.startswith(f"{what} seems frozen")
 
 
+def test_a_node_that_heavy_loss_has_silenced_is_not_called_frozen():
+    known = ring_says(pinged(snapshot(dead=["n3"]), n3="alive"), "n1", "n2", loss_percent={"n3": 93})
+    assert ("warning", "PacketLoss", "n3") in told(known)
+    assert not any("frozen" in each.cause for each in findings(known))
+
+
 def test_three_reboots_are_named_even_if_one_speaker_saw_fewer():
     twice = ring_says(snapshot(), "n1", "n2", reboots={"n3": 2})
     assert told(twice) == []
