@@ -6,7 +6,8 @@
 import argparse
 import inspect
 import re
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 import typer
@@ -15,6 +16,8 @@ from tests.unit.commands import PARSERS, ROOT_COMMAND
 
 PAGE = Path(__file__).parents[2] / "docs" / "cli.md"
 COMMAND = "python -m tests.unit.test_reference"
+SHARED_BY = 3
+"""A flag that so many commands describe alike is explained only once."""
 
 
 def prose(text: str) -> str:
@@ -52,7 +55,29 @@ def argparse_rows(parser: argparse.ArgumentParser) -> Iterator[str]:
     return (row(names, value, text) for (value, text), names in by_text.items())
 
 
-def section(name: str, command) -> Iterator[str]:
+def rows_of(name: str, command) -> list[str]:
+    return list(argparse_rows(PARSERS[name]()) if name in PARSERS else typer_rows(command))
+
+
+def first_flag(line: str) -> str:
+    return line.split()[1].rstrip(",")
+
+
+def shared_rows(commands: dict) -> list[str]:
+    """The rows that many commands have. Of a flag with several meanings, only the most frequent one counts."""
+    counts = Counter(line for name, command in commands.items() for line in rows_of(name, command))
+    by_flag: dict[str, str] = {}
+    for line, count in counts.most_common():
+        if count >= SHARED_BY:
+            by_flag.setdefault(first_flag(line), line)
+    return list(by_flag.values())
+
+
+def table(rows: Iterable[str]) -> str:
+    return "\n".join(["| Flag | Value | Meaning |", "|---|---|---|", *rows])
+
+
+def section(name: str, command, shared: list[str]) -> Iterator[str]:
     yield f"### vipring {name}"
     arguments = [
         each.metavar or each.name.upper() for each in command.params if each.param_type_name == "argument"
@@ -60,8 +85,11 @@ def section(name: str, command) -> Iterator[str]:
     if arguments:
         yield f"Usage: `vipring {name} {' '.join(arguments)}`"
     yield from map(prose, inspect.cleandoc(command.help).replace("\b", "").split("\n\n"))
-    if rows := list(argparse_rows(PARSERS[name]()) if name in PARSERS else typer_rows(command)):
-        yield "\n".join(["| Flag | Value | Meaning |", "|---|---|---|", *rows])
+    rows = rows_of(name, command)
+    if own := [line for line in rows if line not in shared]:
+        yield table(own)
+    if flags := [first_flag(line) for line in rows if line in shared]:
+        yield f"[Shared flags](#shared-flags): {', '.join(flags)}"
     if examples := re.findall(r"^  (.+)", command.epilog or "", re.MULTILINE):
         yield "\n".join(["```", *examples, "```"])
 
@@ -72,9 +100,11 @@ def rendered() -> str:
         "[The command line](commands.md) explains what the commands have in common.",
     ]
     groups: dict[str, list[str]] = {}
-    for name, command in ROOT_COMMAND.commands.items():
-        if not command.hidden:
-            groups.setdefault(command.rich_help_panel, []).extend(section(name, command))
+    commands = {name: command for name, command in ROOT_COMMAND.commands.items() if not command.hidden}
+    shared = shared_rows(commands)
+    for name, command in commands.items():
+        groups.setdefault(command.rich_help_panel, []).extend(section(name, command, shared))
+    groups["shared flags"] = ["Each command above names those that it takes.", table(shared)]
     for title, sections in groups.items():
         parts += [f"## {title.capitalize()}", *sections]
     return "\n\n".join(parts) + "\n"
