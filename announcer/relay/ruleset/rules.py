@@ -1,6 +1,7 @@
 """The text of the relay's nftables tables. Service addresses are not in it, but are added as set elements.
 
-docs/internals/rules/ has the rendered tables, and docs/internals/relay.md draws a packet's way through them.
+tests/unit/announcer/relay/rendered/ has the tables as text.
+docs/internals/relay.md draws a packet's way through them.
 
 The rules treat a Pod that is attached directly to the nodes' layer 2 network like an external client.
 """

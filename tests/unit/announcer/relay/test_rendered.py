@@ -1,4 +1,4 @@
-"""docs/internals/rules/ shows the tables as the code renders them, so that a review sees what a change does to the rules.
+"""rendered/ shows the tables as the code renders them, so that a review sees what a change does to the rules.
 
 `python -m tests.unit.announcer.relay.test_rendered` writes the files.
 """
@@ -10,7 +10,7 @@ import pytest
 from announcer.relay.ruleset import rules
 from announcer.relay.ruleset.unknown import Timeouts
 
-DIRECTORY = Path(__file__).parents[4] / "docs" / "internals" / "rules"
+DIRECTORY = Path(__file__).with_name("rendered")
 TABLES = {"ipv4.nft": (4, False), "ipv4-spreading.nft": (4, True), "ipv6-spreading.nft": (6, True)}
 COMMAND = "python -m tests.unit.announcer.relay.test_rendered"
 DEFAULT_TIMEOUTS = Timeouts(120, (10, 30, 60), (300, 3600, 86400))
