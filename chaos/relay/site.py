@@ -68,7 +68,7 @@ _AT_ONCE: Final = 6
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Variant:
-    """How the cluster is set up. `next-hops` is BGP with protected next hops; plain BGP has BFD."""
+    """How the cluster is set up. `next-hops` is BGP with floating next hops; plain BGP has BFD."""
 
     relay: Literal["auto", "off"] = "auto"
     announce: Literal["layer2", "bgp", "next-hops"] = "layer2"
@@ -397,7 +397,7 @@ class Site:
         return ""
 
     async def holders(self) -> set[str | None]:
-        """The nodes that hold a protected next hop."""
+        """The nodes that hold a floating next hop."""
         view = await self.stage.status(self.up[0])
         return {view.owner(hop) for hop in (self.stage.way.next_hops if self.stage.way else ())}
 
