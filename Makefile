@@ -166,10 +166,10 @@ test-kernels: tools kernel-tools $(STAMP)  ## the relay and the responders on De
 test-differential: setup  ## 500 situations and 500 schedules of faults, on the real rules of the relay, as root (about half an hour; ARGS=--help)
 	$(BIN)/python -m tests.lab.differential $(ARGS)
 
-test-relay: setup kube-programs  ## failed requests and broken connections with real kube-proxy, and docs/figures/relay.md (50 minutes; ARGS=--short 11 minutes; ARGS=--help)
+test-relay: setup kube-programs  ## failed requests and broken connections with real kube-proxy (50 minutes; ARGS=--short 11 minutes; ARGS=--help)
 	$(BIN)/python -m bench.services $(ARGS)
 
-test-spread: setup kube-programs  ## shares, broken connections and throughput of spread Services, and docs/figures/spread.md (12 minutes; ARGS=--short 9; ARGS=--help)
+test-spread: setup kube-programs  ## shares, broken connections and throughput of spread Services (12 minutes; ARGS=--short 9; ARGS=--help)
 	$(BIN)/python -m bench.spread $(ARGS)
 
 node-programs: node-tools $(STAMP)
@@ -179,10 +179,10 @@ node-programs: node-tools $(STAMP)
 released-image: image-tools $(STAMP)
 	$(BIN)/python -c 'import anyio; from chaos import helm, released; anyio.run(helm.build_image, released.LATEST)'
 
-test-nodes: setup kube-programs kube-tools node-programs  ## image and chart under real kubelets, as root, and docs/figures/nodes.md (16 minutes; ARGS=--help)
+test-nodes: setup kube-programs kube-tools node-programs  ## image and chart under real kubelets, as root (16 minutes; ARGS=--help)
 	$(BIN)/python -m bench.nodes $(ARGS)
 
-test-website: setup kube-programs kube-tools node-programs  ## a website behind Traefik with the reporter, as root, and docs/figures/website.md (an hour; ARGS=--help)
+test-website: setup kube-programs kube-tools node-programs  ## a website behind Traefik with the reporter, as root (an hour; ARGS=--help)
 	$(BIN)/python -m bench.website $(ARGS)
 
 test-bgp: setup  ## BGP with FRR, BIRD and GoBGP in every combination, of which test-interop plays the essence
@@ -191,7 +191,7 @@ test-bgp: setup  ## BGP with FRR, BIRD and GoBGP in every combination, of which 
 test-claims: $(STAMP)  ## 10,000 random schedules of faults against the claims, with both settings of failure detection, and 1,000 storms against the timeline (20 to 45 minutes; VIPRING_SEED=N begins elsewhere)
 	VIPRING_SCHEDULES=$${VIPRING_SCHEDULES:-10000} VIPRING_STORMS=$${VIPRING_STORMS:-1000} $(BIN)/python -m pytest -s tests/simulation/announcer $(ARGS)
 
-bench: setup kube-programs kube-tools node-programs  ## every figure of the README and docs/figures/, as root (4.5 hours; ARGS=--list)
+bench: setup kube-programs kube-tools node-programs  ## every figure of the README and docs/figures/, as root (130 minutes; the comparison needs ARGS="--metallb DIR --traefik FILE"; ARGS=--list)
 	@PYTHON=$(PYTHON) tools/setup-tools.sh bench
 	$(BIN)/python -m bench $(ARGS)
 

@@ -1,13 +1,11 @@
-"""`python -m bench`: every figure of the README and docs/figures/, one lab at a time, in about 4.5 hours.
+"""`python -m bench`: every figure of the README and docs/figures/, one lab at a time, in about 130 minutes.
 
-Each measurement is a command of its own, which is printed before it runs. The results go to bench/results/, with their
-commit and load average. The pages are written at the end.
+Each part is a command of its own, which is printed before it runs. Its results replace those in bench/results/,
+and the pages are written after each part.
 
-    python -m bench                 all of them
-    python -m bench --list          what there is
-    python -m bench demo arp        only these
-    python -m bench --metallb DIR   with the README's comparison, which is not recorded otherwise
-    python -m bench --traefik FILE  the same for the visitors
+    python -m bench --metallb DIR --traefik FILE   all published parts
+    python -m bench --list                         the parts and the further checks
+    python -m bench outages arp                    only these
 """
 
 import argparse
@@ -18,43 +16,30 @@ import sys
 import time
 from pathlib import Path
 from statistics import mean
+from typing import Final
 
 from bench.facts import RESULTS, ROOT
+from vipring import __version__
 
-SUITES = (
-    "compare",
-    "services",
-    "dns_and_edits",
-    "interruptions",
-    "nodes",
-    "website",
-    "visitors",
-    "spread",
-    "scale",
-    "forecast",
-)
-"""These keep a directory of results, with the load average of each run."""
-OPTIONS = {
-    "outages": "",
-    "heartbeat": "--runs 9 --minutes 3 idle-5 power-off last-request kill hang stall short-cut loss",
-    "failover_ratio": "",
-    "false_deaths": "",
-    "speaker_rest": "--settle 30 --seconds 30",
-    "other_services": "",
-    "relay": "",
-    "relay_planning": "",
-    "resets": "",
-    "fastlane": "",
-    "controlplane": "",
-    "new_service": "",
-    "status": "",
-    "bgp": "--repeat 1",
-    "arp": "",
-    "spread_maps": "",
-    "spread_sync": "",
-    "decide": "",
+PUBLISHED: Final = {
+    "compare": (42, "bench.compare"),
+    "visitors": (17, "bench.visitors"),
+    "relay": (5, "bench.relay --only traffic"),
+    "outages": (11, "bench.failover --published"),
+    "connections": (18, "bench.connections"),
+    "website": (16, "bench.website --published"),
+    "speaker_rest": (6, "bench.speaker_rest --settle 30 --seconds 30"),
+    "scale": (14, "bench.scale --parts stubs update --unavailable 10"),
+    "fastlane": (1, "bench.fastlane"),
 }
-"""The other modules, and the options that the pages' figures are measured with. Each writes one file."""
+"""The estimated minutes and the command of each part. The first three make the README's comparison."""
+CHECKS: Final = (
+    "arp", "controlplane", "decide", "dns_and_edits", "false_deaths", "forecast", "heartbeat", "interruptions", "new_service",
+    "nodes", "other_services", "relay_planning", "resets", "routers", "services", "spread", "spread_maps", "spread_sync", "status",
+)  # fmt: skip
+"""These modules check limits and publish nothing. They run only when they are named."""
+_SELF_RECORDING: Final = ("compare", "visitors", "scale")
+"""These keep a directory of results. Each other part writes the file that `--json` names."""
 _SAMPLE_S = 5.0
 """The kernel updates the load average this often."""
 
@@ -62,8 +47,9 @@ _SAMPLE_S = 5.0
 def commands() -> dict[str, list[str]]:
     """The command of each measurement, without the option that names its file."""
     return {
+        **{name: ["-m", *command.split()] for name, (_, command) in PUBLISHED.items()},
+        **{name: ["-m", f"bench.{name}"] for name in CHECKS},
         "demo": ["-m", "chaos.demo"],
-        **{name: ["-m", f"bench.{name}", *OPTIONS.get(name, "").split()] for name in (*SUITES, *OPTIONS)},
     }
 
 
@@ -81,7 +67,7 @@ def run(command: list[str]) -> tuple[int, float]:
 
 def measure(name: str, command: list[str], results: Path) -> int:
     """Run one measurement, and return its exit status. If it writes no file, the earlier one stays."""
-    if name in SUITES:
+    if name in _SELF_RECORDING or name not in PUBLISHED:
         return run(command)[0]
     fresh = results / f"{name}.new"
     try:
@@ -89,7 +75,7 @@ def measure(name: str, command: list[str], results: Path) -> int:
         if not fresh.exists():
             return code or 1
         # A result's own load average stays: it was read before the bench added to it.
-        found = {"load": load, **json.loads(fresh.read_text())}
+        found = {"version": __version__, "load": load, **json.loads(fresh.read_text())}
         fresh.with_suffix(".json").write_text(json.dumps(found, indent=1) + "\n")
         return code
     finally:
@@ -100,14 +86,16 @@ def main(argv: list[str] | None = None) -> int:
     """Run the chosen measurements, and write the pages. Returns 1 if one failed or exceeded a limit."""
     known = commands()
     parser = argparse.ArgumentParser(prog="python -m bench", description="Measure every published figure.")
-    parser.add_argument("names", nargs="*", metavar="NAME", help=f"{', '.join(known)} (default: all)")
+    parser.add_argument(
+        "names", nargs="*", metavar="NAME", help=f"{', '.join(known)} (default: the published ones)"
+    )
     parser.add_argument("--list", action="store_true", help="print the command of each, and run none")
     parser.add_argument("--metallb", type=Path, metavar="DIR", help="as for python -m bench.compare")
     parser.add_argument("--traefik", type=Path, metavar="FILE", help="as for python -m bench.visitors")
     args = parser.parse_args(argv)
     known["visitors"].append(f"--traefik={args.traefik.absolute()}" if args.traefik else "--trial")
     if args.metallb:
-        for name in ("compare", "visitors"):
+        for name in ("compare", "visitors", "forecast"):
             known[name].append(f"--metallb={args.metallb.absolute()}")
     else:
         # Nothing is recorded then, so one run is enough.
@@ -117,9 +105,10 @@ def main(argv: list[str] | None = None) -> int:
             parser.error(f"{name}: allowed are {', '.join(known)}")
     if args.list:
         for name, command in known.items():
-            print(f"{name:16} python {' '.join(command)}")
+            kind = f"{PUBLISHED[name][0]} min" if name in PUBLISHED else "check"
+            print(f"{name:16} {kind:>6}  python {' '.join(command)}")
         return 0
-    failed, names = [], args.names or list(known)
+    failed, names = [], args.names or list(PUBLISHED)
     for number, name in enumerate(names, 1):
         print(f"\n== {name} ({number} of {len(names)}): python {' '.join(known[name])}", flush=True)
         began = time.monotonic()
@@ -127,8 +116,10 @@ def main(argv: list[str] | None = None) -> int:
         print(f"== {name}: {time.monotonic() - began:.0f} s, code {code}", flush=True)
         if code:
             failed.append(name)
-    if run(["-m", "bench.pages"])[0]:
-        failed.append("pages")
+        if name in PUBLISHED and run(["-m", "bench.pages"])[0]:
+            failed.append("pages")
+    if trials := [name for name in names if "--trial" in known[name]]:
+        print(f"\nnot recorded: {', '.join(trials)}; add --metallb and --traefik")
     if failed:
         print(f"\nfailed: {', '.join(failed)}", file=sys.stderr)
     return 1 if failed else 0

@@ -1,14 +1,11 @@
-"""How fast requests by ARP or NDP are answered: a real speaker beside the kernel's own address, in the same run.
+"""The latency of a speaker's ARP or NDP replies, beside that of the node's kernel.
 
-`python -m bench.arp [--family ipv6] [--json FILE]`, about 4 min, as root or as a user who may make user namespaces. One
-speaker announces 10, 2000 and 10,000 addresses in a network namespace of its own, around an embedded API server. A client on
-the same bridge asks it and the node's kernel in turn, one request at a time, 200 a second, each after the same pause: an
-answer that follows another at once finds the processor awake. Before there is a speaker it asks the kernel alone, and that
-is what the speaker's answers are held against, for every request to a group wakes the speaker, also one for the kernel. Then
-2000 requests a second for 5 s go to the speaker alone. With 10,000 it asks once more while the speaker's process lists all
-Services anew, again and again. Microseconds from send to receive as the client sees them, its own system calls included; it
-does not sleep for the first 0.3 ms, so that its own waking is no part of most of them, and then it does, so that it does not
-keep a core from those who are to answer. The two cores of a small machine carry client, responder, speaker and API server.
+`python -m bench.arp [--family ipv6] [--json FILE]`, about 4 min, as root or with user namespaces. One speaker announces
+10, 2000 and 10,000 addresses. A client on its bridge asks the speaker and the kernel in turn, with 200 evenly spaced requests
+a second. It then sends the speaker 2000 a second for 5 s. With 10,000 addresses, it also asks while the speaker relists all Services.
+
+The baseline is the kernel before the speaker starts, because every broadcast wakes the speaker too.
+Times are microseconds from send to receive. The client polls for 0.3 ms before it sleeps, so most exclude its own wake-up.
 """
 
 import argparse
@@ -48,12 +45,12 @@ ANSWER_S: Final = 0.1
 LOOKS_NS: Final = 300_000
 """How long the client looks for an answer without sleeping."""
 BURST_S: Final = 5.0
-"""Gratuitous frames of a table are over."""
+"""The speaker's initial gratuitous frames have ended after this time."""
 _CLONE_NEWNET: Final = 0x40000000
 
 LISTING: Final = ", while its process lists 10,000 Services anew"
 Targets = dict[str, Callable[[int], IPv4Address | IPv6Address]]
-"""What is asked, by name: the address of each time."""
+"""For each target's name, a function from a request's number to the address that it asks for."""
 
 
 class Row(msgspec.Struct, frozen=True):
@@ -101,7 +98,7 @@ def client(namespace: str, ethertype: int = QUESTIONS[Family.IPV4].ethertype) ->
 
 
 def answered(by: Questions, frame: bytes) -> bytes | None:
-    """The address that the client asked for, where this is the answer."""
+    """The address that a reply to the client resolves, or None for any other frame."""
     return by.answered(frame) if frame[:6] == CLIENT_MAC else None
 
 
@@ -134,7 +131,7 @@ def drain(asking: socket.socket) -> None:
 def in_turn(
     asking: socket.socket, by: Questions, targets: Targets, goes_on: Callable[[int], bool]
 ) -> list[Row]:
-    """Ask each target once, and again and again while it goes on after so many, at even intervals."""
+    """Ask the targets in turn at even intervals, for as many rounds as the caller allows."""
     drain(asking)
     found: dict[str, list[int]] = {name: [] for name in targets}
     number = 0
@@ -188,13 +185,13 @@ def flood(asking: socket.socket, by: Questions, count: int) -> Row:
 
 
 def while_listing(yard: Yard, asking: socket.socket, by: Questions, count: int) -> list[Row]:
-    """The same while the speaker lists everything anew."""
+    """Measure the latencies while the speaker relists all Services."""
     yard.list_anew()
     lists = 1
 
     def goes_on(number: int) -> bool:
         nonlocal lists
-        # Looked at now and then only: the client must not be busy with it.
+        # This is checked rarely, so that it does not delay the client.
         if number % 20 or yard.listed() < lists:
             return True
         if lists == LISTS:
@@ -207,7 +204,7 @@ def while_listing(yard: Yard, asking: socket.socket, by: Questions, count: int) 
 
 
 def table(family: Family, count: int) -> tuple[list[Row], list[Limit]]:
-    """A speaker that announces so many addresses."""
+    """Measure a speaker that announces `count` addresses."""
     by = QUESTIONS[family]
     with Yard(nodes=1, services=count, ipv6=family is Family.IPV6) as yard:
         with client(yard.client.namespace, by.ethertype) as asking:
@@ -234,7 +231,7 @@ def table(family: Family, count: int) -> tuple[list[Row], list[Limit]]:
 
 
 def main() -> int:
-    """Measure in namespaces of its own and print; 1 when a limit is broken."""
+    """Measure in namespaces of its own and print. Returns 1 if a limit is broken."""
     parser = argparse.ArgumentParser(prog="python -m bench.arp", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--family", type=Family, choices=list(QUESTIONS), default=Family.IPV4)
     parser.add_argument("--tables", type=int, nargs="+", choices=TABLES, default=list(TABLES))

@@ -49,7 +49,7 @@ ADDRESS_MS: Final = 25.0
 REQUESTS: Final = 2.0
 EVENTS_S: Final = 300.0
 ROUNDS: Final = 4
-"""Turns of each controller with `--peer`: what else the machine does then meets both."""
+"""With `--peer`, the controllers alternate this often, so that other load affects both alike."""
 _QUIET_S: Final = (0.2, 0.5)
 _CREATORS: Final = 16
 _SERVICES: Final = "/api/v1/namespaces/default/services"
@@ -81,7 +81,7 @@ class One(msgspec.Struct, frozen=True):
     who: str
     address: Figure
     requests: dict[str, int]
-    """What the controller asked for during that, watches left out."""
+    """The controller's API requests meanwhile, without watches."""
 
 
 class Burst(msgspec.Struct, frozen=True):
@@ -303,7 +303,7 @@ async def after_deletions(plane: ControlPlane, client: ApiClient, among: int, re
 
 
 def for_services(requests: dict[str, int]) -> int:
-    """How many requests were for assignments and Events. The pool's counters are written by the clock."""
+    """How many requests were for assignments and Events. The pool's counters depend on time, so they do not count."""
     return sum(count for what, count in requests.items() if what != "patch ipaddresspools/status")
 
 
@@ -356,14 +356,14 @@ async def measure(plane: ControlPlane, repeat: int, burst: int, among: int, *, p
 
 
 def line(row: One) -> str:
-    """A row for people."""
+    """A row as a line of output."""
     ms = row.address
     asked = ", ".join(f"{count / ms.n:.2g} {what}" for what, count in sorted(row.requests.items()))
     return f"{row.who}: address after {ms.p50:.1f} ms (p90 {ms.p90:.1f}, max {ms.max:.1f}, n {ms.n}); a Service: {asked}"
 
 
 def main() -> int:
-    """Measure in namespaces of its own; 1 when a limit is broken."""
+    """Measure in namespaces of its own. Returns 1 if a limit is broken."""
     parser = argparse.ArgumentParser(
         prog="python -m bench.controlplane", description=(__doc__ or "").splitlines()[0]
     )

@@ -1,7 +1,7 @@
-"""How long the decision about members takes: 10,000 addresses, 100 members, one process without a network.
+"""The time that one speaker's elections take after a change of members, with 10,000 addresses and 100 members.
 
-`python -m bench.decide [--json FILE]`, about 30 s. A change is decided when no batch is left; the renewal of the lease and
-everything else of the loop run between two batches, so the longest batch is given as well. Milliseconds.
+`python -m bench.decide [--json FILE]`, about 30 s, without a network. The work runs in batches. The speaker renews its
+responders' lease only between two batches, so the longest batch is shown too. Times are in milliseconds.
 """
 
 import argparse
@@ -46,7 +46,7 @@ class Row(msgspec.Struct, frozen=True):
 
     change: str
     decided_ms: Figure
-    """From the ring's word to the last batch."""
+    """From the ring's event to the end of the last batch."""
     longest_batch_ms: Figure
     moved: Figure
     """Addresses with another owner afterwards."""
@@ -88,7 +88,7 @@ def endpoints(number: int) -> EndpointSlice:
 
 
 def decider() -> Decider:
-    """The first of the members, which has met nobody yet."""
+    """The first member's Decider, before it knows any other member."""
     made = Decider(node=names(1)[0], order=Order.CURRENT)
     for name in names(MEMBERS):
         made.set_node(Node(metadata=ObjectMeta(name=name)))
@@ -102,7 +102,7 @@ def decider() -> Decider:
 
 
 def settle(made: Decider) -> tuple[float, float, int]:
-    """Decide to the end: milliseconds in all, those of the longest batch, and how many addresses moved."""
+    """Run all batches. Returns their milliseconds, those of the longest batch, and how many addresses moved."""
     longest, moved = 0.0, 0
     began = time.perf_counter()
     while made.pending:
@@ -152,7 +152,7 @@ def print_row(one: Row) -> None:
 
 
 def main() -> int:
-    """Measure, print, write the facts; 1 when a limit is broken."""
+    """Measure, print, write the facts. Returns 1 if a limit is broken."""
     parser = argparse.ArgumentParser(
         prog="python -m bench.decide", description=(__doc__ or "").splitlines()[0]
     )

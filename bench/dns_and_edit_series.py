@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Final
 
-from bench.facts import RESULTS
+from bench.facts import UNPUBLISHED
 from bench.series import Series, Suite
 from chaos.family import Family
 from chaos.relay import dns, edits
@@ -12,7 +12,7 @@ from chaos.relay.site import Variant
 
 CASES: Final = edits.CASES | dns.CASES
 RECOVERY_S: Final = 1.0
-"""In every run, the last failed query starts so soon after a loss of power."""
+"""In every run, the last failed query must start within this time of a loss of power."""
 
 _ALL: Final = (
     Series(Variant(nodes=3), tuple(CASES)),
@@ -32,4 +32,4 @@ def broken(variant: Variant, result: Result) -> list[str]:
     return [f"{result.case}: {promise}" for promise in found]
 
 
-SUITE: Final = Suite(RESULTS / "dns_and_edits", SERIES, broken, short={str(_ALL[0].variant): _ALL[0]})
+SUITE: Final = Suite(UNPUBLISHED / "dns_and_edits", SERIES, broken, short={str(_ALL[0].variant): _ALL[0]})

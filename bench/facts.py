@@ -1,4 +1,4 @@
-"""The file that a measurement leaves: its facts, headed by the commit that was measured."""
+"""Where results are kept, and which commit they belong to."""
 
 import json
 from collections.abc import Mapping
@@ -9,10 +9,12 @@ from chaos import revision
 
 ROOT: Final = Path(__file__).parent.parent
 RESULTS: Final = ROOT / "bench" / "results"
+UNPUBLISHED: Final = ROOT / ".lab" / "results"
+"""The suites keep their runs here, so that `--add` and `--again` can continue them. No page reads these."""
 
 
 def commit() -> str:
-    """The commit of this checkout. To be asked before a long measurement, during which it may change."""
+    """The commit of this checkout. Call this before a long measurement, because the checkout may change meanwhile."""
     return revision.commit(ROOT)
 
 

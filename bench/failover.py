@@ -1,6 +1,6 @@
 """Every scenario of the lab, several times each, to check its promises.
 
-`python -m bench.failover [--three | --bgp | --ipv6 | --quick] [--budget MINUTES] [CASE ...]` takes about an hour. bench/plan.py
+`python -m bench.failover [--three | --bgp | --ipv6 | --quick | --published] [--budget MINUTES] [CASE ...]` takes about an hour. bench/plan.py
 has the number of runs. Scenarios that mostly wait run in further labs, beside the others. The results go to .lab/failover, and
 are printed as a table. Where a promise was broken, .lab/broken has the run's records.
 """
@@ -14,16 +14,20 @@ import time
 from collections import deque
 from collections.abc import Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
+from pathlib import Path
 from typing import Final
 
-from bench.facts import ROOT
-from bench.pages import failover as page
+import msgspec
+
+from bench import failover_table
+from bench.facts import ROOT, commit, write
 from bench.plan import (
     CASES,
     FEWER_NODES,
     IN_IPV6,
     NODES,
     ON_THREE,
+    PUBLISHED,
     ROUTED,
     Plan,
     file_of,
@@ -34,18 +38,18 @@ from bench.plan import (
 from chaos.scenarios import SCENARIOS
 
 BROKEN: Final = ROOT / ".lab" / "broken"
-"""What client, observer, tap and speakers wrote in runs that broke a promise."""
+"""The records and logs of runs that broke a promise."""
 BUDGET_MIN: Final = 70.0
-"""No scenario is begun that its measured runs would carry beyond it."""
+"""A scenario is left out if its runs would end after this many minutes."""
 INTERRUPTED: Final = (130, -signal.SIGINT)
-"""How `python -m chaos run` ends after SIGINT, and before it has begun."""
+"""The exit statuses of `python -m chaos run` after SIGINT, with its signal handler and before it has one."""
 LABS_BESIDE: Final = 2
-"""Labs in which scenarios that mostly wait are played while another is measured: each is busy for a tenth of two cores."""
+"""The number of parallel labs for scenarios that mostly wait. Each uses about a tenth of two cores."""
 
 
 _KNOWN: Final = dict.fromkeys((*CASES, *ROUTED, *IN_IPV6, *ON_THREE))
 _LEEWAY: Final = 1.1
-"""Those that wait begin when the others need so many times their time: they may turn out quicker than planned."""
+"""The parallel labs start once the remaining scenarios need at most this multiple of their time, so that all end together."""
 
 
 def command(name: str, plan: Plan, *, quick: bool, seed: int) -> list[str]:
@@ -74,7 +78,7 @@ def measure(name: str, plan: Plan, *, quick: bool, seed: int) -> bool:
 
 
 def beside_s(plans: Iterable[Plan]) -> float:
-    """Seconds that scenarios take in the labs beside: the longest first, each in the lab that is free first."""
+    """The seconds that the parallel labs need, if each free lab takes the longest remaining scenario."""
     free = [0.0] * LABS_BESIDE
     for needs_s in sorted((plan.needs_s for plan in plans), reverse=True):
         free.sort()
@@ -85,7 +89,7 @@ def beside_s(plans: Iterable[Plan]) -> float:
 def measure_all(
     names: Sequence[str], *, quick: bool, seed: int, budget_s: float
 ) -> tuple[list[str], list[str]]:
-    """Run the scenarios as long as there is time, those of many runs first; which failed and which were left out."""
+    """Run the scenarios that fit the budget, those with most runs first. Returns the failed and the omitted ones."""
     plans = {name: plan_of(name, quick=quick) for name in names}
     began = time.monotonic()
     failed: list[str] = []
@@ -104,7 +108,7 @@ def measure_all(
             if not measure(name, plan, quick=quick, seed=seed):
                 failed.append(name)
         except KeyboardInterrupt:
-            # A lab beside may be done with this before the main thread has heard of it, and would begin the next.
+            # A parallel lab may see the interrupt before the main thread does, and must not start its next scenario.
             interrupted.set()
             raise
         took = time.monotonic() - began - spent
@@ -130,7 +134,7 @@ def measure_all(
                         flush=True,
                     )
                     measured(name, plan)
-            # With nothing else to do this one takes some of those that have not begun.
+            # The main thread is free now, so it takes over scenarios that have not begun.
             for one, job in reversed(jobs.items()):
                 if job.cancel():
                     measured(*one)
@@ -141,6 +145,20 @@ def measure_all(
             raise
     print(f"\n== {(time.monotonic() - began) / 60:.1f} min in all", flush=True)
     return failed, left
+
+
+def measure_published(seed: int, file: Path | None) -> int:
+    """Run the published cases one at a time, and write their results to `file`. Returns the exit status."""
+    measured, failed = commit(), []
+    for name, (runs, _) in PUBLISHED.items():
+        plan = plan_of(name, quick=False)._replace(repeat=runs)
+        if not measure(name, plan, quick=False, seed=seed) or found_of(name).kept is False:
+            failed.append(name)
+    if file:
+        found = {name: found_of(name) for name in PUBLISHED if file_of(name).exists()}
+        write(file, measured, {"results": msgspec.to_builtins(found)})
+    print(f"failed: {', '.join(failed)}" if failed else "every promise was kept")
+    return 1 if failed else 0
 
 
 def parse(argv: list[str] | None = None) -> argparse.Namespace:
@@ -156,9 +174,13 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
     which.add_argument("--three", action="store_true", help="every scenario on three nodes, 5 runs of each")
     which.add_argument("--bgp", action="store_true", help="every scenario behind a BGP router, on five nodes")
     which.add_argument(
-        "--ipv6", action="store_true", help="the foremost four with IPv6 addresses, 10 runs of each"
+        "--ipv6", action="store_true", help="the four main ones with IPv6 addresses, 10 runs of each"
     )
     which.add_argument("--quick", action="store_true", help="one run of each on three nodes")
+    which.add_argument("--published", action="store_true", help="the cases of docs/figures/failover.md")
+    parser.add_argument(
+        "--json", type=Path, metavar="FILE", help="with --published: write the results to FILE"
+    )
     parser.add_argument(
         "--budget",
         type=float,
@@ -169,9 +191,11 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
     parser.add_argument("--render", action="store_true", help="only print the latest results")
     parser.add_argument("--seed", type=int, default=1)
     args = parser.parse_args(argv)
-    if (args.three or args.bgp or args.ipv6) and args.names:
+    if args.json and not args.published:
+        parser.error("--json needs --published")
+    if (args.three or args.bgp or args.ipv6 or args.published) and args.names:
         parser.error(
-            f"--three, --bgp and --ipv6 measure all: name single cases, on three nodes as SCENARIO:{FEWER_NODES}"
+            f"--three, --bgp, --ipv6 and --published measure all: name single cases, on three nodes as SCENARIO:{FEWER_NODES}"
         )
     for name in args.names:
         if name not in _KNOWN:
@@ -181,8 +205,10 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
 
 
 def main(argv: list[str] | None = None) -> int:
-    """Measure the chosen cases, and print the results unless that was quick; 0 when every command ended well and every promise was kept."""
+    """Measure the chosen cases. Returns 1 if one failed, was left out or broke a promise."""
     args = parse(argv)
+    if args.published:
+        return measure_published(args.seed, args.json)
     failed: list[str] = []
     left: list[str] = []
     names: list[str] = []
@@ -192,7 +218,7 @@ def main(argv: list[str] | None = None) -> int:
         failed, left = measure_all(names, quick=args.quick, seed=args.seed, budget_s=60 * args.budget)
     measured = [name for name in names if name not in left and file_of(name, quick=args.quick).exists()]
     if args.render or not args.quick:
-        print("\n".join(page.figures(results(names or _KNOWN))))
+        print("\n".join(failover_table.figures(results(names or _KNOWN))))
     broken = [name for name in measured if found_of(name, quick=args.quick).kept is False]
     for what, cases in (("failed", failed), ("left out", left), ("not kept", broken)):
         if cases:

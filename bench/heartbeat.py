@@ -1,4 +1,4 @@
-"""The failure detector of whole speakers: idle cost, failover times and false deaths, beside 0.2.0 and keepalived.
+"""The failure detector of whole speakers: failover times and false deaths, beside the latest release and keepalived.
 
 `python -m bench.heartbeat [--runs N] [--minutes M] [--json FILE] [CASE ...]`, about 90 minutes. Five nodes in network namespaces
 have the relay and 30 Services. A failover ends with another node's first gratuitous ARP, as the kernel stamps it.
@@ -22,28 +22,25 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from bench import failovers, services
+from bench import groups, services
 from bench.facts import commit
-from bench.failovers import Group, Keepalived, Speakers
-from bench.limits import MARGIN, Limit, failures
+from bench.groups import Group, Keepalived, Speakers
+from bench.limits import Limit, failures
 from bench.side_by_side import Turns, side_by_side
-from bench.speaker_rest import Kubelet, Reading, usage
 from bench.yard import enter
 from chaos import released
 from chaos.relay.site import CLUSTER, Variant
 from chaos.results import to_json
 
 NODES: Final = 5
-BASELINE, DEFAULT, QUICK, KEEPALIVED = released.THIRD, "default", "quick", "keepalived"
+BASELINE, DEFAULT, QUICK, KEEPALIVED = released.LATEST, "default", "quick", "keepalived"
 SUBJECTS: Final[dict[str, Callable[[int], Group]]] = {
-    BASELINE: partial(Speakers, release=released.THIRD),
+    BASELINE: partial(Speakers, release=released.LATEST),
     DEFAULT: Speakers,
     QUICK: partial(Speakers, flags=["--failure-detection=quick"]),
     KEEPALIVED: Keepalived,
 }
 VIPRING: Final = (BASELINE, DEFAULT, QUICK)
-SETTLE_S: Final = 20.0
-WINDOW_S: Final = 30.0
 _COMMIT: Final = commit()
 _WATCHED_S: Final = 1.5
 """How long after a short fault a move is still waited for."""
@@ -91,7 +88,7 @@ def row(case: str, subject: str, unit: str, values: Sequence[float]) -> Row:
 def power_off(group: Group, node: str) -> float | None:
     """The node is cut off without a loss of carrier, and returns as a new one."""
     with group.cut(node):
-        took = group.wait_for_move(node, failovers.PATIENCE_S)
+        took = group.wait_for_move(node, groups.PATIENCE_S)
         group.stop(node)
     group.start(node)
     return took
@@ -100,7 +97,7 @@ def power_off(group: Group, node: str) -> float | None:
 def signalled(number: int, group: Group, node: str, *, children: bool) -> float | None:
     """Its processes get a signal, and are replaced after the failover."""
     group.signal(node, number, children=children)
-    took = group.wait_for_move(node, failovers.PATIENCE_S)
+    took = group.wait_for_move(node, groups.PATIENCE_S)
     group.stop(node)
     group.start(node)
     return took
@@ -138,10 +135,10 @@ def suffer(subject: str, fault: Fault, runs: int, rng: random.Random) -> list[fl
 
 
 def timed(case: str, fault: Fault, subjects: Sequence[str], share: int, options: Options) -> Iterator[Row]:
-    """Failover times, of one in `share` runs. One that never ends counts with the whole wait."""
+    """Failover times, with `--runs` divided by `share`. A failover that never ends counts as PATIENCE_S."""
     for subject in subjects:
         found = suffer(subject, fault, max(1, options.runs // share), random.Random(options.seed))
-        yield row(case, subject, "s", [failovers.PATIENCE_S if each is None else each for each in found])
+        yield row(case, subject, "s", [groups.PATIENCE_S if each is None else each for each in found])
 
 
 def counted(case: str, fault: Fault, options: Options) -> Iterator[Row]:
@@ -153,7 +150,7 @@ def counted(case: str, fault: Fault, options: Options) -> Iterator[Row]:
 
 def last_request(options: Options) -> Iterator[Row]:
     """From the owner's power-off to the start of the last failed request, through real kube-proxy."""
-    for subject, speakers in zip(VIPRING, ("released", "default", "quick"), strict=True):
+    for subject, speakers in zip(VIPRING, ("latest", "default", "quick"), strict=True):
         results = services.play(subject, Variant(speakers=speakers), ["owner-dies"] * options.runs)
         if len(results) < options.runs:
             raise SystemExit(f"bench: the lab of {subject} failed after {len(results)} runs")
@@ -189,27 +186,6 @@ def _started(subject: str, nodes: int, turns: Turns) -> Iterator[Group]:
         yield group
 
 
-def _idle(nodes: int, subject: str, turns: Turns) -> list[tuple[float, float]]:
-    with _started(subject, nodes, turns) as group:
-        wait = Kubelet(group.yard).wait if isinstance(group, Speakers) else time.sleep
-        wait(SETTLE_S)
-        before = [{pid: Reading.of(pid) for pid in group.processes(node)} for node in group.yard.nodes]
-        wait(WINDOW_S)
-        used = [[usage(pid, each, Reading.of(pid)) for pid, each in node.items()] for node in before]
-        turns.barrier.wait()
-    return [
-        (1000 * sum(one.core for one in node), sum(one.private_dirty_mb for one in node)) for node in used
-    ]
-
-
-def idle(nodes: int, _: Options) -> Iterator[Row]:
-    """CPU and memory of all processes of each node."""
-    measured = side_by_side([partial(_idle, nodes, subject) for subject in SUBJECTS])
-    for subject, found in zip(SUBJECTS, measured, strict=True):
-        yield row(f"idle-{nodes}", subject, "millicores", [core for core, _ in found])
-        yield row(f"idle-{nodes}-memory", subject, "MB", [memory for _, memory in found])
-
-
 def _left_alone(seconds: float, loss: int, subject: str, turns: Turns) -> int:
     with _started(subject, NODES, turns) as group:
         group.forget_moves()
@@ -232,8 +208,6 @@ def under_load(case: Callable[[Options], Iterator[Row]], options: Options) -> It
 
 _KILL: Final = partial(signalled, signal.SIGKILL, children=True)
 CASES: Final[dict[str, Callable[[Options], Iterator[Row]]]] = {
-    "idle-5": partial(idle, 5),
-    "idle-20": partial(idle, 20),
     "power-off": partial(timed, "power-off", power_off, [*SUBJECTS], 1),
     "last-request": last_request,
     "kill": partial(timed, "kill", _KILL, VIPRING, 3),
@@ -255,9 +229,7 @@ _MOST_S: Final = {
 _MOST_S.update(
     {(case, each): most for case, most in (("kill", 0.8), ("hang", 1.0)) for each in (DEFAULT, QUICK)}
 )
-_OF_BASELINE: Final = dict.fromkeys(("idle-5", "idle-20"), MARGIN * 0.65) | dict.fromkeys(
-    ("idle-5-memory", "idle-20-memory", "power-off", "last-request", "hang-alone"), 1.1
-)
+_OF_BASELINE: Final = dict.fromkeys(("power-off", "last-request", "hang-alone"), 1.1)
 
 
 def limits(rows: Sequence[Row]) -> Iterator[Limit]:

@@ -4,7 +4,7 @@ import statistics
 from collections.abc import Mapping
 from typing import Final
 
-from bench.facts import RESULTS
+from bench.facts import UNPUBLISHED
 from bench.limits import MARGIN
 from bench.series import Facts, Series, Suite, figures, single_run_s
 from chaos.family import Family
@@ -15,7 +15,7 @@ from chaos.relay.site import Variant
 MAIN: Final = Variant(nodes=3)
 RELEASE: Final = Variant(nodes=3, speakers="latest")
 _UNPROMISED: Final = (RELEASE, Variant(nodes=2), Variant(nodes=3, announce="bgp"))
-"""Their figures are only shown."""
+"""These variants have no limits, so their figures are only printed."""
 _PAUSES: Final = tuple(f"pause-{seconds}" for seconds in PAUSES_S)
 _DEATH: Final = ("power-cut",)
 
@@ -60,4 +60,4 @@ def _slower_than_the_release(found: Mapping[str, Facts]) -> list[str]:
     return [line] * (today > MARGIN * release)
 
 
-SUITE: Final = Suite(RESULTS / "interruptions", SERIES, broken, _slower_than_the_release, SHORT)
+SUITE: Final = Suite(UNPUBLISHED / "interruptions", SERIES, broken, _slower_than_the_release, SHORT)

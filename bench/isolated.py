@@ -26,7 +26,7 @@ def main(
     inside: Callable[..., Sequence[Row]],
     facts: Callable[..., msgspec.Struct],
 ) -> int:
-    """Measure; 1 when a limit is broken.
+    """Measure. Returns 1 if a limit is broken.
 
     `module` runs again in the namespace, where `inside(quick=)` measures the rows. Outside,
     `facts(commit, load, rows, quick=)` then makes the result, which has `limits()`.

@@ -1,4 +1,4 @@
-"""What is asked of a figure, and whether it was kept."""
+"""The limit of a figure, and whether it was kept."""
 
 from collections.abc import Iterable, Sequence
 from typing import Final
@@ -33,7 +33,7 @@ class Limit(msgspec.Struct, frozen=True):
         return not self.found <= self.bound * (MARGIN if self.margin and self.unit in _NOISY else 1)
 
     def line(self) -> str:
-        """One line for people."""
+        """The figure and its limit as a line of output."""
         word = "kept  " if self.kept else "BROKEN" if self.failed else "above "
         return f"{word}  {self.what}: {self.found:.4g} {self.unit}, at most {self.bound:g}".replace(" ,", ",")
 

@@ -2,8 +2,7 @@
 
 `python -m bench.new_service [--repeat 40] [--json FILE]`, about 90 s. Three speakers in network namespaces of their own, two
 controllers, and an embedded API server with 10 Services; one Service after the other is created with its EndpointSlice. The
-moments of the writes are those of the API server, that of the announcement is the kernel's time of the first gratuitous ARP
-frame on the bridge. Milliseconds.
+API server timestamps the writes, and the kernel timestamps the first gratuitous ARP on the bridge. Times are in milliseconds.
 """
 
 import argparse
@@ -99,7 +98,7 @@ async def one(api: ApiClient, wire: Wire, name: str) -> tuple[float, float, floa
 
 
 async def measure(yard: Yard, repeat: int, seed: int) -> Facts:
-    """One Service after the other."""
+    """Create `repeat` Services one at a time, and time each."""
     measured = commit()
     rng = random.Random(seed)
     wire = Wire()
@@ -115,7 +114,7 @@ async def measure(yard: Yard, repeat: int, seed: int) -> Facts:
 
 
 def main() -> int:
-    """Measure in namespaces of its own; 1 when the limit is broken."""
+    """Measure in namespaces of its own. Returns 1 if the limit is broken."""
     parser = argparse.ArgumentParser(
         prog="python -m bench.new_service", description=(__doc__ or "").splitlines()[0]
     )

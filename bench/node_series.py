@@ -3,11 +3,11 @@
 from collections.abc import Mapping
 from typing import Final
 
-from bench.facts import RESULTS
+from bench.facts import UNPUBLISHED
 from bench.series import SINGLE_RUN_S, Facts, Series, Suite, slow_recoveries, to_repeat
 from chaos.relay.nodes import CASES, CORDON_CASES, HEALTHY
 from chaos.relay.play import Result, broken_promises
-from chaos.relay.site import CLUSTER, Variant
+from chaos.relay.site import Variant
 
 _CORDONS: Final = tuple(case.name for case in CORDON_CASES)
 _OTHERS: Final = tuple(name for name in CASES if name not in (*_CORDONS, HEALTHY.name))
@@ -29,7 +29,6 @@ _LEFT_OUT: Final = (
 )
 MAIN: Final = Series(SERIES["first"].variant, [case for case in CASES if case not in _LEFT_OUT])
 """What CI plays. Each case that it leaves out is much like another, or takes a minute."""
-DEATHS: Final = ("owner-dies", "other-dies")
 
 
 def broken(_: Variant, result: Result) -> list[str]:
@@ -38,19 +37,8 @@ def broken(_: Variant, result: Result) -> list[str]:
     return [f"{result.case}: {promise}" for promise in found]
 
 
-def results(found: Mapping[str, Facts], case: str) -> list[Result]:
-    """Every run of a case."""
-    return [result for facts in found.values() for result in facts.results if result.case == case]
-
-
-def last_failures(found: Mapping[str, Facts], case: str) -> list[float]:
-    """The seconds from the fault to the last failed request in each run."""
-    seen = (one for result in results(found, case) for one in result.figures)
-    return [one.last_failure_s for one in seen if (one.mode, one.service) == ("requests", CLUSTER)]
-
-
 def _broken_across_runs(found: Mapping[str, Facts]) -> list[str]:
     return slow_recoveries(MAIN.variant, (result for facts in found.values() for result in facts.results))
 
 
-SUITE: Final = Suite(RESULTS / "nodes", SERIES, broken, _broken_across_runs, to_repeat=to_repeat)
+SUITE: Final = Suite(UNPUBLISHED / "nodes", SERIES, broken, _broken_across_runs, to_repeat=to_repeat)

@@ -1,23 +1,14 @@
 """What a Service's clients notice under real kubelets, with the image and the chart.
 
 `python -m bench.nodes [SERIES ...]` plays the cases of chaos/relay/nodes.py, each series in a lab of its own. It needs root. The
-facts go to bench/results/nodes/, and from there to docs/figures/nodes.md. Exits with 1 if a promise was broken.
+results go to .lab/results/nodes/. Exits with 1 if a promise was broken.
 """
 
 import sys
-from collections.abc import Mapping
 from dataclasses import replace
 
 from bench import node_series, services
-from bench.pages import nodes as page
-from bench.series import Facts, Suite
-
-
-def measure(name: str, *, suite: Suite, fresh: Facts, earlier: Mapping[str, Facts]) -> None:
-    """Play a series, and write its results after those in `earlier`."""
-    before = earlier.get(name, fresh)
-    results = services.play_until_decided(suite, name, suite.series[name].cases)
-    suite.write(name, before, fresh, [*before.results, *results])
+from bench.series import Facts
 
 
 def check() -> int:
@@ -30,14 +21,14 @@ def check() -> int:
 
 
 def main(argv: list[str] | None = None) -> int:
-    """Play the chosen series, write the page, and judge all results."""
+    """Play the chosen series, and judge all results."""
     parser = services.Command("bench.nodes", __doc__, node_series.SUITE, labs=1)
     parser.add_argument(
         "--once", action="store_true", help="play the main cases once and record nothing, as CI does"
     )
     parser.add_argument("--add", action="store_true", help="keep the recorded runs, and add the new ones")
     args = parser.parse_args(argv)
-    return check() if args.once else parser.run(args, measure, page.write, keep=args.add)
+    return check() if args.once else parser.run(args, services.measure, keep=args.add)
 
 
 if __name__ == "__main__":

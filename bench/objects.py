@@ -130,7 +130,7 @@ async def list_anew(server: ApiServer, services: int) -> None:
     server.set_faults(Faults())
     watches = asked("watch")
     await until(lambda: all(now >= then + whole for now, then in zip(asked("list"), pages, strict=True)))
-    # What is cut while it lists goes on with the same list.
+    # A client that is disconnected during a list continues that list.
     await until(lambda: all(now > then for now, then in zip(asked("watch"), watches, strict=True)))
     print("listed", flush=True)
 

@@ -24,7 +24,8 @@ import msgspec
 from bench.facts import commit
 from bench.limits import Limit, failures
 from bench.objects import FIRST_NODE, FIRST_VIP, LABELS, NAMESPACE, POOLS
-from bench.speaker_rest import Kubelet, Reading, Usage, usage
+from bench.processes import Reading, Usage, usage
+from bench.speaker_rest import Kubelet
 from bench.yard import API, Yard, enter, until
 from chaos.lab.kubernetes.plane import ControlPlane
 from chaos.results import to_json
@@ -106,7 +107,7 @@ class RealYard(Yard):
 
 
 def node_status(number: int) -> dict[str, object]:
-    """As large as a kubelet's, whose list of images is most of it."""
+    """A Node's status of realistic size. Most of it is the list of images."""
     address = FIRST_NODE + number if number < SPEAKERS else _FIRST_FAR_NODE + number
     now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
     kinds = ("MemoryPressure", "DiskPressure", "PIDPressure", "Ready")
@@ -122,7 +123,7 @@ def node_status(number: int) -> dict[str, object]:
 
 
 async def add_node(number: int, api: ApiClient) -> None:
-    """Those without a speaker are behind a router."""
+    """Create a Node. One without a speaker gets an address on another segment."""
     name = f"n{number + 1}"
     metadata = {"name": name, "labels": {"kubernetes.io/hostname": name, "kubernetes.io/os": "linux"}}
     await api.create("/api/v1/nodes", {"metadata": metadata, "status": node_status(number)}, msgspec.Raw)
@@ -143,7 +144,7 @@ async def add_speaker(number: int, api: ApiClient) -> None:
 
 
 def endpoints(count: int, nodes: int, rng: random.Random) -> list[dict[str, object]]:
-    """Ready Pods anywhere."""
+    """The endpoints of ready Pods on random nodes."""
     return [
         {
             "addresses": [str(_FIRST_POD + rng.randrange(1, 60_000))],
@@ -246,7 +247,7 @@ def run(seconds: float) -> Facts:
 
 
 def main() -> int:
-    """Measure in namespaces of its own; 1 when a limit is broken."""
+    """Measure in namespaces of its own. Returns 1 if a limit is broken."""
     parser = argparse.ArgumentParser(
         prog="python -m bench.other_services", description=(__doc__ or "").splitlines()[0]
     )

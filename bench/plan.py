@@ -13,22 +13,22 @@ from chaos.scenarios.hang import STALLS_S
 
 RESULTS: Final = ROOT / ".lab" / "failover"
 QUICK_RESULTS: Final = ROOT / ".lab" / "quick"
-"""Facts of single runs on three nodes: they say whether all works, and are no figures."""
+"""The results of `--quick`, which only show that each scenario works."""
 
 NODES: Final = 5
 FEWER_NODES: Final = 3
 MANY: Final = 30
-"""Runs on NODES nodes of the scenarios whose highest figure matters most."""
+"""The number of runs for the scenarios whose worst case matters most."""
 SOME: Final = 10
 """The same behind a BGP router, and with IPv6 addresses."""
 LAB_S: Final = 5.0
-"""What starting and ending a lab takes."""
+"""The seconds that a lab needs to start and to end."""
 
 
 class Plan(NamedTuple):
-    """How a scenario is measured: runs, the seconds that one takes, and how long the fault lasts where not as usual.
+    """A scenario's number of runs, and the seconds that one takes. `lasts_s` overrides the length of its fault.
 
-    `beside`: it does nearly nothing for most of its time, so others are measured meanwhile.
+    A scenario with `beside` mostly waits, so it may run in parallel with others.
     """
 
     repeat: int = 5
@@ -106,8 +106,7 @@ PLAN: Final[Mapping[str, Plan]] = {
     "bgp-storm": Plan(1, 90),
     "bgp-storm-bird": Plan(1, 90),
 }
-"""What differs from Plan(). Labs with 200 addresses are too busy to be beside others: those would measure the machine. So would
-a speaker that hardly gets any time, beside such a lab."""
+"""The scenarios that differ from the default. Those with 200 addresses or a starved speaker are sensitive to load, so they lack `beside`."""
 ROUTED: Final = tuple(name for name, scenario in SCENARIOS.items() if scenario.routing is not None)
 """What `--bgp` measures: scenarios behind a router."""
 CASES: Final = (
@@ -117,7 +116,7 @@ CASES: Final = (
     "node-returns:3",
     "partition:3",
 )
-"""What is measured: scenarios on NODES nodes, or on as many as stand behind the colon."""
+"""The default cases. A number after a colon replaces NODES."""
 ON_THREE: Final = tuple(
     f"{name}:{FEWER_NODES}"
     for name, scenario in SCENARIOS.items()
@@ -126,7 +125,25 @@ ON_THREE: Final = tuple(
 """What `--three` measures."""
 
 IN_IPV6: Final = ("power-off:ipv6", "kill-speaker:ipv6", "node-returns:ipv6", "partition:ipv6")
-"""What `--ipv6` measures: the foremost scenarios on NODES nodes, with IPv6 addresses."""
+"""What `--ipv6` measures: the main scenarios on NODES nodes, with IPv6 addresses."""
+
+PUBLISHED: Final = {
+    "power-off": (5, "A node loses power"),
+    "power-off:ipv6": (3, "The same with IPv6"),
+    "power-off-half": (3, "Three of six nodes lose power"),
+    "power-off-200": (3, "The owner of 200 addresses loses power"),
+    "kill-speaker": (3, "A speaker crashes"),
+    # Every second run of these two has a shorter stall, which would lower the median.
+    "hang": (1, "A speaker hangs"),
+    "hang-responder": (1, "Its ARP responder hangs"),
+    "link-down": (3, "A link goes down"),
+    "dead-data-path": (3, "A link drops all traffic, but the ring has another"),
+    "whole-restart": (1, "All nodes lose power for 5 s"),
+    "bgp-power-off": (3, "BGP with floating next hops"),
+    "bgp-power-off-bfd": (3, "BGP with BFD"),
+    "bgp-power-off-hold": (3, "BGP with a hold time of 9 s"),
+}
+"""What `--published` measures: the number of runs of each case, and its name in docs/figures/failover.md."""
 
 
 def plan_of(name: str, *, quick: bool) -> Plan:
@@ -149,10 +166,10 @@ def file_of(name: str, *, quick: bool = False) -> Path:
 
 
 def found_of(name: str, *, quick: bool = False) -> Result:
-    """What was measured of a case."""
+    """The latest result of a case."""
     return msgspec.json.decode(file_of(name, quick=quick).read_bytes(), type=Result)
 
 
 def results(names: Iterable[str]) -> list[Result]:
-    """What was measured of these cases, in their order."""
+    """The latest results of these cases, in their order."""
     return [found_of(name) for name in names if file_of(name).exists()]

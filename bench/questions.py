@@ -1,4 +1,4 @@
-"""What a host asks to find an address, and how it knows the answer: by ARP and by NDP. Pure."""
+"""Builds ARP requests and neighbour solicitations, and recognises their replies. Pure."""
 
 from collections.abc import Callable
 from ipaddress import IPv4Address, IPv6Address
@@ -16,7 +16,7 @@ CLIENT_MAC: Final = bytes.fromhex("02000000000c")
 
 
 class Questions(msgspec.Struct, frozen=True):
-    """One family: how the client asks, and whom."""
+    """The requests and the targets of one IP family."""
 
     protocol: str
     ethertype: int
@@ -26,11 +26,11 @@ class Questions(msgspec.Struct, frozen=True):
     """The first one that its speaker announces."""
     request: Callable[[IPv4Address | IPv6Address], bytes]
     answered: Callable[[bytes], bytes | None]
-    """The address, packed, of which a frame says who has it; None where it is no answer."""
+    """Returns the packed address that a frame resolves, or None if it is no reply."""
 
 
 def _arp_request(target: IPv4Address | IPv6Address) -> bytes:
-    """To everybody."""
+    """A broadcast request."""
     head = b"\xff" * 6 + CLIENT_MAC + bytes.fromhex("08060001080006040001")
     return head + CLIENT_MAC + CLIENT.packed + bytes(6) + target.packed + bytes(18)
 
@@ -40,7 +40,7 @@ def _arp_answered(frame: bytes) -> bytes | None:
 
 
 def _solicitation(target: IPv4Address | IPv6Address) -> bytes:
-    """To the group of the target, with the client's MAC as an option."""
+    """A solicitation to the target's multicast group, with the client's MAC as an option."""
     own = twin(CLIENT).packed
     return ndp.encode(Said(BROADCAST, CLIENT_MAC, REQUEST, CLIENT_MAC, own, bytes(6), target.packed))
 

@@ -2,7 +2,7 @@
 
 `python -m bench.relay [--quick] [--only PART] [--proxy-mode MODE] [--json FILE]`, about 8 min, as root. It needs wrk and
 conntrack (`tools/setup-tools.sh bench`), and Kubernetes' programs. kube-proxy 1.34.3 reads the client lists at each sync,
-and 1.35.4 does not. So name the programs of 1.34.3 in $KUBEBUILDER_ASSETS. docs/figures/cost.md has the method.
+and 1.35.4 does not. So name the programs of 1.34.3 in $KUBEBUILDER_ASSETS. docs/figures/cost.md has the method of the part `traffic`.
 """
 
 import argparse
@@ -24,8 +24,9 @@ import msgspec
 from bench import relay_planning, relay_sync, relay_traffic, relay_verdict
 from bench.facts import commit
 from bench.limits import Limit, failures
+from bench.processes import Reading, usage
 from bench.relay_traffic import CONTROL, DEFAULT, NO_LISTS, OFF, SPREAD
-from bench.speaker_rest import RELAY_MB, Reading, usage
+from bench.speaker_rest import RELAY_MB
 from bench.yard import compile_product, enter
 from chaos.errors import ChaosError
 from chaos.lab.errors import LabError
@@ -43,12 +44,12 @@ RELAY_CORE: Final = 0.004
 PARTS: Final = ("verdicts", "rest", "traffic", "sync")
 SIDES: Final = {
     OFF: Variant(nodes=NODES, relay="off"),
-    DEFAULT: Variant(nodes=NODES),
-    NO_LISTS: Variant(nodes=NODES, client_lists=False),
-    SPREAD: Variant(nodes=NODES, spread=True),
+    DEFAULT: Variant(nodes=NODES, reporter=True),
+    NO_LISTS: Variant(nodes=NODES, reporter=True, client_lists=False),
+    SPREAD: Variant(nodes=NODES, reporter=True, spread=True),
     CONTROL: Variant(nodes=NODES, relay="off"),
 }
-"""The first two labs serve all parts. The others run only for the traffic."""
+"""The first two labs serve all parts. The others run only for the traffic. The relay has the reporter, as in the README."""
 
 
 class Size(NamedTuple):
@@ -112,9 +113,10 @@ class Facts(msgspec.Struct, frozen=True):
     sync: relay_sync.Facts | None = None
     rest: Rest | None = None
     verdicts: tuple[relay_verdict.Row, ...] = ()
+    reporter: bool = False
 
     def limits(self) -> list[Limit]:
-        """What is asked of the figures."""
+        """The limits of the figures."""
         return [
             *(limit for part in (*self.traffic, self.sync, self.rest) if part for limit in part.limits()),
             *(
@@ -210,7 +212,7 @@ def show(facts: Facts) -> None:
 
 
 def main(argv: list[str] | None = None) -> int:
-    """Measure; 1 when a limit is broken or a lab fails."""
+    """Measure. Returns 1 if a limit is broken or a lab fails."""
     parser = argparse.ArgumentParser(
         prog="python -m bench.relay", description=(__doc__ or "").splitlines()[0]
     )
@@ -238,7 +240,7 @@ def main(argv: list[str] | None = None) -> int:
             raise
         print(f"failed: {error}", file=sys.stderr)
         return 1
-    facts = Facts(measured, load, verdicts=rows, **found)
+    facts = Facts(measured, load, verdicts=rows, reporter=SIDES[DEFAULT].reporter, **found)
     if args.json:
         args.json.write_text(to_json(facts))
     show(facts)

@@ -27,6 +27,7 @@ from speaker.relay.core import RelayCore
 from vipring.daemon.entry import tune_garbage_collector
 
 RELEASE: Final = "47aa9022"
+"""`released.V0_2_0`. That release runs this file too, and lacks the name."""
 MAX_RATIO: Final = 1.2
 """That release has no grace period. In a small cluster a death starts one for most addresses, which adds 5 to 15 %."""
 
@@ -109,7 +110,7 @@ def limits(addresses: int, runs: int) -> Iterator[Limit]:
 
 
 def main(argv: list[str] | None = None) -> int:
-    """Measure; 1 when a limit is broken."""
+    """Measure. Returns 1 if a limit is broken."""
     parser = argparse.ArgumentParser(
         prog="python -m bench.relay_planning", description=(__doc__ or "").splitlines()[0]
     )

@@ -90,7 +90,7 @@ class Facts(msgspec.Struct, frozen=True):
         return self.connections - sum(node.listed for node in self.nodes)
 
     def limits(self) -> list[Limit]:
-        """What is asked of the figures."""
+        """The limits of the figures."""
         return [
             *(
                 Limit(f"kube-proxy is later on {node.name}", node.later_s, LATER_S, "s", margin=False)

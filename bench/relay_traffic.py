@@ -13,7 +13,6 @@ import subprocess
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
-from pathlib import Path
 from statistics import median, quantiles
 from typing import Final, Literal, NamedTuple
 
@@ -22,6 +21,7 @@ import msgspec
 
 from bench import relay_web
 from bench.limits import Limit
+from bench.processes import cpu_ns
 from chaos.errors import ChaosError
 from chaos.lab.plan import CLIENT
 from chaos.relay.site import LOCAL, SPARE, WITHIN_S, Site
@@ -34,9 +34,9 @@ NO_LISTS: Final = "no lists"
 SPREAD: Final = "spread"
 COMPARED: Final = (DEFAULT, NO_LISTS, SPREAD, CONTROL)
 MAX_ERROR: Final = 3.0
-"""In percent, for CONTROL in a case that has a limit."""
+"""By how many percent CONTROL may differ from OFF, in a case that has a limit."""
 TURN_S: Final = 0.012
-"""Longer turns agree no better with their neighbours, and give fewer rounds."""
+"""How long each lab's wrk runs in a round. Longer turns would be no less noisy, and give fewer rounds."""
 _DRAIN_S: Final = 0.002
 """nginx answers what wrk has sent before it was stopped."""
 _PINNED: Final = ("taskset", "--cpu-list", str(max(os.sched_getaffinity(0))), "chrt", "--batch", "0")
@@ -52,7 +52,7 @@ class Case(NamedTuple):
     kind: Literal["new connection", "keep-alive request", "download"]
     bounds: Mapping[str, float]
     connections: int = 8
-    """More leave more work unfinished at the end of a turn. But spreading gives few lasting connections uneven shares."""
+    """wrk's connections. More of them leave more work unfinished at the end of a turn, but too few are spread unevenly."""
 
     @property
     def name(self) -> str:
@@ -100,7 +100,7 @@ class Row(msgspec.Struct, frozen=True):
         return cls(case, len(rounds), median(one[OFF] for one in rounds), added)
 
     def limits(self) -> list[Limit]:
-        """What is asked of this case. The pairing removes the noise, so there is no margin."""
+        """The limits of this case. The pairing removes the noise, so there is no margin."""
         (bounds,) = (case.bounds for case in CASES if case.name == self.case)
         found = [
             Limit(f"{self.case}, {side}: CPU time added", self.added[side].median, bound, "%", margin=False)
@@ -181,8 +181,7 @@ class _Load:
 
     def _used_ns(self) -> int:
         pids = (self._wrk.pid, *(server.pid for server in self._servers))
-        files = (file for pid in pids for file in Path(f"/proc/{pid}/task").glob("*/schedstat"))
-        return sum(int(file.read_text().split()[0]) for file in files)
+        return sum(map(cpu_ns, pids))
 
     async def end(self) -> None:
         """Let wrk print its summary."""

@@ -26,6 +26,7 @@ import msgspec
 from bench.facts import commit
 from bench.limits import Limit, failures
 from bench.objects import NAMESPACE
+from bench.processes import peak_mb
 from bench.yard import Host, Yard, enter, ip, until
 from chaos.lab import kernel
 from chaos.results import to_json
@@ -152,7 +153,6 @@ def measure(yard: Yard, stack: ExitStack, entries: int, doomed: int) -> Run:
     events = [(line["event"], line.get("member")) for line in _lines(yard, living.name)[known:]]
     if ("memberDead", dying.name) not in events:
         raise SystemExit(f"bench.resets: the log of {living.name} lacks the death of {dying.name}")
-    highest_kib = Path(f"/proc/{pid}/status").read_text().partition("VmHWM:")[2].split()[0]
     return Run(
         entries=count,
         reset=sum(client.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) != 0 for client in clients),
@@ -160,7 +160,7 @@ def measure(yard: Yard, stack: ExitStack, entries: int, doomed: int) -> Run:
         last_s=round(max(times, default=grace_end + _PATIENCE_S) - grace_end, 2),
         wrongly_reset=len(_errors(others, 0)),
         accusations=sum(events.count((event, busy.name)) for event in ("memberSuspect", "memberDead")),
-        relay_mb=round(int(highest_kib) * 1024 / 1e6, 1),
+        relay_mb=round(peak_mb(pid), 1),
     )
 
 

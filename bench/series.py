@@ -1,15 +1,15 @@
-"""Which cases of chaos/relay are played in which labs, what they left, and which promises they broke."""
+"""Which cases of chaos/relay are played in which labs, their results, and which promises they broke."""
 
 import statistics
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final, NamedTuple, Self
 
 import msgspec
 
-from bench.facts import RESULTS, with_commit
+from bench.facts import UNPUBLISHED, with_commit
 from bench.limits import undecided
 from chaos.family import Family
 from chaos.relay.cases import CASES
@@ -44,10 +44,10 @@ def _share(number: int) -> tuple[str, ...]:
 MEDIAN_S: Final = {"layer2": 0.7, "next-hops": 0.7, "bgp": 1.2}
 """How long requests may fail after a death: the README's half second, or BFD's 0.9 s, and the time to act on the verdict."""
 SINGLE_RUN_S: Final = 3.0
-"""One run on a busy machine: the ring gives a member that has stalled up to 2 s. Kubernetes alone needs 40 s."""
+"""The limit of a single run. On a busy machine, the ring waits up to 2 s for a member that has stalled before. Kubernetes alone needs 40 s."""
 BFD_S: Final = 0.9
 MEDIAN_HUNG: Final = 10
-"""The worst recorded count after the death of a node that is not the owner. Without the relay, 21 or more hang."""
+"""How many connections may hang at the median when a node dies that is not the owner. Without the relay, 21 or more hang."""
 
 
 class Series(NamedTuple):
@@ -73,15 +73,13 @@ SERIES: Final[Mapping[str, Series]] = {
 
 
 class Facts(msgspec.Struct, frozen=True):
-    """What one series left. It has fewer results than cases if the lab failed."""
+    """The results of one series. There are fewer results than cases if the lab failed."""
 
     commit: str
     kubernetes: str
     results: tuple[Result, ...]
     repeated: tuple[int, ...] = ()
     """The places in `results` of runs that broke a promise and were played again. The later run is judged instead."""
-    releases: tuple[str, ...] = ()
-    """What `released.LATEST` was during the runs."""
 
 
 @dataclass
@@ -100,12 +98,14 @@ class Suite:
         """The short form."""
         return replace(self, series=self.short)
 
-    def forget_further_runs(self) -> None:
-        """Delete the other series of the short form's variants. The tables would add them to its runs."""
-        variants = {one.variant for one in self.short.values()}
-        for name, one in self.series.items():
-            if one.variant in variants and name not in self.short:
-                self._file_of(name).unlink(missing_ok=True)
+    def narrowed(self, names: Collection[str], cases: Collection[str]) -> Self:
+        """The suite with only these series and cases. An empty collection selects all."""
+        chosen = {
+            name: one._replace(cases=[case for case in one.cases if case in (cases or one.cases)])
+            for name, one in self.series.items()
+            if name in (names or self.series)
+        }
+        return replace(self, series={name: one for name, one in chosen.items() if one.cases})
 
     def measured(self) -> dict[str, Facts]:
         """The facts of every series that has some."""
@@ -117,9 +117,8 @@ class Suite:
     ) -> None:
         """Write the facts of a series, with the commits of both `before` and `fresh`."""
         commits = with_commit(before.commit, fresh.commit)
-        releases = tuple(dict.fromkeys([*before.releases, *fresh.releases]))
-        after = Facts(commits, fresh.kubernetes, tuple(results), (*before.repeated, *repeated), releases)
-        self.directory.mkdir(exist_ok=True)
+        after = Facts(commits, fresh.kubernetes, tuple(results), (*before.repeated, *repeated))
+        self.directory.mkdir(parents=True, exist_ok=True)
         self._file_of(name).write_bytes(msgspec.json.encode(after) + b"\n")
 
     def failed_runs(self, name: str, facts: Facts) -> dict[int, list[str]]:
@@ -132,13 +131,13 @@ class Suite:
         played = {result.case for result in facts.results} if facts else set()
         return [case for case in self.series[name].cases if case not in played]
 
-    def failures(self, found: Mapping[str, Facts], *, repeated: bool = False) -> list[str]:
-        """The broken promises of the runs that count, or of those that were played again."""
+    def failures(self, found: Mapping[str, Facts]) -> list[str]:
+        """The broken promises of all runs, except those that were played again."""
         return [
             f"{name}, {line}"
             for name, facts in found.items()
             for place, lines in self.failed_runs(name, facts).items()
-            if (place in facts.repeated) == repeated
+            if place not in facts.repeated
             for line in lines
         ]
 
@@ -254,4 +253,4 @@ def _broken_across_runs(found: Mapping[str, Facts]) -> list[str]:
     return lines
 
 
-SUITE: Final = Suite(RESULTS / "services", SERIES, broken, _broken_across_runs, SHORT, to_repeat)
+SUITE: Final = Suite(UNPUBLISHED / "services", SERIES, broken, _broken_across_runs, SHORT, to_repeat)

@@ -2,7 +2,7 @@
 
 `python -m bench.services [--short] [--again] [SERIES ...]`, about 50 minutes. It plays every case on layer 2, and all but the upgrades
 in one of five other variants. The main cases run in every variant, and three times with and without the relay. One lab has 30 nodes. Each series has a lab of its
-own. The facts go to bench/results/services/, and from there to docs/figures/relay.md. Exits with 1 if a promise was broken.
+own. The results go to .lab/results/services/. Exits with 1 if a promise was broken.
 """
 
 import argparse
@@ -19,8 +19,6 @@ from pathlib import Path
 import msgspec
 
 from bench import facts, series
-from bench.pages import services as page
-from chaos import released
 from chaos.lab.kubernetes.programs import program
 from chaos.relay.play import Result
 from chaos.relay.site import Variant
@@ -66,9 +64,9 @@ def play_until_decided(suite: series.Suite, name: str, cases: Sequence[str]) -> 
 
 
 def fresh_facts() -> series.Facts:
-    """What is about to be measured, without results."""
+    """The commit and Kubernetes' version, with no results yet."""
     kubernetes = subprocess.check_output([program("kube-proxy"), "--version"], text=True).split()[-1]
-    return series.Facts(facts.commit(), kubernetes, (), releases=(released.LATEST,))
+    return series.Facts(facts.commit(), kubernetes, ())
 
 
 def measure(
@@ -78,12 +76,11 @@ def measure(
     fresh: series.Facts,
     earlier: Mapping[str, series.Facts],
     again: bool = False,
-    only: Collection[str] = (),
     runs: int = 1,
 ) -> None:
     """Play a series, and write its results after those in `earlier`. No earlier run is removed.
 
-    With `again`, only the cases that are missing or broke a promise are played. `only` names the cases to play.
+    With `again`, only the cases that are missing or broke a promise are played.
     """
     cases = suite.series[name].cases
     before = earlier.get(name, fresh)
@@ -91,7 +88,7 @@ def measure(
     due = (
         {*suite.missing(name, before), *(before.results[place].case for place in failed)} if again else cases
     )
-    if wanted := [case for case in cases if case in due and case in (only or cases)]:
+    if wanted := [case for case in cases if case in due]:
         results = play_until_decided(suite, name, wanted * runs)
         played = {result.case for result in results}
         repeated = [place for place in failed if before.results[place].case in played]
@@ -113,34 +110,35 @@ class Command(argparse.ArgumentParser):
         self,
         args: argparse.Namespace,
         one: Callable[..., None],
-        write: Callable[[], None],
         *,
         keep: bool,
         part: series.Suite | None = None,
+        cases: Collection[str] = (),
     ) -> int:
-        """Call `one` for each chosen series, with the recorded facts if `keep`. Then `write`, and judge all results.
+        """Call `one` for each chosen series, with the recorded facts if `keep`. Then judge those series.
 
-        With a `part` of the suite, only that is played and judged. `--trial` works on a copy of the facts, and writes no page.
+        A `part` of the suite and `cases` limit what is played and judged. `--trial` works on a copy of the facts.
         """
         suite = part or self._suite
         if unknown := [name for name in args.names if name not in suite.series]:
             self.error(f"{unknown[0]}: allowed are {', '.join(suite.series)}")
+        suite = suite.narrowed(args.names, cases)
+        if not suite.series:
+            self.error("none of these series has such a case")
         with tempfile.TemporaryDirectory(prefix="vipring-trial-") as scratch:
             if args.trial:
-                suite = replace(suite, directory=shutil.copytree(suite.directory, Path(scratch) / "results"))
+                if keep and suite.directory.exists():
+                    shutil.copytree(suite.directory, scratch, dirs_exist_ok=True)
+                suite = replace(suite, directory=Path(scratch))
             one = partial(one, suite=suite, fresh=fresh_facts(), earlier=suite.measured() if keep else {})
             with ThreadPoolExecutor(max_workers=args.labs) as labs:
-                list(labs.map(one, args.names or suite.series))
-            if not args.trial:
-                write()
+                list(labs.map(one, suite.series))
             broken = suite.complaints(suite.measured())
         print("\n".join(broken) or "every promise was kept")
         return 1 if broken else 0
 
 
-def run_suite(
-    module: str, doc: str, suite: series.Suite, write: Callable[[], None], argv: list[str] | None
-) -> int:
+def run_suite(module: str, doc: str, suite: series.Suite, argv: list[str] | None) -> int:
     """The command line of a suite that has a short form. Returns the exit status."""
     parser = Command(module, doc, suite, labs=1)
     parser.add_argument(
@@ -160,7 +158,7 @@ def run_suite(
     parser.add_argument(
         "--again",
         action="store_true",
-        help="add only cases that are missing or broke a promise; the failed runs stay in the tables",
+        help="add only cases that are missing or broke a promise",
     )
     parser.add_argument("--case", action="append", default=[], metavar="NAME", help="add only this case")
     args = parser.parse_args(argv)
@@ -169,19 +167,13 @@ def run_suite(
     if unknown := [case for case in args.case if case not in known]:
         parser.error(f"--case {unknown[0]}: allowed are {', '.join(known)}")
     keep = bool(args.add or args.again or args.case)
-
-    def finish() -> None:
-        if args.short and not keep and not args.names:
-            suite.forget_further_runs()
-        write()
-
-    one = partial(measure, again=args.again, only=args.case, runs=args.runs)
-    return parser.run(args, one, finish, keep=keep, part=part)
+    one = partial(measure, again=args.again, runs=args.runs)
+    return parser.run(args, one, keep=keep, part=part, cases=args.case)
 
 
 def main(argv: list[str] | None = None) -> int:
-    """Play the chosen series, write the pages, and judge all results."""
-    return run_suite("bench.services", __doc__, series.SUITE, page.write, argv)
+    """Play the chosen series, and judge all results."""
+    return run_suite("bench.services", __doc__, series.SUITE, argv)
 
 
 if __name__ == "__main__":

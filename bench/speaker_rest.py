@@ -1,14 +1,11 @@
-"""What a speaker costs while nothing happens: memory and processor time of the speaker, its responders and the relay.
+"""The memory and CPU time of an idle speaker, with its responders and its relay.
 
-`python -m bench.speaker_rest [--seconds 60] [--json FILE]`, about 9 min. Five speakers as the manifest starts them, each in
-a network namespace of its own on one bridge, with 10, 200 and 2000 Services of two endpoints each, spread over them, and at
-last with 2000 that have an address of each family: then a second responder answers by NDP. Once all addresses are announced,
-the figures settle for 45 s; then processor time counts over a window. The kubelet's two probes go on as the manifest asks
-for them. Medians and extremes of the five; MB are 10^6 bytes.
+`python -m bench.speaker_rest [--seconds 60] [--json FILE]`, about 9 min. Five speakers run with the manifest's flags and probes,
+each in a network namespace on one bridge. They announce 10, 200 and 2000 Services, and finally 2000 dual-stack ones.
+The measurement begins 45 s after all addresses are announced.
 
-Each cluster runs three times at once: with --relay=off, with the relay and its resets, and with the last release's code. The comparisons
-between them need no quiet machine. With 10 Services, clusters of three nodes run beside them, and each has two controllers.
-These give the ratios to 0.5.0.
+Each cluster runs three times at once: with --relay=off, with the relay and its resets, and with the latest release's code.
+The comparisons between them need no quiet machine.
 """
 
 import argparse
@@ -26,6 +23,7 @@ import msgspec
 from bench.facts import commit
 from bench.limits import Limit, failures
 from bench.objects import POOLS
+from bench.processes import Reading, Usage, usage
 from bench.side_by_side import Turns, side_by_side
 from bench.yard import PATIENCE_S, Yard, enter, until
 from chaos import released
@@ -35,16 +33,15 @@ from chaos.results import to_json
 NODES: Final = 5
 SERVICES: Final = (10, 200, 2000)
 CASES: Final = (*((services, Family.IPV4) for services in SERVICES), (SERVICES[-1], Family.DUAL))
-"""What each row has: so many Services, whose addresses are of these families."""
+"""Each row's number of Services, and their IP families."""
 SETTLE_S: Final = 45.0
 PROBES: Final = (("healthz", 10.0), ("readyz", 1.0))
-"""Pages and seconds between two requests, as in the manifest."""
-CONTROLLER_PROBES: Final = (("healthz", 10.0), ("readyz", 5.0))
+"""The path and the period of each of the kubelet's probes, as in the manifest."""
 SPEAKER_MB: Final = dict(zip(CASES, (68.0, 70.0, 83.0, 92.0), strict=True))
 RESPONDER_MB: Final = 16.5
 """These stop a growth that adds up over many releases. They are a tenth above the figures of 0.3.0."""
 CORE: Final = 0.02
-"""Share of a core, of a speaker and its responders together."""
+"""The share of a core that a speaker and its responders may use together."""
 RELAY_MB: Final = 14.0
 RELAY_CPU: Final = 0.3
 """What the relay may add to a node, in its own process and in the speaker's. The bounds above are for --relay=off.
@@ -52,23 +49,6 @@ RELAY_CPU: Final = 0.3
 CPU time counts as a part of that without the relay. This limit notices when it doubles."""
 BESIDE_RELEASE: Final = {"private_dirty_mb": ("memory", 1.05), "core": ("CPU time", 1.2)}
 """For figures of Usage: their name, and their limit as a multiple of the last release's in the same run."""
-BASELINE: Final = released.SIXTH
-"""Version 0.5.0. The limits in `Comparison` refer to it, whichever release is the latest."""
-BASELINE_NODES: Final = (3, NODES)
-
-
-class Usage(msgspec.Struct, frozen=True):
-    """One process over the window; memory at its end."""
-
-    rss_mb: float
-    pss_mb: float
-    private_dirty_mb: float
-    core: float
-    """Share of a core."""
-    wakeups_s: float
-    """Times a second that it waited and went on."""
-    anon_mb: float = 0.0
-    """Anonymous memory, with a proportional share of the pages that a fork shares (Pss_Anon)."""
 
 
 class Processes(msgspec.Struct, frozen=True):
@@ -78,44 +58,15 @@ class Processes(msgspec.Struct, frozen=True):
     responders: tuple[Usage, ...]
     ndp: tuple[Usage, ...]
     relays: tuple[Usage, ...] = ()
-    controllers: tuple[Usage, ...] = ()
+
+    def by_node(self, figure: str) -> list[float]:
+        """One figure of Usage for each node, summed over its processes."""
+        kinds = filter(None, (self.speakers, self.responders, self.ndp, self.relays))
+        return [sum(getattr(one, figure) for one in node) for node in zip(*kinds, strict=True)]
 
     def per_node(self, figure: str) -> float:
-        """One figure of Usage, summed over the processes of a node: the mean of the nodes."""
-        found = (*self.speakers, *self.responders, *self.ndp, *self.relays)
-        return sum(getattr(one, figure) for one in found) / len(self.speakers)
-
-
-class Comparison(msgspec.Struct, frozen=True):
-    """Two equal clusters with the relay that ran side by side: one of this commit, and one of BASELINE."""
-
-    today: Processes
-    baseline: Processes
-
-    @property
-    def nodes(self) -> int:
-        """The size of each."""
-        return len(self.today.speakers)
-
-    def figures(self) -> list[tuple[str, str, float, float, float]]:
-        """The name and unit of each figure, its value today and in the baseline, and the limit of their ratio."""
-        both = self.today, self.baseline
-        cpu = [100 * side.per_node("core") for side in both]
-        memory = [side.per_node("anon_mb") for side in both]
-        controllers = [100 * sum(one.core for one in side.controllers) for side in both]
-        return [
-            ("a speaker's CPU time", "% of a core", cpu[0], cpu[1], 0.70),
-            ("a speaker's anonymous memory", "MB", memory[0], memory[1], 0.90),
-            ("two controllers' CPU time", "% of a core", controllers[0], controllers[1], 0.80),
-        ]
-
-    def limits(self) -> tuple[Limit, ...]:
-        """The ratios, which get no margin."""
-        unit = f"times that of {released.VERSIONS[BASELINE]}"
-        return tuple(
-            Limit(f"{what}, {self.nodes} nodes", today / baseline, most, unit, margin=False)
-            for what, _, today, baseline, most in self.figures()
-        )
+        """The mean of `by_node`."""
+        return sum(self.by_node(figure)) / len(self.speakers)
 
 
 class Side(NamedTuple):
@@ -123,7 +74,6 @@ class Side(NamedTuple):
 
     relay: str
     release: str | None = None
-    nodes: int = NODES
 
 
 class Row(msgspec.Struct, frozen=True):
@@ -138,7 +88,6 @@ class Row(msgspec.Struct, frozen=True):
     with_relay: Processes | None = None
     release: Processes | None = None
     """The last release, with the relay."""
-    comparisons: tuple[Comparison, ...] = ()
 
     @property
     def without_relay(self) -> Processes:
@@ -155,10 +104,6 @@ class Row(msgspec.Struct, frozen=True):
         """What the tables call it."""
         return named(self.services, self.family)
 
-    def cores(self) -> list[float]:
-        """The share of a core of each speaker and its responders."""
-        return shares(self.speakers, self.responders, self.ndp)
-
 
 class Facts(msgspec.Struct, frozen=True):
     """The whole run."""
@@ -170,61 +115,22 @@ class Facts(msgspec.Struct, frozen=True):
     rows: tuple[Row, ...]
 
 
-class Reading(msgspec.Struct, frozen=True):
-    """Counters of a process at a moment."""
-
-    at: float
-    cpu_s: float
-    waits: int
-
-    @classmethod
-    def of(cls, pid: int) -> "Reading":
-        """Read them from /proc; processor time from the scheduler, which counts nanoseconds."""
-        tasks = list(Path(f"/proc/{pid}/task").iterdir())
-        nanoseconds = sum(int((task / "schedstat").read_text().split()[0]) for task in tasks)
-        waits = sum(_number(task / "status", "voluntary_ctxt_switches:") for task in tasks)
-        return cls(time.monotonic(), nanoseconds / 1e9, waits)
-
-
-def _number(file: Path, label: str) -> int:
-    """The number behind a label at the start of a line."""
-    line = next(line for line in file.read_text().splitlines() if line.startswith(label))
-    return int(line.split()[1])
-
-
-def usage(pid: int, before: Reading, after: Reading) -> Usage:
-    """What happened between two readings."""
-    rollup = Path(f"/proc/{pid}/smaps_rollup")
-    rss, pss, dirty, anon = (
-        round(_number(rollup, label) * 1024 / 1e6, 2)
-        for label in ("Rss:", "Pss:", "Private_Dirty:", "Pss_Anon:")
-    )
-    took = after.at - before.at
-    return Usage(
-        rss, pss, dirty, (after.cpu_s - before.cpu_s) / took, (after.waits - before.waits) / took, anon
-    )
-
-
 class Kubelet:
-    """Asks every speaker and controller for its two pages, as often as the manifest says."""
+    """Asks every speaker for its two pages, as often as the manifest says."""
 
     def __init__(self, yard: Yard) -> None:
         self._yard = yard
         now = time.monotonic()
-        self._due = [
-            (now + every / 2, page, every, names)
-            for probes, names in ((PROBES, yard.nodes), (CONTROLLER_PROBES, yard.controllers))
-            for page, every in probes
-        ]
+        self._due = [(now + every / 2, page, every) for page, every in PROBES]
 
     def wait(self, seconds: float) -> None:
-        """Do so for a while."""
+        """Send the probes for this many seconds."""
         until_then = time.monotonic() + seconds
         while (now := time.monotonic()) < until_then:
-            for number, (due, page, every, names) in enumerate(self._due):
+            for number, (due, page, every) in enumerate(self._due):
                 if now >= due:
-                    self._due[number] = due + every, page, every, names
-                    for name in names:
+                    self._due[number] = due + every, page, every
+                    for name in self._yard.nodes:
                         code = self._yard.page(name, page)
                         if code != 200:
                             raise SystemExit(f"bench.speaker_rest: /{page} of {name} answered {code}")
@@ -244,17 +150,12 @@ def shares(*processes: Sequence[Usage]) -> list[float]:
 def measure(services: int, family: Family, seconds: float, settle_s: float) -> Row:
     """Five speakers with so many Services, with and without the relay, and those of the last release."""
     sides = [Side("off"), Side("on"), Side("on", released.LATEST)]
-    sizes = BASELINE_NODES if (services, family) == CASES[0] else ()
-    pairs = [(Side("on", None, nodes), Side("on", BASELINE, nodes)) for nodes in sizes]
-    distinct = dict.fromkeys(chain(sides, *pairs))
-    measures = [partial(measure_side, services, family, seconds, settle_s, side) for side in distinct]
-    found = dict(zip(distinct, side_by_side(measures), strict=True))
-    off, on, release = (found[side] for side in sides)
-    compared = tuple(Comparison(found[today], found[baseline]) for today, baseline in pairs)
-    row = Row(services, off.speakers, off.responders, (), family, off.ndp, on, release, compared)
+    off, on, release = side_by_side(
+        [partial(measure_side, services, family, seconds, settle_s, side) for side in sides]
+    )
+    row = Row(services, off.speakers, off.responders, (), family, off.ndp, on, release)
     kept = limits(services, off.speakers, off.responders, off.ndp, family)
-    ratios = tuple(limit for one in compared for limit in one.limits())
-    return msgspec.structs.replace(row, limits=kept + relay_limits(row) + release_limits(row) + ratios)
+    return msgspec.structs.replace(row, limits=kept + relay_limits(row) + release_limits(row))
 
 
 def measure_side(
@@ -265,19 +166,18 @@ def measure_side(
     side: Side,
     turns: Turns,
 ) -> Processes:
-    """One of these clusters."""
-    relay, release, nodes = side
+    """Start one cluster, and measure its processes."""
+    relay, release = side
     dual = family is Family.DUAL
     pools = POOLS if dual else POOLS[:1]
     flags = ["--reset-connections"] if relay == "on" else []
     with Yard(
-        nodes=nodes, services=services, dual=dual, pools=pools, relay=relay, flags=flags, release=release
+        nodes=NODES, services=services, dual=dual, pools=pools, relay=relay, flags=flags, release=release
     ) as yard:
         addresses = services * len(family.versions)
         with turns.starting():
             yard.start_speakers()
             until("all addresses announced", lambda: sum(map(yard.announced, yard.nodes)) >= addresses)
-            controllers = yard.start_controllers() if (services, family) == CASES[0] else []
         kubelet = Kubelet(yard)
         kubelet.wait(settle_s)
         statuses = [yard.status(name, vips=False) for name in yard.nodes]
@@ -286,7 +186,7 @@ def measure_side(
         groups += [
             [pid for each in statuses if (pid := each[child]["pid"])] for child in ("responder", "ndp")
         ]
-        groups += [[each["relay"]["pid"] for each in statuses if relay == "on"], controllers]
+        groups += [[each["relay"]["pid"] for each in statuses if relay == "on"]]
         before = {pid: Reading.of(pid) for pid in chain(*groups)}
         kubelet.wait(seconds)
         found = [tuple(usage(pid, before[pid], Reading.of(pid)) for pid in group) for group in groups]
@@ -303,7 +203,7 @@ def measure_side(
 
 
 def relay_limits(row: Row) -> tuple[Limit, ...]:
-    """What is asked of the relay's share. It counts PSS, since RSS would count Python's code again for the new process."""
+    """The limits of the relay's share. It counts PSS, since RSS would count Python's code again for the new process."""
     cpu = row.added("core") / row.without_relay.per_node("core")
     return (
         Limit(f"relay, added PSS, {row.name} services", row.added("pss_mb"), RELAY_MB, "MB"),
@@ -312,7 +212,7 @@ def relay_limits(row: Row) -> tuple[Limit, ...]:
 
 
 def release_limits(row: Row) -> tuple[Limit, ...]:
-    """What is asked of all processes of a node, beside the last release's."""
+    """The limits of all processes of a node, beside the last release's."""
     assert row.with_relay is not None
     assert row.release is not None
     unit = f"times that of {released.VERSIONS[released.LATEST]}"
@@ -334,7 +234,7 @@ def limits(
     ndp: Sequence[Usage] = (),
     family: Family = Family.IPV4,
 ) -> tuple[Limit, ...]:
-    """What is asked of the highest of the five, and of the median where it is processor time."""
+    """The limits of memory, which hold for the largest process, and of CPU use, which holds for the median node."""
     name = named(services, family)
     memory = [("speaker", speakers, SPEAKER_MB[services, family]), ("responder", responders, RESPONDER_MB)]
     if ndp:
@@ -373,7 +273,7 @@ def print_row(row: Row) -> None:
 
 
 def main() -> int:
-    """Measure in namespaces of its own; 1 when a limit is broken."""
+    """Measure in namespaces of its own. Returns 1 if a limit is broken."""
     parser = argparse.ArgumentParser(
         prog="python -m bench.speaker_rest", description=(__doc__ or "").splitlines()[0]
     )

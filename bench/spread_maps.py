@@ -1,7 +1,7 @@
 """What the maps of spreading cost: the time to apply a node's death, the longest slice of planning, and memory.
 
 `python -m bench.spread_maps [--quick] [--json FILE]`, about 1 min. It runs the real Decider, RelayCore, relay process and
-kernel in a network namespace of its own. The other nodes are only objects. docs/figures/cost.md has the method.
+kernel in a network namespace of its own. The other nodes are only objects.
 """
 
 import random
@@ -9,7 +9,6 @@ import socket
 import sys
 import time
 from contextlib import ExitStack
-from pathlib import Path
 from statistics import median
 from typing import Final
 
@@ -19,6 +18,7 @@ from msgspec.structs import replace
 from announcer.relay.messages import MAX_MAPS, BucketMap, Commit, NeighbourNumber
 from bench import decide, isolated, relay_verdict
 from bench.limits import Limit
+from bench.processes import peak_mb
 from bench.yard import imitate_kube_proxy, ip
 from cluster.annotations import SPREAD
 from gossip.member import MemberState
@@ -61,7 +61,7 @@ class Facts(msgspec.Struct, frozen=True):
     rows: tuple[Row, ...]
 
     def limits(self) -> list[Limit]:
-        """What is asked of the figures."""
+        """The limits of the figures."""
         first = self.rows[0]
         return [
             Limit(f"a death with {first.addresses} addresses", median(first.death_ms), DEATH_MS, "ms"),
@@ -160,11 +160,9 @@ def measure(addresses: int, nodes: int, hosts: int, runs: int) -> Row:
         for _ in range(runs):
             deaths.append(speaker.die(1))
             speaker.tell(1, MemberState.ALIVE)
-        peak_kb = int(Path(f"/proc/{speaker.child.pid}/status").read_text().partition("VmHWM:")[2].split()[0])
+        peak = peak_mb(speaker.child.pid)
     times = zip(*deaths, strict=True)
-    return Row(
-        addresses, nodes, hosts, len(speaker.maps), first, *times, speaker.longest_s * 1000, peak_kb / 1024
-    )
+    return Row(addresses, nodes, hosts, len(speaker.maps), first, *times, speaker.longest_s * 1000, peak)
 
 
 def _inside(*, quick: bool) -> list[Row]:
@@ -187,7 +185,7 @@ def _facts(commit: str, load: float, rows: tuple[Row, ...], **_: bool) -> Facts:
 
 
 def main(argv: list[str] | None = None) -> int:
-    """Measure; 1 when a limit is broken."""
+    """Measure. Returns 1 if a limit is broken."""
     return isolated.main(argv, "bench.spread_maps", __doc__, row=Row, inside=_inside, facts=_facts)
 
 

@@ -1,9 +1,9 @@
-"""Which cases of chaos/relay/spread.py are played in which labs, what they left, and which promises they broke."""
+"""Which cases of chaos/relay/spread.py are played in which labs, and which promises they broke."""
 
 from collections.abc import Mapping
 from typing import Final
 
-from bench.facts import RESULTS
+from bench.facts import UNPUBLISHED
 from bench.series import Series, Suite
 from chaos.family import Family
 from chaos.relay.play import Result, broken_promises
@@ -11,7 +11,7 @@ from chaos.relay.site import Variant
 from chaos.relay.spread import CASES, cases_for
 
 RECOVERY_S: Final = {"layer2": 0.7, "next-hops": 0.8}
-"""In every run, the last failed request starts so soon after a loss of power."""
+"""In every run, the last failed request must start within this time of a loss of power."""
 PROBING_S: Final = 0.2
 """The allowance for more than four nodes, where the new owner may not have watched the dead one's heartbeats.
 
@@ -57,4 +57,4 @@ def broken(variant: Variant, result: Result) -> list[str]:
     return [f"{result.case}: {promise}" for promise in found]
 
 
-SUITE: Final = Suite(RESULTS / "spread", SERIES, broken, short=SHORT)
+SUITE: Final = Suite(UNPUBLISHED / "spread", SERIES, broken, short=SHORT)

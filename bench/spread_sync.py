@@ -1,7 +1,7 @@
 """How much later kube-proxy in nftables mode applies an unrelated change while 64 Services are spread.
 
 `python -m bench.spread_sync [--quick] [--json FILE]`, about 2 min, as root. kube-proxy 1.34.3 lists the sets of all tables
-at each sync, and 1.35.4 does not. So name the programs of 1.34.3 in $KUBEBUILDER_ASSETS. docs/figures/cost.md has the method.
+at each sync, and 1.35.4 does not. So name the programs of 1.34.3 in $KUBEBUILDER_ASSETS.
 """
 
 import itertools
@@ -42,7 +42,7 @@ HOSTS: Final = (4, 16, 50, 200)
 """The nodes with Pods of each Service, in the listings."""
 CHANGES: Final = 9
 _PODS: Final = tuple(itertools.product(range(1, 5), repeat=3))
-"""Of each Service, on each of the lab's nodes. No two Services share a map."""
+"""Each Service's number of Pods on each of the lab's nodes. No two Services share a map."""
 _REST_S: Final = 2.0
 """kube-proxy syncs at most once a second."""
 _PATIENCE_S: Final = 300.0
@@ -68,7 +68,7 @@ class Facts(msgspec.Struct, frozen=True):
     listings: tuple[Listing, ...]
 
     def limits(self) -> list[Limit]:
-        """What is asked of the figures."""
+        """The limits of the figures."""
         later = median(self.spread_s) - median(self.plain_s)
         return [
             Limit(f"an unrelated change is later with {self.services} spread Services", later, LATER_S, "s"),
@@ -184,7 +184,7 @@ def _facts(commit: str, load: float, listings: tuple[Listing, ...], *, quick: bo
 
 
 def main(argv: list[str] | None = None) -> int:
-    """Measure; 1 when a limit is broken."""
+    """Measure. Returns 1 if a limit is broken."""
     return isolated.main(argv, "bench.spread_sync", __doc__, row=Listing, inside=_inside, facts=_facts)
 
 

@@ -173,7 +173,7 @@ def pages(protocol: str) -> list[Page]:
 
 
 def main() -> int:
-    """Measure, print, write the facts; 1 when a limit is broken."""
+    """Measure, print, write the facts. Returns 1 if a limit is broken."""
     parser = argparse.ArgumentParser(
         prog="python -m bench.status", description=(__doc__ or "").splitlines()[0]
     )

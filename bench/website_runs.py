@@ -8,12 +8,14 @@ from typing import Final
 
 import msgspec
 
-from bench.facts import RESULTS
+from bench.facts import UNPUBLISHED
 from bench.limits import MARGIN, Limit, undecided
 from chaos.website.cases import CASES, Case
 from chaos.website.results import Result, Time
 
-DIRECTORY: Final = RESULTS / "website"
+DIRECTORY: Final = UNPUBLISHED / "website"
+PUBLISHED: Final = ("worst-death", "short-throttle", "sticky-death", "k3s-timers", "no-reporter")
+"""The cases of docs/figures/website.md."""
 _NOISE_S: Final = 20.0
 """No busy machine explains a longer time. Kubernetes alone needs 40 s or more."""
 
@@ -25,6 +27,7 @@ class Run(msgspec.Struct, frozen=True):
     kubernetes: str
     load: float
     result: Result
+    version: str = ""
 
 
 Found = Mapping[str, Sequence[Run]]
@@ -43,7 +46,7 @@ def recorded(directory: Path = DIRECTORY) -> dict[str, list[Run]]:
 
 def record(case: str, runs: Sequence[Run], directory: Path = DIRECTORY) -> None:
     """Replace the runs of a case."""
-    directory.mkdir(exist_ok=True)
+    directory.mkdir(parents=True, exist_ok=True)
     (directory / f"{case}.json").write_bytes(msgspec.json.encode(runs) + b"\n")
 
 
@@ -53,7 +56,7 @@ def measured(runs: Iterable[Run]) -> list[Result]:
 
 
 def median(results: Iterable[Result], time: Time) -> float:
-    """What never happened in a run took for ever."""
+    """The median of a time. A run that lacks it counts as infinitely slow."""
     return statistics.median(result.times.get(time, math.inf) for result in results)
 
 

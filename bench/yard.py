@@ -133,7 +133,7 @@ class Host:
         subprocess.run([*self.enter, "sh", "-ec", script], check=True)
 
     def close(self) -> None:
-        """Let go of the namespace. The kernel takes its time to clear it away, and the name of its link may be needed again."""
+        """Release the namespace and its link's name. The kernel alone would free that name too late for the next host."""
         ip(f"link delete to-{self.name}")
         self._sleeper.kill()
         self._sleeper.wait()
@@ -144,7 +144,7 @@ class Yard:
 
     Services have an IPv4 address each, or an IPv6 one with `ipv6`, or both with `dual`. A speaker's second responder is not started where
     `pools` has no range of IPv6. `relay` is the speakers' --relay. Without it they find no kube-proxy, so the relay is unavailable.
-    `flags` are further ones of the speakers. With a `release`, they run that commit's code, except the first `upgraded` ones.
+    `flags` are further ones of the speakers. With a `release`, they run that commit's code.
     """
 
     def __init__(
@@ -158,9 +158,7 @@ class Yard:
         relay: str | None = None,
         flags: Sequence[str] = (),
         release: str | None = None,
-        upgraded: int = 0,
     ) -> None:
-        self._upgraded = upgraded
         self._flags = flags
         self._code = {"PYTHONPATH": str(released.sources(release)), "PYTHONSAFEPATH": "1"} if release else {}
         self._family = Family.DUAL if dual else Family.IPV6 if ipv6 else Family.IPV4
@@ -170,7 +168,6 @@ class Yard:
         self._service_count = services
         self._stack = ExitStack()
         self.nodes: dict[str, Host] = {}
-        self.controllers: list[str] = []
         self.speakers: dict[str, subprocess.Popen[bytes]] = {}
 
     def __enter__(self) -> Self:
@@ -263,7 +260,7 @@ class Yard:
             self.start_speaker(name)
             if number % _STARTED_AT_ONCE == 0:
                 until(f"the speaker of {name} running", partial(self._runs, name))
-        # First by a page that costs them nothing: /status of 10,000 addresses keeps a speaker busy for a while.
+        # Wait on a cheap page first, because /status of 10,000 addresses keeps a speaker busy for a while.
         until("all speakers ready", lambda: all(self.page(name, "readyz") == 200 for name in self.nodes))
         until("the speakers' ring", self.agreed)
 
@@ -286,24 +283,18 @@ class Yard:
         }
         flags = ["speaker", "--port=7472", "--config=config", f"--relay={self._relay or 'auto'}"]
         flags += [f"--kubeconfig={self.kubeconfig}", f"--namespace={NAMESPACE}", *self._flags]
-        if list(self.nodes).index(name) >= self._upgraded:
-            environment |= self._code
+        environment |= self._code
         self.speakers[name] = self._start(
             self._stack, name, host.enter, ["-m", "vipring", *flags], environment
         )
 
-    def start_controllers(self) -> list[int]:
-        """Start a leader and a standby, with the same code as the speakers. Returns their pids once both are ready."""
+    def start_controllers(self) -> None:
+        """Start a leader and a standby, with the same code as the speakers. Wait until both are ready."""
         flags = ["controller", f"--host={API}", f"--kubeconfig={self.kubeconfig}", f"--namespace={NAMESPACE}"]
-        pids = []
         for name, port in _CONTROLLERS.items():
             python = ["-m", "vipring", *flags, f"--port={port}"]
-            pids.append(
-                self._start(self._stack, name, [], python, {"METALLB_POD_NAME": name} | self._code).pid
-            )
-            self.controllers.append(name)
-            until(f"{name} ready", lambda: self.page(self.controllers[-1], "readyz") == 200)
-        return pids
+            self._start(self._stack, name, [], python, {"METALLB_POD_NAME": name} | self._code)
+            until(f"{name} ready", lambda name=name: self.page(name, "readyz") == 200)
 
     def _serves(self) -> bool:
         if self._api.poll() is not None:
@@ -342,7 +333,7 @@ class Yard:
         self._api.send_signal(signal.SIGUSR1)
 
     def listed(self) -> int:
-        """How often it was made to list them, and has."""
+        """How many lists the speaker has completed after `list_anew`."""
         return self.output("api").count("listed")
 
     def announced(self, name: str) -> int:

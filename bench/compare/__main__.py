@@ -1,13 +1,13 @@
 """What clients notice with MetalLB and with vipring, and what each costs when idle.
 
-Each run starts the ordinary cluster for each product in turn, and needs root. A lab takes about ten minutes.
+Each run starts the ordinary cluster for each product in turn, and needs root. A lab takes about seven minutes.
 With --metallb, the results replace those in bench/results/compare/, the README and docs/figures/metallb.md.
 Without it, only vipring runs, and nothing is recorded. Exits with 1 if a lab has failed.
 
 examples:
   python -m bench.compare --metallb ../metallb                   the README's table and picture
-  python -m bench.compare --metallb ../metallb --add --runs 1    one more run, beside the recorded ones
-  python -m bench.compare --metallb ../metallb --add --runs 1 --product vipring --step pause-2
+  python -m bench.compare --metallb ../metallb --add --runs 1    one more run of the recorded commit
+  python -m bench.compare --metallb ../metallb --add --runs 1 --product reporter --step switch
                                                                  the same with one product and one step
   python -m bench.compare --metallb ../metallb --trial           one run, which is not recorded
   python -m bench.compare --trial                                the same for vipring alone
@@ -27,19 +27,21 @@ import anyio.lowlevel
 from bench import services
 from bench.compare import results, steps
 from bench.compare.metallb import CONTENT, MetalLB
-from bench.compare.results import Comparison, Product, Run, Step
+from bench.compare.results import PUBLISHED, Comparison, Product, Run, Step
 from bench.pages import compare as page
 from bench.website import FAILURES
 from chaos import install
 from chaos.errors import ChaosError
 from chaos.helm import build_image
 from chaos.website.site import OWNER, Layout, install_vipring, running_website
+from vipring import __version__
 from vipring.daemon.exceptions import leaves
 from vipring.terminal import end_as_interrupted
 
 RUNS: Final = 3
 _PRODUCTS: Final = {product.name.lower(): product for product in Product}
 _STEPS: Final = {"idle": steps.COSTS} | {step.name.lower().replace("_", "-"): step for step in Step}
+_DEFAULT_STEPS: Final = ("idle", "move", "update", "pause-2", "death")
 
 
 async def play(
@@ -76,7 +78,7 @@ def compare(
 ) -> Comparison:
     """The products take turns, so that a change in the machine's load hits all of them. A failed lab is kept, and repeated."""
     fresh = services.fresh_facts()
-    found = Comparison(fresh.kubernetes, metallb.version if metallb else "", [])
+    found = Comparison(fresh.kubernetes, metallb.version if metallb else "", [], __version__)
     labs = [product for product in products if metallb or product is not Product.METALLB] * rounds
     ours = {}
     if set(labs) != {Product.METALLB}:
@@ -111,14 +113,18 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
         "--runs", type=int, choices=range(1, 10), metavar="N", help=f"of each product (default: {RUNS})"
     )
     parser.add_argument(
-        "--product", action="append", choices=_PRODUCTS, default=[], help="run only this one; may be repeated"
+        "--product",
+        action="append",
+        choices=_PRODUCTS,
+        default=[],
+        help="run only this one; may be repeated (default: metallb, reporter)",
     )
     parser.add_argument(
         "--step",
         action="append",
         choices=_STEPS,
         default=[],
-        help="play only this one; may be repeated",
+        help=f"play only this one; may be repeated (default: {', '.join(_DEFAULT_STEPS)})",
     )
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--add", action="store_true", help="keep the recorded runs, and add the new ones")
@@ -137,8 +143,10 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
 
 
 def _require_recorded_versions(metallb: MetalLB) -> None:
-    earlier = results.recorded()
-    if (earlier.metallb, earlier.kubernetes) != (metallb.version, services.fresh_facts().kubernetes):
+    earlier, fresh = results.recorded(), services.fresh_facts()
+    if others := {run.commit for run in earlier.runs} - {fresh.commit}:
+        raise ChaosError(f"--add needs the recorded commit, {min(others)}; without it, the table is replaced")
+    if (earlier.metallb, earlier.kubernetes) != (metallb.version, fresh.kubernetes):
         raise ChaosError(
             f"--add needs the recorded versions: MetalLB {earlier.metallb} and Kubernetes {earlier.kubernetes}"
         )
@@ -153,8 +161,10 @@ def main(argv: list[str] | None = None) -> int:
         metallb = args.metallb and MetalLB.read(args.metallb)
         if args.add:
             _require_recorded_versions(metallb)
-        products = [_PRODUCTS[name] for name in dict.fromkeys(args.product or _PRODUCTS)]
-        found = compare(metallb, products, rounds, args.logs, [_STEPS[name] for name in args.step])
+        products = [_PRODUCTS[name] for name in dict.fromkeys(args.product)] or PUBLISHED
+        found = compare(
+            metallb, products, rounds, args.logs, [_STEPS[name] for name in args.step or _DEFAULT_STEPS]
+        )
     except FAILURES as error:
         print(f"failed: {error}", file=sys.stderr)
         return 1

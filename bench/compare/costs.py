@@ -2,14 +2,13 @@
 
 import contextlib
 import os
-import re
 import time
-from pathlib import Path
 from typing import NamedTuple
 
 import anyio
 
 from bench.compare.results import COMPONENTS, Cost
+from bench.processes import memory_mb, stat_fields
 from chaos import install
 from chaos.errors import ChaosError
 from chaos.website.site import Site, processes
@@ -26,10 +25,7 @@ class _Reading(NamedTuple):
 
 
 def _read(pid: int) -> _Reading:
-    process = Path(f"/proc/{pid}")
-    ticks = sum(map(int, (process / "stat").read_text().rpartition(")")[2].split()[11:15]))
-    sizes = re.findall(r"^(\w+): +(\d+) kB", (process / "smaps_rollup").read_text(), re.MULTILINE)
-    mb = {name: int(size) * 1024 / 1e6 for name, size in sizes}
+    ticks, mb = sum(map(int, stat_fields(pid)[11:15])), memory_mb(pid)
     cpu_s = ticks / os.sysconf("SC_CLK_TCK")
     # The images are on a tmpfs, so the kernel counts the program's files as shared memory.
     return _Reading(time.monotonic(), cpu_s, mb["Pss"], mb["Pss_Anon"])

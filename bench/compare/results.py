@@ -21,7 +21,7 @@ POLICIES: Final = (CLUSTER, LOCAL)
 BUSY: Final = "busy"
 IDLE: Final = "idle"
 KINDS: Final = (BUSY, IDLE)
-"""Of open connections."""
+"""The kinds of open connections."""
 DIRECT: Final = {policy: f"direct, {policy.capitalize()}" for policy in POLICIES}
 """The client of nginx's own LoadBalancer Service with each traffic policy."""
 WEBSITE: Final = "nine sites behind Traefik"
@@ -35,6 +35,10 @@ class Product(StrEnum):
     METALLB = "MetalLB"
     VIPRING = "vipring"
     REPORTER = "vipring with the reporter"
+
+
+PUBLISHED: Final = (Product.METALLB, Product.REPORTER)
+"""The products on the pages. The README installs vipring with the reporter."""
 
 
 class Step(StrEnum):
@@ -81,7 +85,7 @@ class Effect(msgspec.Struct, frozen=True):
 
 
 class Cost(msgspec.Struct, frozen=True):
-    """All processes of an idle Pod. `core` is their share of one."""
+    """All processes of an idle Pod. `core` is their CPU use, as a share of one core."""
 
     pss_mb: float
     anonymous_mb: float
@@ -105,11 +109,12 @@ class Run(msgspec.Struct, kw_only=True):
 
 
 class Comparison(msgspec.Struct, frozen=True):
-    """All labs. `metallb` is its version, or empty if it did not run."""
+    """All labs. `metallb` is its version, or empty if it did not run. `version` is vipring's."""
 
     kubernetes: str
     metallb: str
     runs: list[Run]
+    version: str = ""
 
     def with_runs_of(self, later: "Comparison") -> "Comparison":
         """The runs of both. They must have the same versions."""
@@ -119,12 +124,8 @@ class Comparison(msgspec.Struct, frozen=True):
         """The runs of a product, also the incomplete ones."""
         return [run for run in self.runs if run.product is product]
 
-    def of_commit(self, commit: str) -> "Comparison":
-        """Only the runs of one commit."""
-        return msgspec.structs.replace(self, runs=[run for run in self.runs if run.commit == commit])
-
     def effects(self, product: Product, step: Step) -> list[Effect]:
-        """One for each run that got so far."""
+        """A step's effect in each run that has played it."""
         return [run.effects[step] for run in self.of(product) if step in run.effects]
 
     def resets(self, product: Product, policy: str, kind: str) -> list[Resets]:
@@ -136,6 +137,11 @@ class Comparison(msgspec.Struct, frozen=True):
         """For each run, the mean of the component's Pods."""
         pods = (run.costs.get(component) for run in self.of(product))
         return [statistics.mean(map(figure, some)) for some in pods if some]
+
+    def totals(self, product: Product, figure: str) -> list[float]:
+        """For each run, the sum of one field of Cost over all Pods."""
+        measured = (run.costs for run in self.of(product) if run.costs)
+        return [sum(getattr(pod, figure) for pods in costs.values() for pod in pods) for costs in measured]
 
     def failed_shares(self, product: Product, client: str) -> list[float]:
         """The share of failed requests in each second after the power cut, over all runs."""
@@ -152,6 +158,6 @@ def recorded() -> Comparison:
 
 
 def record(comparison: Comparison) -> None:
-    """Replace it."""
+    """Replace the recorded comparison."""
     FILE.parent.mkdir(exist_ok=True)
     FILE.write_bytes(msgspec.json.encode(comparison) + b"\n")

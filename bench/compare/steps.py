@@ -50,11 +50,11 @@ _AFTERWARDS_S: Final = 10.0
 _FIRST_SITE_PORT: Final = 17000
 """Above the ports of the direct clients."""
 _SITE_PORTS: Final = 3000
-"""For one site. They last five minutes."""
+"""The source ports of one site, which are enough for five minutes."""
 _FIRST_KEPT_PORT: Final = 47000
 """Above the ports of the clients that send requests."""
 _KEPT_PORTS: Final = 1000
-"""For one client. It repeats a slow attempt from another port."""
+"""The source ports of one client. It repeats a slow attempt from another port."""
 
 
 def per_second(requests: Sequence[clients.Request], client: str, fault: float) -> list[tuple[int, int]]:
@@ -85,7 +85,7 @@ async def measure(
 ) -> None:
     """Fill `run` with the idle costs and all steps, or with `only` these. Raises ChaosError, LabError or ClusterError.
 
-    `at_rest` waits for what only the product can tell.
+    `at_rest` waits until the product itself reports that it has settled.
     """
     lab = site.lab
     await lab.apply(

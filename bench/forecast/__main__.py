@@ -1,11 +1,11 @@
 """Takes forecasts, and then compares them with power cuts under real kubelets. The labs need root and kubectl.
 
-Each run is added to bench/results/forecast/ and docs/figures/forecast.md. Exits with 1 if one breaks a promise.
+Exits with 1 if a run breaks a promise.
 
 examples:
   python -m bench.forecast --metallb ../metallb            everything, in about 20 minutes
   python -m bench.forecast scale                           only the time in a large cluster, which needs no root
-  python -m bench.forecast --trial --logs logs two-nodes   records nothing, and keeps logs and bundles
+  python -m bench.forecast --logs logs two-nodes           keeps logs and bundles
 """
 
 import argparse
@@ -19,10 +19,9 @@ import anyio
 
 from bench import facts, services
 from bench.compare.metallb import CONTENT, MetalLB
-from bench.forecast import lab, results, scale
+from bench.forecast import lab, report, results, scale
 from bench.forecast.results import SCALE, Run
 from bench.forecast.shapes import SETUPS
-from bench.pages import forecast as page
 from bench.website import FAILURES
 from chaos import install
 from chaos.helm import build_image
@@ -69,7 +68,6 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
         "cases", nargs="*", metavar="CASE", help=f"{', '.join(_CASES)} (default: all that can run)"
     )
     parser.add_argument("--metallb", type=Path, metavar="DIR", help=f"a directory with {CONTENT}")
-    parser.add_argument("--trial", action="store_true", help="record nothing")
     parser.add_argument(
         "--logs", type=Path, metavar="DIR", help="keep each lab's logs and bundles in a folder of DIR"
     )
@@ -84,21 +82,17 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
 
 def main(argv: list[str] | None = None) -> int:
     """Measure, and print the tables."""
-    args, runs = parse(argv), []
+    args = parse(argv)
     end_as_interrupted()
     try:
         metallb = args.metallb and MetalLB.read(args.metallb)
-        for name in args.cases:
-            runs.append(play(name, metallb, args.logs))
-            if not args.trial:
-                results.record(runs[-1])
-                page.write()
+        runs = [play(name, metallb, args.logs) for name in args.cases]
     except FAILURES as error:
         print(f"failed: {error}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
         return 130
-    print("", *page.measured(runs), sep="\n")
+    print("", *report.measured(runs), sep="\n")
     return 1 if any(results.complaints(runs)) else 0
 
 

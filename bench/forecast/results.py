@@ -1,4 +1,4 @@
-"""The recorded runs, and the promises that they broke."""
+"""The runs, and the promises that they broke."""
 
 from collections.abc import Iterator, Sequence
 from statistics import median
@@ -6,11 +6,9 @@ from typing import Final
 
 import msgspec
 
-from bench.facts import RESULTS
 from chaos.website.clients import Outage
 from chaos.website.forecasts import LIMITS_S, Row, site_outage_s
 
-FILE: Final = RESULTS / "forecast" / "runs.jsonl"
 SCALE: Final = "scale"
 _MOST_BETTER: Final = 2
 _STEPS: Final = {"replicas": "wiki", "toleration": "broker", "reporter": "shop", "holdTime": "routed"}
@@ -51,18 +49,6 @@ class Run(msgspec.Struct, omit_defaults=True):
     verbs: dict[str, int] = {}
     seconds: dict[str, list[float]] = {}
     error: str = ""
-
-
-def recorded() -> list[Run]:
-    """All runs, oldest first."""
-    return msgspec.json.Decoder(Run).decode_lines(FILE.read_bytes()) if FILE.exists() else []
-
-
-def record(run: Run) -> None:
-    """Add a run. None is ever replaced."""
-    FILE.parent.mkdir(exist_ok=True)
-    with FILE.open("ab") as file:
-        file.write(msgspec.json.encode(run) + b"\n")
 
 
 def complaints(runs: Sequence[Run]) -> Iterator[str]:

@@ -1,42 +1,8 @@
-"""`python -m bench.pages`: write what was measured (bench/results) into the pages of docs/figures/ and into the README."""
+"""`python -m bench.pages`: write the tables of docs/figures/ and of the README from bench/results."""
 
-import sys
-
-from bench.pages import (
-    compare,
-    cost,
-    failover,
-    forecast,
-    nodes,
-    ring,
-    scale,
-    services,
-    spread,
-    switch,
-    visitors,
-    website,
-)
-
-
-def main() -> int:
-    """Write all pages."""
-    for page in (
-        compare,
-        cost,
-        failover,
-        forecast,
-        nodes,
-        ring,
-        scale,
-        services,
-        spread,
-        switch,
-        visitors,
-        website,
-    ):
-        page.write()
-    return 0
-
+from bench.pages import compare, connections, cost, failover, marks, scale, visitors, website
 
 if __name__ == "__main__":
-    sys.exit(main())
+    compare.write()
+    for page in (connections, cost, failover, scale, visitors, website):
+        marks.write(page.PAGE, page.TABLES)

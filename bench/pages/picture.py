@@ -13,7 +13,7 @@ _STEP: Final = 6
 """The width of a second."""
 _RIGHT: Final = _LEFT + WINDOW_S * _STEP
 _HEIGHT: Final = 44
-"""Of a strip."""
+"""The height of a strip."""
 # The picture has its own background, so it stays legible where the page's theme differs from the browser's.
 _STYLE: Final = """
 svg { --paper: #ffffff; --ink: #1f2328; --faint: #59636e; --grid: #d1d9e0; --theirs: #bc4c00; --ours: #0969da }

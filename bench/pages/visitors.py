@@ -6,11 +6,12 @@ from typing import Final
 
 from bench.compare.results import Product
 from bench.facts import ROOT
-from bench.pages.marks import busy, filled, short, table
+from bench.pages import marks
+from bench.pages.marks import table, typical
 from bench.visitors import results
 from bench.visitors.results import Run, experience, kinds
 from chaos.website.objects import CLUSTER, LOCAL, TRAEFIK, TUNED
-from chaos.website.visitors import KINDS, Kind, Visit
+from chaos.website.visitors import KINDS, Visit
 
 PAGE: Final = ROOT / "docs" / "figures" / "visitors.md"
 _SETTINGS: Final = {TRAEFIK: "defaults", TUNED: "recommended"}
@@ -34,74 +35,63 @@ def lines(run: Run) -> list[str]:
     ]
 
 
-def _cells(visits: Sequence[Visit], of: Iterable[Kind]) -> list[str]:
-    """The errors of each run, their kinds in all, and the longest wait of each run."""
-    chosen = list(of)
-    found = [experience(one, chosen) for one in visits]
-    return [
-        ", ".join(str(one.errors.total()) for one in found),
-        _counted(sum((one.errors for one in found), Counter())) or "none",
-        ", ".join(f"{one.longest_wait_s:.1f}" for one in found),
-    ]
-
-
-def _section(title: str, visits: Sequence[Visit], *, by_protocol: bool) -> list[str]:
-    protocols = {"HTTP/1.1": {"tls": False}, "HTTP/2": {"tls": True}} if by_protocol else {"both": {}}
-    rows = [
-        [
-            settings,
-            policy.capitalize(),
-            "new" if new else "open page",
-            protocol,
-            *_cells(visits, kinds(traefik=traefik, policy=policy, new=new, **fields)),
+def _cells(visits: Sequence[Visit], **fields: object) -> list[str]:
+    """The runs, and then the errors and the longest wait of open pages and of new visitors."""
+    cells = [str(len(visits))]
+    for new in (False, True):
+        found = [experience(one, kinds(new=new, **fields)) for one in visits]
+        cells += [
+            typical((one.errors.total() for one in found), "g"),
+            typical(one.longest_wait_s for one in found),
         ]
-        for traefik, settings in _SETTINGS.items()
-        for policy in (CLUSTER, LOCAL)
-        for new in (False, True)
-        for protocol, fields in protocols.items()
-    ]
-    head = ["Traefik", "policy", "visitors", "protocol", "errors", "their kinds", "longest wait in s"]
-    return [f"### {title}", "", *table(head, rows), ""] * bool(visits)
+    return cells
 
 
-def _remarks(runs: Sequence[Run]) -> Iterable[str]:
+def _failures(runs: Sequence[Run]) -> Iterable[str]:
     for number, run in enumerate(runs, 1):
         if run.visit is None:
-            yield f"* Run {number} ({run.product}) could not be measured: `{run.error.splitlines()[0]}`"
+            yield f"run {number} ({run.product}): {run.error}"
         elif not run.visit.recovered:
-            yield f"* Run {number} ({run.product}) ended before the recovery, so its figures are lower bounds."
-    yield from (f"* {limit.line()}" for limit in results.limits(runs) if not limit.kept)
+            yield f"run {number} ({run.product}): it ended before the recovery, so its figures are lower bounds"
+    yield from (limit.line() for limit in results.limits(runs) if not limit.kept)
 
 
 def measured(runs: Sequence[Run]) -> list[str]:
-    """Every run."""
-    if not runs:
-        return ["No run is recorded."]
-    found = []
-    for product in reversed(Product):
-        visits = results.visits(runs, product)
-        found += _section(f"Power cuts: {product}", visits, by_protocol=product is Product.REPORTER)
-    lengths = ", ".join(f"{run.pause_s:g}" for run in runs if run.pause_s and run.visit)
-    pauses = results.visits(runs, Product.REPORTER, paused=True)
-    found += _section(f"Pauses of {lengths} s: {Product.REPORTER}", pauses, by_protocol=False)
-    theirs = [run for run in runs if run.product is Product.METALLB]
-    versions = {
-        "Commit": (short(run.version) for run in runs if run not in theirs),
-        "MetalLB": (run.version for run in theirs),
-        "Kubernetes": (run.kubernetes for run in runs),
-        "Traefik": (run.traefik for run in runs),
-    }
-    named = {name: ", ".join(dict.fromkeys(values)) for name, values in versions.items()}
-    origin = "".join(f"{name} {values}. " for name, values in named.items() if values)
-    remarks = list(_remarks(runs))
-    return [*found, origin + busy([run.load for run in runs]), *[""] * bool(remarks), *remarks]
+    """The table of power cuts, and that of pauses."""
+    head = [
+        "Runs",
+        "Open pages: errors",
+        "Their longest wait, s",
+        "New visitors: errors",
+        "Their longest wait, s",
+    ]
+    cuts = [
+        [product, settings, policy.capitalize(), *_cells(visits, traefik=traefik, policy=policy)]
+        for traefik, settings in _SETTINGS.items()
+        for policy in (CLUSTER, LOCAL)
+        for product in Product
+        if (visits := results.visits(runs, product))
+    ]
+    paused = [run for run in runs if run.pause_s and run.visit]
+    pauses = [
+        [
+            f"{seconds:g} s",
+            settings,
+            *_cells([run.visit for run in paused if run.pause_s == seconds], traefik=traefik),
+        ]
+        for seconds in sorted({run.pause_s for run in paused})
+        for traefik, settings in _SETTINGS.items()
+    ]
+    builds = [(run.release, run.version) for run in runs if run.product is not Product.METALLB]
+    others = [f"MetalLB {run.version}" for run in runs if run.product is Product.METALLB]
+    others += [f"Kubernetes {run.kubernetes}, Traefik {run.traefik}" for run in runs]
+    return [
+        *table(["A power cut", "Traefik", "Policy", *head], cuts),
+        "",
+        *table(["A pause", "Traefik", *head], pauses),
+        *marks.origin('"visitors --metallb DIR --traefik FILE"', builds, [run.load for run in runs], *others),
+        *marks.failures(_failures(runs)),
+    ]
 
 
-def rendered(page: str) -> str:
-    """The page with what was measured."""
-    return filled(page, {"bench.visitors": lambda: measured(results.recorded())})
-
-
-def write() -> None:
-    """Put the tables into the documentation."""
-    PAGE.write_text(rendered(PAGE.read_text()))
+TABLES: Final = {"visitors": lambda: measured(results.recorded())}

@@ -1,4 +1,4 @@
-"""Updates, edits and faults behind FRR and BIRD, as root. Prints the table of docs/figures/routers.md.
+"""Updates, edits and faults behind FRR and BIRD, as root. Prints a table of the results.
 
 Exits with 1 if a run exceeds its bound.
 """

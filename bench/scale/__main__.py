@@ -1,6 +1,6 @@
 """`python -m bench.scale`: large clusters, for docs/figures/scale.md. It needs root.
 
-stubs     three real speakers among 100, 500 and 1,000 members, of this checkout and of 0.6.0
+stubs     three real speakers among 100 and 1,000 members
 update    a rolling update of thirty real speakers, under open connections
 control   the same with five speakers and no relay, where connections must break
 """
@@ -21,15 +21,16 @@ from bench.limits import failures
 from bench.scale import results
 from bench.scale.crowd import Crowd
 from bench.scale.layout import SIZES
-from bench.scale.results import BASELINE, TODAY, Figures, Run
+from bench.scale.results import LATEST, TODAY, Figures, Run
 from bench.scale.update import Update
 from bench.yard import enter
 from chaos import released
 from chaos.lab.kubernetes.programs import program
 from chaos.lab.pods.images import compile_packages
+from vipring import __version__
 
 _LOGS: Final = ROOT / ".lab" / "scale"
-_PARTS: Final = {"stubs": (1000, 100, 500), "update": (30,), "control": (5,)}
+_PARTS: Final = {"stubs": (1000, 100), "update": (30,), "control": (5,)}
 _COMMANDS: Final = ("status", "doctor", "timeline")
 _STEPS: Final = ("start", *_COMMANDS, "outage", "rest", "death", "rack", "watcher", "join")
 """In this order, the commands see a healthy cluster, and the start's neighbour entries expire during the outage."""
@@ -43,7 +44,7 @@ def _options(argv: list[str]) -> argparse.Namespace:
     )
     parser.add_argument("--parts", nargs="+", choices=_PARTS, default=list(_PARTS))
     parser.add_argument("--sizes", nargs="+", type=int, metavar="N", help="the numbers of members")
-    parser.add_argument("--versions", nargs="+", choices=(TODAY, BASELINE))
+    parser.add_argument("--versions", nargs="+", choices=(TODAY, LATEST), default=[TODAY])
     parser.add_argument(
         "--steps", nargs="+", choices=_STEPS, default=_STEPS, help="of stubs; start always runs"
     )
@@ -52,7 +53,9 @@ def _options(argv: list[str]) -> argparse.Namespace:
     )
     parser.add_argument("--unavailable", nargs="+", type=int, metavar="PERCENT", help="default: 10 25")
     parser.add_argument(
-        "--again", action="store_true", help="add to a cluster's runs, instead of replacing them all"
+        "--again",
+        action="store_true",
+        help="add to a cluster's runs of this commit, instead of replacing them",
     )
     parser.add_argument(
         "--trial", action="store_true", help="keep the results beside the logs, and record nothing"
@@ -69,7 +72,7 @@ def _options(argv: list[str]) -> argparse.Namespace:
 def _set_up(cluster: str, logs: Path, options: argparse.Namespace) -> dict[str, Callable[[], Figures]]:
     """Start a cluster, and return its steps."""
     part, version, size = cluster.split("-")
-    source = ROOT if version == TODAY else released.sources(results.BASELINE_COMMIT)
+    source = ROOT if version == TODAY else released.sources(released.LATEST)
     if part == "stubs":
         crowd = Crowd(int(size), source, logs, rest_s=options.rest)
         steps = (step for step in _STEPS if step in {"start", *options.steps})
@@ -94,7 +97,9 @@ def _measure(cluster: str, logs: Path, directory: Path, options: argparse.Namesp
             traceback.print_exc()
             code, failure = 1, str(error) or repr(error)
         results.record(
-            directory, cluster, Run(step, measured, round(os.getloadavg()[0], 1), figures, failure)
+            directory,
+            cluster,
+            Run(step, measured, round(os.getloadavg()[0], 1), figures, failure, __version__),
         )
         print(f"{time.strftime('%X')} {cluster} {step}: {failure or figures}", flush=True)
         if failure and step == "start":
@@ -114,9 +119,8 @@ def main(argv: list[str]) -> int:
     logs, code = _LOGS / time.strftime("%Y%m%d-%H%M%S"), 0
     directory = logs if options.trial else results.DIRECTORY
     for part in options.parts:
-        versions = options.versions or ((TODAY, BASELINE) if part == "stubs" else (TODAY,))
         # One cluster runs at a time, because all network namespaces share the kernel's neighbour table.
-        for version, size in itertools.product(versions, options.sizes or _PARTS[part]):
+        for version, size in itertools.product(options.versions, options.sizes or _PARTS[part]):
             cluster = f"{part}-{version}-{size}"
             if not options.again:
                 (directory / f"{cluster}.json").unlink(missing_ok=True)

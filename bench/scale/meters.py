@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from announcer.layer2.wire.signed import MAGIC, Kind
 from announcer.relay.kernel.netlink import Netfilter, Request, name
+from bench.processes import stat_fields
 from bench.scale.site import Site, nft, run, wait
 from chaos.lab import kernel
 
@@ -33,7 +34,7 @@ def cpu_s(site: Site) -> Counter[str]:
     nodes, used = {process.pid: node for node, process in site.speakers.items()}, Counter()
     for entry in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
-            pid, parent = int(entry.name), int((entry / "stat").read_text().rpartition(")")[2].split()[1])
+            pid, parent = int(entry.name), int(stat_fields(int(entry.name))[1])
             if node := nodes.get(pid) or nodes.get(parent):
                 # The clock of clock_getcpuclockid(3). /proc counts only in steps of 10 ms.
                 used[node] += time.clock_gettime(~pid << 3 | 2)

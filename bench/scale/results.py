@@ -8,12 +8,11 @@ import msgspec
 
 from bench.facts import RESULTS
 from bench.limits import Limit
-from chaos import released
 
 DIRECTORY: Final = RESULTS / "scale"
 TODAY: Final = "today"
-BASELINE: Final = "0.6.0"
-BASELINE_COMMIT: Final = {version: commit for commit, version in released.VERSIONS.items()}[BASELINE]
+LATEST: Final = "latest"
+"""The latest release, which the page leaves out."""
 
 Figures = dict[str, float]
 
@@ -26,6 +25,7 @@ class Run(msgspec.Struct, frozen=True, omit_defaults=True):
     load: float
     figures: Figures = {}
     failure: str = ""
+    version: str = ""
 
 
 Found = Mapping[str, Sequence[Run]]
@@ -38,7 +38,10 @@ def recorded(directory: Path = DIRECTORY) -> Found:
 
 
 def record(directory: Path, cluster: str, run: Run) -> None:
-    """Add a run to a cluster's file."""
+    """Add a run to a cluster's file, and delete the files of other commits."""
+    for name, earlier in recorded(directory).items():
+        if any(one.commit != run.commit for one in earlier):
+            (directory / f"{name}.json").unlink()
     runs = [*recorded(directory).get(cluster, ()), run]
     directory.mkdir(parents=True, exist_ok=True)
     (directory / f"{cluster}.json").write_bytes(
@@ -49,15 +52,13 @@ def record(directory: Path, cluster: str, run: Run) -> None:
 def limits(found: Found) -> Iterator[Limit]:
     """The limits whose figures were measured. Each judges the last run of its step."""
     last = {(cluster, run.step): run.figures for cluster, runs in found.items() for run in runs}
-    large, small, old = f"stubs-{TODAY}-1000", f"stubs-{TODAY}-100", f"stubs-{BASELINE}-1000"
-    for what, step, name, other, bound in (
-        (f"CPU time of a start, relative to {BASELINE}", "start", "cpu_s", old, 0.1),
-        ("time for one death, relative to 100 members", "death", "median_s", small, 1.5),
-        ("CPU time at rest, relative to 100 members", "rest", "cpu_percent", small, 1.5),
-        (f"bytes after an outage, relative to {BASELINE}", "outage", "megabytes", old, 0.2),
+    large, small = f"stubs-{TODAY}-1000", f"stubs-{TODAY}-100"
+    for what, step, name, bound in (
+        ("time for one death, relative to 100 members", "death", "median_s", 1.5),
+        ("CPU time at rest, relative to 100 members", "rest", "cpu_percent", 1.5),
     ):
-        if last.get((large, step)) and last.get((other, step)):
-            yield Limit(what, last[large, step][name] / last[other, step][name], bound, "")
+        if last.get((large, step)) and last.get((small, step)):
+            yield Limit(what, last[large, step][name] / last[small, step][name], bound, "")
     for what, step, name, bound, unit in (
         ("time for twenty deaths", "rack", "longest_s", 1, "s"),
         ("neighbour entries at rest", "rest", "neighbours", 127, ""),

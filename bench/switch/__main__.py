@@ -1,12 +1,11 @@
 """Move from a real MetalLB with BGP to vipring and back, as the manual says, while a router and a client watch.
 
-Each case starts a lab with real kubelets, and needs root. The results are added to bench/results/switch/ and
-docs/figures/metallb.md. Exits with 1 if a promise was broken.
+Each case starts a lab with real kubelets, and needs root. Exits with 1 if a promise was broken.
 
 examples:
-  python -m bench.switch --metallb ../images                              all cases
-  python -m bench.switch --metallb ../images --trial helm-ebgp            one case, which is not recorded
-  python -m bench.switch --metallb ../images --trial --pause helm-ebgp    look around before each direction
+  python -m bench.switch --metallb ../images                      all cases
+  python -m bench.switch --metallb ../images helm-ebgp            one case
+  python -m bench.switch --metallb ../images --pause helm-ebgp    look around before each direction
 """
 
 import argparse
@@ -20,8 +19,7 @@ import anyio
 import yaml
 
 from bench import services
-from bench.pages import switch as page
-from bench.switch import objects, results
+from bench.switch import objects, report
 from bench.switch.cases import ASKED, CASES
 from bench.switch.results import Trip
 from bench.switch.shell import Shell
@@ -59,7 +57,7 @@ async def in_lab(trip: Trip, args: argparse.Namespace, chart: Path, image: Path)
             except* FAILURES as group:
                 trip.error = str(leaves(group)[0])
             trip.load = round(os.getloadavg()[0], 1)
-            print(*page.details(trip), sep="\n", flush=True)
+            print(*report.details(trip), sep="\n", flush=True)
             if args.pause:
                 await shell.pause("at the end")
         finally:
@@ -68,12 +66,11 @@ async def in_lab(trip: Trip, args: argparse.Namespace, chart: Path, image: Path)
 
 
 def run(args: argparse.Namespace, scratch: Path) -> list[Trip]:
-    """Play the chosen cases, and record each at once."""
+    """Play the chosen cases."""
     helm = scratch / "helm"
     helm.symlink_to(tool("helm4"))
     os.environ["PATH"] = f"{scratch}:{os.environ['PATH']}"
     chart = package_chart(install.image_name().rpartition(":")[0], scratch, "metallb")
-    # Once, because each recorded trip changes the manual, which is part of the image.
     image = anyio.run(build_image)
     fresh, metallb = services.fresh_facts(), yaml.safe_load((args.metallb / "chart/Chart.yaml").read_text())
     versions = f"MetalLB {metallb['version']}, Kubernetes {fresh.kubernetes}"
@@ -83,9 +80,6 @@ def run(args: argparse.Namespace, scratch: Path) -> list[Trip]:
         helm.unlink()
         helm.symlink_to(tool(CASES[trip.case].helm))
         anyio.run(in_lab, trip, args, chart, image)
-        if not args.trial:
-            results.record(trip)
-            page.write()
     return trips
 
 
@@ -100,7 +94,6 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
     parser.add_argument(
         "--metallb", type=Path, metavar="DIR", required=True, help=f"a directory with {CONTENT}"
     )
-    parser.add_argument("--trial", action="store_true", help="record nothing")
     parser.add_argument("--pause", action="store_true", help="wait before each direction and at the end")
     parser.add_argument(
         "--logs", type=Path, metavar="DIR", help="keep each lab's logs and objects in a folder of DIR"
@@ -125,7 +118,7 @@ def main(argv: list[str] | None = None) -> int:
         return 1
     except KeyboardInterrupt:
         return 130
-    print(*page.measured(trips), sep="\n")
+    print(*report.measured(trips), sep="\n")
     return 1 if any(trip.complaints() for trip in trips) else 0
 
 

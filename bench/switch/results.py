@@ -2,13 +2,9 @@
 
 import itertools
 from collections.abc import Iterator
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 import msgspec
-
-from bench.facts import RESULTS
-
-FOLDER: Final = RESULTS / "switch"
 
 
 class State(msgspec.Struct, frozen=True):
@@ -124,16 +120,3 @@ def _broken(before: State, leg: Leg) -> Iterator[str]:
     for field in State.__struct_fields__:
         if (old := getattr(before, field)) != (new := getattr(leg.after, field)):
             yield f"{field} changed from {old} to {new}"
-
-
-def recorded() -> list[Trip]:
-    """All trips, in the order of their runs."""
-    file = FOLDER / "trips.jsonl"
-    return msgspec.json.Decoder(Trip).decode_lines(file.read_bytes()) if file.exists() else []
-
-
-def record(trip: Trip) -> None:
-    """Add a trip. Earlier ones stay, also those that failed."""
-    FOLDER.mkdir(exist_ok=True)
-    with (FOLDER / "trips.jsonl").open("ab") as file:
-        file.write(msgspec.json.encode(trip) + b"\n")

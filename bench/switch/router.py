@@ -36,7 +36,7 @@ def _attributes(path: SeenPath) -> str:
 
 
 async def state(lab: Lab) -> State:
-    """Now."""
+    """The current addresses, paths and BFD sessions."""
     router, nodes = lab.routers["frr"], _nodes(lab)
     paths = {
         prefix: dict(sorted((nodes[one.peer], _attributes(one)) for one in found))

@@ -1,4 +1,4 @@
-"""One case in one lab: install MetalLB, and follow the manual there and back under the eyes of a client."""
+"""One case in one lab: install MetalLB, and follow the manual there and back while a client sends requests."""
 
 import contextlib
 import itertools

@@ -5,7 +5,7 @@ docs/figures/visitors.md. Exits with 1 if a promise was broken, or a lab has fai
 
 examples:
   python -m bench.visitors --trial --product reporter               one power cut and one pause, not recorded
-  python -m bench.visitors --traefik ../traefik                     vipring with the reporter and without, in 15 minutes
+  python -m bench.visitors --traefik ../traefik                     vipring with the reporter, in 7 minutes
   python -m bench.visitors --traefik ../traefik --metallb ../metallb   MetalLB too
 """
 
@@ -26,6 +26,7 @@ from bench import services
 from bench.compare.metallb import CONTENT, MetalLB
 from bench.compare.results import Product
 from bench.pages import compare as readme
+from bench.pages import marks
 from bench.pages import visitors as page
 from bench.visitors import results
 from bench.visitors.results import SHORT_PAUSE_S, Run
@@ -38,6 +39,7 @@ from chaos.lab.kubernetes.programs import tool
 from chaos.website import visitors
 from chaos.website.site import OWNER, Layout, install_vipring, running_website
 from chaos.website.visitors import Visit
+from vipring import __version__
 from vipring.daemon.exceptions import leaves
 from vipring.terminal import end_as_interrupted
 
@@ -101,14 +103,14 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
     )
     parser.add_argument("--logs", type=Path, metavar="DIR", help="keep each lab's logs in a folder of DIR")
     mode = parser.add_mutually_exclusive_group()
-    mode.add_argument("--add", action="store_true", help="keep the recorded runs, and add the new ones")
+    mode.add_argument("--add", action="store_true", help="keep this commit's runs, and add the new ones")
     mode.add_argument("--trial", action="store_true", help="one power cut and one pause; record nothing")
     args = parser.parse_args(argv)
     if "metallb" in args.product and not args.metallb:
         parser.error("--product metallb needs --metallb")
     if args.traefik and not args.traefik.is_file():
         parser.error(f"--traefik: {args.traefik} is no file")
-    args.product = args.product or [name for name in _PRODUCTS if args.metallb or name != "metallb"]
+    args.product = args.product or (["reporter", "metallb"] if args.metallb else ["reporter"])
     return args
 
 
@@ -125,13 +127,15 @@ def measure(args: argparse.Namespace, product: Product, scratch: Path, runs: lis
         raise ChaosError(
             f"the manual's settings need a newer Traefik than {release}; add --traefik or --trial"
         )
-    kept = [run for run in results.recorded() if args.add or run.product is not product]
+    version = metallb.version if metallb else fresh.commit
+    kept = results.kept(results.recorded(), product, version, add=args.add)
     first = len(runs)
 
     def done(pause_s: float, visit: Visit | None, error: str) -> None:
         run = Run(
             product=product,
-            version=metallb.version if metallb else fresh.commit,
+            version=version,
+            release="" if metallb else __version__,
             kubernetes=fresh.kubernetes,
             traefik=release,
             load=round(os.getloadavg()[0], 1),
@@ -169,7 +173,7 @@ def main(argv: list[str] | None = None) -> int:
     except KeyboardInterrupt:
         return 130
     if not args.trial:
-        page.write()
+        marks.write(page.PAGE, page.TABLES)
         readme.write()
     limits = results.limits(runs)
     print("".join(f"{limit.line()}\n" for limit in limits), end="")

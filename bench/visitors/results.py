@@ -22,7 +22,8 @@ SHORT_PAUSE_S: Final = 4
 class Run(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """One fault: a pause, or a power cut if `pause_s` is 0. A run that could not be measured has an `error` and no `visit`.
 
-    `version` is MetalLB's, or vipring's commit. `load` is the machine's load average at the end.
+    `version` is MetalLB's, or vipring's commit. `release` is vipring's version number.
+    `load` is the machine's load average at the end.
     """
 
     product: Product
@@ -30,6 +31,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     kubernetes: str
     traefik: str
     load: float
+    release: str = ""
     pause_s: float = 0
     visit: Visit | None = None
     error: str = ""
@@ -43,17 +45,17 @@ class Experience(NamedTuple):
 
 
 def visits(runs: Iterable[Run], product: Product, *, paused: bool = False) -> list[Visit]:
-    """Those of a product's power cuts, or of its pauses."""
+    """The visits of a product's power cuts, or of its pauses."""
     return [run.visit for run in runs if run.visit and run.product is product and bool(run.pause_s) == paused]
 
 
 def kinds(**fields: object) -> list[Kind]:
-    """Those with these fields."""
+    """The kinds of visitors that have these values."""
     return [kind for kind in KINDS if fields.items() <= kind._asdict().items()]
 
 
 def experience(visit: Visit, of: Iterable[Kind]) -> Experience:
-    """That of these groups together."""
+    """The errors and the longest wait of these kinds of visitors together."""
     outages = [visit.outages[kind.name] for kind in of]
     errors = sum((Counter(one.patient_errors) for one in outages), Counter())
     return Experience(errors, max(one.longest_wait_s or 0.0 for one in outages))
@@ -84,6 +86,16 @@ def recorded() -> list[Run]:
 
 
 def record(runs: Sequence[Run]) -> None:
-    """Replace them."""
+    """Replace the recorded runs."""
     FILE.parent.mkdir(exist_ok=True)
     FILE.write_bytes(msgspec.json.encode(runs) + b"\n")
+
+
+def kept(runs: Iterable[Run], product: Product, version: str, *, add: bool) -> list[Run]:
+    """The runs that stay beside a new measurement. Neither MetalLB nor vipring keeps runs of another version or commit."""
+    return [
+        run
+        for run in runs
+        if (run.product is Product.METALLB) != (product is Product.METALLB)
+        or (run.version == version and (add or run.product is not product))
+    ]

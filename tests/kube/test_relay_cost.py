@@ -4,7 +4,6 @@ import msgspec
 import pytest
 
 from bench import relay
-from bench.pages import cost
 from bench.relay_traffic import CASES
 
 
@@ -19,5 +18,3 @@ def test_a_quick_run_has_every_figure(tmp_path):
     assert min(facts.rest.off.core + facts.rest.on.core) > 0
     assert min(facts.rest.on.pss_mb) > min(facts.rest.off.pss_mb)
     assert all(min(row.death_ms + row.return_ms) > 0 for row in facts.verdicts)
-    largest = f"| 200 | {relay.QUICK.addresses} | 3 |"
-    assert any(line.startswith(largest) for line in cost.relay_table(file.read_bytes()))

@@ -4,7 +4,6 @@ import msgspec
 import pytest
 
 from bench import spread_sync
-from bench.pages import cost
 
 
 @pytest.mark.slow(seconds=40)
@@ -14,4 +13,3 @@ def test_a_quick_run_has_every_figure(tmp_path):
     assert spread_sync.main(["--quick", "--json", str(file)]) == 0
     facts = msgspec.json.decode(file.read_bytes(), type=spread_sync.Facts)
     assert min(*facts.plain_s, *facts.spread_s, facts.listings[0].elements) > 0
-    assert any(f"kube-proxy {facts.kube_proxy}" in line for line in cost.spread_sync_table(file.read_bytes()))

@@ -4,7 +4,6 @@ import msgspec
 import pytest
 
 from bench import resets
-from bench.pages import cost
 
 
 @pytest.mark.alone
@@ -17,6 +16,3 @@ def test_real_speakers_reset_exactly_the_connections_to_marked_pods(tmp_path):
     (run,) = facts.runs
     assert (run.reset, run.wrongly_reset) == (facts.doomed, 0)
     assert run.first_s > 0
-    assert any(
-        f"| {facts.doomed} of {facts.doomed} |" in line for line in cost.resets_table(file.read_bytes())
-    )

@@ -4,7 +4,6 @@ import msgspec
 import pytest
 
 from bench import spread_maps
-from bench.pages import cost
 
 
 @pytest.mark.slow(seconds=5)
@@ -15,4 +14,3 @@ def test_a_quick_run_has_every_figure(tmp_path):
     assert (cluster.maps, local.maps) == (1, 2)
     assert 0 < cluster.cut_off_ms[0] <= cluster.death_ms[0]
     assert 0 < cluster.rewritten[0] < 0.5
-    assert any(line.startswith("| 2, Local on 3 |") for line in cost.spread_maps_table(file.read_bytes()))

@@ -1,6 +1,5 @@
 """What the repository as a whole promises: manifests, lock files, entry points."""
 
-import json
 import re
 import subprocess
 import tomllib
@@ -10,7 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from bench.__main__ import commands
+from bench.__main__ import PUBLISHED, commands
 from vipring.daemon.flags import parse_speaker
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -106,15 +105,16 @@ PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").r
 
 @pytest.mark.parametrize("file", RESULTS, ids=lambda file: file.stem)
 def test_every_result_has_its_commit_and_its_command(file: Path) -> None:
-    measured = json.loads(file.read_text())["commit"]
-    assert re.fullmatch(r"[0-9a-f]{7,12}(-dirty)?", measured), measured
-    assert file.stem in commands()
+    text = file.read_text()
+    assert re.search(r'"commit": "[0-9a-f]{7,12}(-dirty)?"', text)
+    assert re.search(r'"version": "\d', text)
+    assert file.stem in PUBLISHED
 
 
 def test_every_bench_that_a_page_quotes_is_one_and_listed() -> None:
     quoted = {name for page in PAGES for name in re.findall(r"python\s+-m\s+bench\.(\w+)", page.read_text())}
-    assert {"heartbeat", "outages", "services"} <= quoted
-    assert quoted <= {*commands(), "failover", "pages", "routers", "switch"}
+    assert quoted
+    assert quoted <= {*commands(), "failover", "pages", "switch"}
     for module in {command[1] for command in commands().values()}:
         assert find_spec(module), module
 

@@ -31,18 +31,18 @@ BACK_S: Final = 1.9
 API_S: Final = (0.0, 3.0)
 """A change at the API server is known."""
 BOUNDS: Final[dict[Kind, Bound]] = {
-    # docs/figures/failover.md, power-off and kill-speaker: outage at most 1 s.
+    # chaos/scenarios, power-off and kill-speaker: outage at most 1 s.
     "die": Bound(1.0, 4.0),
-    # docs/figures/failover.md, restart-speaker, promises more (nothing lost); a heir that is not told to take over takes its time.
+    # chaos/scenarios, restart-speaker, promises more (nothing lost); a heir that is not told to take over takes its time.
     "leave": Bound(1.0, 4.0),
-    # docs/figures/failover.md, hang, hang-responder, hang-both: at most 2.5 s at a stretch.
+    # chaos/scenarios, hang, hang-responder, hang-both: at most 2.5 s at a stretch.
     "stall": Bound(2.5, 4.0),
     "hang": Bound(2.5, 4.0),
-    # docs/figures/failover.md, dead-data-path: at most 4 s; the others hear 5 s after its end that the link counts again.
+    # chaos/scenarios, dead-data-path: at most 4 s; the others hear 5 s after its end that the link counts again.
     "deaf": Bound(4.0, 7.0),
     # The same; but a speaker that is restarted just before it notices begins anew, a second later.
     "deaf-restart": Bound(6.0, 7.0),
-    # Not in docs/figures/failover.md. Who asks it at its own MAC is not heard until it has sent something, after a second at most.
+    # Not in chaos/scenarios. Who asks it at its own MAC is not heard until it has sent something, after a second at most.
     "replug": Bound(1.2, 2.0),
     # No promise: the segment itself is cut, or nobody can be heard, or a stranger answers for everything.
     "cut": Bound(SEVERAL_S, 4.0),
@@ -52,7 +52,7 @@ BOUNDS: Final[dict[Kind, Bound]] = {
     "outage": Bound(SEVERAL_S, 7.0),
     # No promise but that nothing moves; for up to 6 s after it some may hold a living member dead.
     "ring-cut": Bound(SEVERAL_S, 7.0),
-    # Not in docs/figures/failover.md. An address is announced again within CALM_S; no fault for others that are near.
+    # Not in chaos/scenarios. An address is announced again within CALM_S; no fault for others that are near.
     **{kind: Bound(CALM_S, API_S[1]) for kind in OF_API},
 }
 

@@ -15,6 +15,7 @@ from bench.compare.metallb import MANIFEST, PROGRAMS, MetalLB
 from bench.compare.results import (
     CLIENTS,
     POLICIES,
+    PUBLISHED,
     WINDOW_S,
     Comparison,
     Connections,
@@ -26,9 +27,11 @@ from bench.compare.results import (
 )
 from bench.compare.steps import fates, per_second
 from bench.pages import compare as page
+from bench.pages import marks
 from bench.series import Facts
 from chaos.instruments.traffic_figures import Connection
 from chaos.website.clients import Outage, Request
+from vipring import __version__
 
 
 def run(product, seconds=0.5, broken=0):
@@ -44,7 +47,11 @@ def run(product, seconds=0.5, broken=0):
 
 
 def comparison(*runs):
-    return Comparison("v1.34.3", "0.16.2", list(runs))
+    return Comparison("v1.34.3", "0.16.2", list(runs), __version__)
+
+
+def headline(found):
+    return page.headline(found, [], marks.recorded("relay"))
 
 
 def cells(lines, first):
@@ -116,16 +123,18 @@ def test_a_wrong_directory_is_refused_in_one_line(directory, played, capsys, nam
 
 def test_the_products_take_turns_and_all_runs_are_recorded(directory, played):
     assert command.main([f"--metallb={directory}"]) == 0
-    assert played == list(Product) * 3
+    assert played == [*PUBLISHED] * 3
     assert results.recorded() == comparison(*map(run, played))
 
 
-def test_further_runs_are_added_with_their_commit(directory, played):
-    earlier = replace(run(Product.VIPRING, 9), commit="ba9876543210")
+@pytest.mark.parametrize(
+    ("commit", "status", "added"), [("0123456789ab", 0, PUBLISHED), ("ba9876543210", 1, ())]
+)
+def test_runs_are_added_only_to_those_of_the_same_commit(directory, played, commit, status, added):
+    earlier = replace(run(Product.REPORTER, 9), commit=commit)
     results.record(comparison(earlier))
-    assert command.main([f"--metallb={directory}", "--add", "--runs=1"]) == 0
-    assert results.recorded().runs == [earlier, *map(run, Product)]
-    assert cells(page.measured(results.recorded()), "commit")[0] == ["0123456", "ba98765; 0123456"]
+    assert command.main([f"--metallb={directory}", "--add", "--runs=1"]) == status
+    assert results.recorded().runs == [earlier, *map(run, added)]
 
 
 def test_some_steps_of_one_product_are_added_and_replace_nothing(directory, played, monkeypatch):
@@ -156,13 +165,13 @@ def test_a_failed_lab_is_kept_and_repeated_but_not_for_ever(directory, played, m
 
     monkeypatch.setattr(command, "play", play)
     assert command.main([f"--metallb={directory}"]) == 1
-    assert played == [*Product] * 3 + [Product.METALLB] * 3
+    assert played == [*PUBLISHED] * 3 + [Product.METALLB] * 3
     assert len(results.recorded().runs) == len(played)
 
 
 def test_without_metallb_and_in_a_trial_nothing_is_recorded(directory, played):
     assert command.main([]) == 0
-    assert played == [Product.VIPRING, Product.REPORTER] * 3
+    assert played == [Product.REPORTER] * 3
     assert command.main([f"--metallb={directory}", "--trial"]) == 0
     assert not results.FILE.exists()
 
@@ -173,14 +182,16 @@ def test_an_interrupted_request_counts_in_the_first_second():
     assert per_second(requests, "a", 100.0) == [(2, 1), *[(0, 0)] * 68, (1, 1)]
 
 
-def test_the_readme_has_median_times_and_the_worst_count():
-    ours = run(Product.VIPRING, 0.4), run(Product.VIPRING, 0.5, broken=3), run(Product.VIPRING, 9)
-    lines = page.headline(
-        comparison(run(Product.METALLB, 52.2, broken=100), *ours, run(Product.REPORTER, 1.0))
-    )
-    assert cells(lines, "Power cut: last failed request") == [["52 s", "0.5 s"]]
-    assert cells(lines, "Planned move") == [["100 and 100", "3 and 3"]]
-    assert cells(lines, "Idle speaker") == [["50 MB (20 MB not reclaimable), 1.5 % of a core"] * 2]
+def test_the_readme_has_the_reporters_medians_and_the_page_also_the_worst_run():
+    ours = run(Product.REPORTER, 0.4), run(Product.REPORTER, 0.5, broken=3), run(Product.REPORTER, 9)
+    found = comparison(run(Product.METALLB, 52.2, broken=100), *ours)
+    assert cells(page.measured(found), "Requests fail")[0] == ["52.2", "0.5 (9.0)"]
+    assert cells(page.measured(found), "Broken")[0] == ["200", "0 (6)"]
+    found.runs.append(run(Product.VIPRING, 1.0))
+    lines = headline(found)
+    assert cells(lines, "Power cut: new") == [["52 s", "0.5 s"]]
+    assert cells(lines, "Planned move") == [["100", "0"]]
+    assert cells(lines, "Idle") == [["80 MB"] * 2, ["3.2 %"] * 2]
 
 
 def test_a_reset_counts_only_if_it_comes_while_the_client_still_waits():
@@ -196,20 +207,19 @@ def test_a_reset_counts_only_if_it_comes_while_the_client_still_waits():
     # The idle connection learns of its end only by the request that follows the step.
     theirs = cut(Product.METALLB, (True, reset, 6.4), (True, "timeout", 29.9), (False, reset, 70))
     ours = cut(Product.VIPRING, (True, reset, 5.1), (True, reset, 6.3), (False, reset, 5.2))
-    lines = page.headline(comparison(theirs, ours, run(Product.VIPRING)))
-    assert cells(lines, "Power cut: time until") == [
-        ["busy: 6.4 s, but 1 of 2 hang; idle: none within 30 s", "busy: 6.3 s; idle: 5.2 s"]
-    ]
+    lines = page.measured(comparison(theirs, ours))
+    assert cells(lines, "Last reset")[::2] == [["6.4", "6.3"], ["-", "5.2"]]
+    assert cells(lines, "Without a reset")[::2] == [["1", "0"], ["1", "0"]]
 
 
 def test_a_failed_lab_stays_in_the_figures_and_shows_no_zero():
     found = comparison(Run(product=Product.METALLB, error="no address\nmore"), run(Product.VIPRING))
-    assert {row.split(" | ")[1] for row in page.headline(found)[2:]} == {"not measured"}
-    assert page.measured(found)[-1] == "* Lab 1 (MetalLB) ended early: `no address`"
+    assert {row.split(" | ")[1] for row in headline(found)[2:-1]} == {"not measured"}
+    assert page.measured(found)[-1] == "* `lab 1 (MetalLB): no address`"
 
 
 def test_the_picture_has_a_bar_for_each_second_with_failures():
-    found = comparison(run(Product.METALLB, 50), run(Product.METALLB, 52), run(Product.VIPRING, 0.5))
+    found = comparison(run(Product.METALLB, 50), run(Product.METALLB, 52), run(Product.REPORTER, 0.5))
     paths = ElementTree.fromstring(page.drawn(found)).findall("{*}path")
     theirs, ours = ([float(one) for one in re.findall(r"v-([\d.]+)", path.get("d"))] for path in paths[:2])
     (half,) = ours

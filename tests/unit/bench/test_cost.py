@@ -10,9 +10,8 @@ from announcer.layer2.wire import ndp as ndp_wire
 from announcer.layer2.wire.frame import Wire
 from bench import arp, speaker_rest
 from bench.limits import Limit, failures
-from bench.pages.cost import baseline_table
+from bench.processes import Reading, Usage, peak_mb, usage
 from bench.questions import QUESTIONS
-from bench.speaker_rest import Reading, Usage, usage
 from chaos.family import Family
 
 pytestmark = pytest.mark.slow(seconds=1)
@@ -71,27 +70,6 @@ def test_growth_since_the_last_release_fails_below_the_absolute_limits(today, fa
     assert [one.what.partition(",")[0] for one in speaker_rest.release_limits(row) if one.failed] == failed
 
 
-def test_the_ratios_to_the_baseline_count_all_processes_and_get_no_margin() -> None:
-    def three(mb, core):
-        return (Usage(0, 0, 0, core, 0, mb),) * 3
-
-    today = speaker_rest.Processes(
-        three(40, 0.005), three(7, 0.001), (), three(7.5, 0.0005), three(9, 0.00081)[:2]
-    )
-    before = speaker_rest.Processes(
-        three(42, 0.007), three(7, 0.002), three(4, 0), three(7, 0.001), three(9, 0.001)[:2]
-    )
-    compared = speaker_rest.Comparison(today, before)
-    assert [(round(one.found, 2), one.failed) for one in compared.limits()] == [
-        (0.65, False),
-        (0.91, True),
-        (0.81, True),
-    ]
-    assert "| a speaker's anonymous memory, MB | 3 | 54.50 | 60.00 | 0.91 | 0.90 |" in baseline_table(
-        [compared]
-    )
-
-
 def test_one_family_does_not_get_the_memory_of_two() -> None:
     five = [Usage(90.0, 9.0, 8.0, 0.001, 12.0)] * 5
     found = (speaker_rest.limits(2000, five, five, family=each)[0] for each in (Family.IPV4, Family.DUAL))
@@ -117,6 +95,7 @@ def test_a_reading_of_this_process_moves_with_it() -> None:
     while (after := Reading.of(os.getpid())).cpu_s == before.cpu_s:
         assert time.monotonic() < deadline
     assert usage(os.getpid(), before, after).rss_mb > 1
+    assert peak_mb(os.getpid()) > 1
 
 
 def test_latencies_become_microseconds() -> None:
@@ -130,7 +109,7 @@ def test_the_second_responder_counts() -> None:
     assert [limit.kept for limit in found] == [True, True, False, False]
     row = speaker_rest.Row(2000, tuple(speakers), tuple(arps), found, Family.DUAL, tuple(ndps))
     assert row.name == "2000 of each family"
-    assert row.cores() == [pytest.approx(0.024)] * 5
+    assert row.without_relay.by_node("core") == [pytest.approx(0.024)] * 5
 
 
 @pytest.mark.parametrize(("family", "wire"), [(Family.IPV4, arp_wire), (Family.IPV6, ndp_wire)])

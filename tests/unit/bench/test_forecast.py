@@ -2,8 +2,7 @@
 
 import pytest
 
-from bench.forecast.results import Measured, Run, complaints, recorded
-from bench.pages import forecast as page
+from bench.forecast.results import Measured, Run, complaints
 from chaos.website import forecasts
 from chaos.website.clients import Outage
 from chaos.website.results import Time
@@ -53,7 +52,3 @@ def test_ci_sees_a_site_that_exceeds_its_class():
         Time.FORECAST: 10,
         Time.BEYOND_FORECAST: 3.5,
     }
-
-
-def test_the_page_has_the_recorded_runs():
-    assert "\n".join(page.measured(recorded())) in page.PAGE.read_text()

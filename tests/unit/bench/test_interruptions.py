@@ -1,12 +1,10 @@
-"""The measurement of pauses and deaths: what is judged, and what the tables show."""
+"""The measurement of pauses and deaths: what is judged."""
 
 import pytest
 
 from bench import interruption_series, services
 from bench.interruption_series import SERIES, SUITE
-from bench.pages import services as page
 from bench.series import Facts
-from chaos import released
 from chaos.relay.__main__ import parse
 from chaos.relay.interruptions import CASES
 from chaos.relay.play import Figures, Result
@@ -30,9 +28,7 @@ def found(name, *, last_s=0.5, broken=0, surveys=()):
 
     every = {each: results(series) for each, series in SERIES.items()}
     every[name] = results(SERIES[name], last_s, broken, surveys)
-    return {
-        each: Facts("0123456789ab", "v1", runs, releases=(released.LATEST,)) for each, runs in every.items()
-    }
+    return {each: Facts("0123456789ab", "v1", runs) for each, runs in every.items()}
 
 
 @pytest.mark.parametrize(
@@ -52,12 +48,6 @@ def test_what_is_judged(name, figures, words):
     complaints = SUITE.complaints(found(name, **figures))
     assert bool(complaints) == bool(words)
     assert all(words in line for line in complaints)
-
-
-def test_the_release_is_named_beside_its_figures():
-    version = released.VERSIONS[released.LATEST]
-    row = f"| `pause-2` | 3 nodes, layer 2, IPv4, nftables, **{version}** | 0.50 s | - | 50 of 100 (50 reset, 0 hung) |"
-    assert row in page.interrupted(found("pauses-release", broken=50))
 
 
 def test_the_long_grace_period_reaches_the_speakers():

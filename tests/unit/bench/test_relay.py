@@ -1,5 +1,7 @@
 """How bench.relay judges its figures."""
 
+import json
+
 import pytest
 
 from bench import relay, relay_sync, relay_traffic
@@ -65,10 +67,10 @@ def test_a_full_list_must_be_named() -> None:
 def test_the_page_shows_the_figures_and_a_broken_limit() -> None:
     traffic = (row("Local, new connection", {DEFAULT: 1.25}),)
     facts = relay.Facts("0123456", 0.0, "1.34.3", "nftables", traffic, sync(full=True, named=("shop",)))
-    text = "\n".join(cost.relay_table(to_json(facts).encode()))
-    assert "| Local, new connection | 5 | 150 | +25.0 % (+25 to +25) |" in text
-    assert "| n1 | 0.10 (0.10-0.90) | 0.10 (0.10-0.10) | 666 |" in text
-    assert "Limits exceeded: Local, new connection, default: CPU time added (25 instead of 22 %)." in text
+    text = "\n".join(cost.traffic({"version": "9.9", **json.loads(to_json(facts))}))
+    assert "| Local, new connection | 5 | 150 | +25.0 (+25) |" in text
+    assert "the reporter off" in text
+    assert "Local, new connection, default: CPU time added: 25 %, at most 22" in text
 
 
 def test_only_one_lab_lacks_the_client_lists() -> None:

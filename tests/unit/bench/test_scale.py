@@ -24,16 +24,18 @@ def test_no_pod_can_have_a_cluster_ip():
     assert not POD_NETWORK.overlaps(SERVICE_NETWORK)
 
 
-def test_earlier_and_failed_runs_stay_on_the_page(tmp_path):
+def test_failed_runs_stay_on_the_page_and_those_of_other_commits_go(tmp_path):
+    results.record(tmp_path, "stubs-today-100", Run("status", "earlier", 1.0, {"seconds": 1}))
     for run in (
         Run("status", "abc", 1.0, failure="no result"),
         Run("status", "abc", 1.0, {"seconds": 16, "lines": 9, "code": 0}),
     ):
         results.record(tmp_path, "stubs-today-1000", run)
     page = "\n".join(scale.measured(results.recorded(tmp_path)))
-    assert "| failed; 16.0 (9, 0) |" in page
-    assert "| time of `status` | 16 s | 15 | **no** |" in page
-    assert "step `status`: no result" in page
+    assert "| failed; 16.0 |" in page
+    assert "time of status: 16 s, at most 15" in page
+    assert "earlier" not in page
+    assert "step status: no result" in page
 
 
 @pytest.mark.system

@@ -1,13 +1,14 @@
 """The whole measurement of the relay: every broken promise and every gap is named, and the tables say what was counted."""
 
 import itertools
+import json
 
-import msgspec
 import pytest
 
-from bench import nodes, series, services
-from bench.pages import services as page
+from bench import connections, nodes, series, services
+from bench.pages import connections as page
 from bench.series import MAIN, OFF, PAIRWISE, SERIES, Facts
+from chaos.relay.__main__ import parse
 from chaos.relay.cases import CASES
 from chaos.relay.play import Figures, Result
 from chaos.relay.site import Variant
@@ -73,10 +74,9 @@ def test_good_results_raise_no_complaint():
         (OFF, "maintenance", {}, "miss the resets"),
     ],
 )
-def test_a_broken_promise_is_named_on_the_page(variant, case, figures, words):
+def test_a_broken_promise_is_named(variant, case, figures, words):
     (line,) = series.SUITE.complaints(found(variant, case, **figures))
     assert words in line
-    assert page.measured(found(variant, case, **figures))[-1] == f"* {line}"
 
 
 def test_a_series_that_ended_early_or_is_missing_is_named():
@@ -88,13 +88,6 @@ def test_a_series_that_ended_early_or_is_missing_is_named():
         f"{first}: not played: upgrade",
         f"{second}: not played: all cases",
     ]
-
-
-def test_the_tables_add_up_the_runs_beside_the_baseline():
-    assert (
-        "| the owner goes into maintenance | 0 of 600; 0 of 300 | 0 of 600; 150 of 300 | 0 of 1000; 0 of 500 |"
-        in (page.moves(found()))
-    )
 
 
 def test_a_series_is_played_in_its_variant():
@@ -120,21 +113,14 @@ def recorded(tmp_path, monkeypatch):
     monkeypatch.setattr(series.SUITE, "directory", tmp_path)
     monkeypatch.setattr(services, "play", play)
     monkeypatch.setattr(services, "fresh_facts", lambda: Facts("fedcba987654", "v1.35.4", ()))
-    monkeypatch.setattr(page, "write", lambda: None)
     return write
 
 
-def test_a_run_that_is_played_again_stays_in_the_tables(recorded):
+def test_a_run_that_is_played_again_is_judged_by_the_later_run(recorded):
     variant = PAIRWISE[0]
     played = recorded(found(variant, "restart", failed=1))
     assert services.main(["--again"]) == services.main(["--again"]) == 0
     assert played == [(str(variant), "restart")]
-    lines = page.measured(series.SUITE.measured())
-    (row,) = (line for line in lines if line.startswith(f"| {CASES['restart'].summary}"))
-    assert row.endswith("; 1 of 600 |")
-    cases = len(SERIES[str(variant)].cases)
-    assert f"| {variant} | {cases} of {cases} | {cases + 1} | 0123456, fedcba9 | 1 |" in lines
-    assert lines[-1] == f"* {variant}, restart: connections to cluster: 1 of 100 failed"
 
 
 def test_a_failed_run_counts_until_it_is_played_again(recorded, monkeypatch):
@@ -145,21 +131,10 @@ def test_a_failed_run_counts_until_it_is_played_again(recorded, monkeypatch):
     assert services.main(["--again"]) == 1
 
 
-def test_the_short_form_plays_every_case_once_and_is_not_mixed_with_older_runs(recorded):
+def test_the_short_form_plays_every_case_once(recorded):
     played = recorded(found(PAIRWISE[0], "restart", failed=1))
     assert services.main(["--short"]) == 0
     assert [case for name, case in played if name != f"{OFF}-1"] == list(CASES)
-    after = series.SUITE.measured()
-    lines = page.measured(after)
-    assert f"| {MAIN}-2 | 0 of 6 | 0 | - | - |" in lines
-    cases = len(SERIES[str(PAIRWISE[0])].cases)
-    assert f"| {PAIRWISE[0]} | {cases} of {cases} | {cases} | 0123456 | 1 |" in lines
-    assert lines[-1].startswith(f"* {PAIRWISE[0]}, restart")
-
-
-def test_hung_and_reset_connections_are_shown_apart():
-    counted = found(MAIN, "owner-dies", failed=100, hung=4)
-    assert "| the owner loses power | 300 of 300 (288 reset, 12 hung) |" in "".join(page.losses(counted))
 
 
 @pytest.mark.parametrize("case", ["owner-dies", "filtered-maintenance"])
@@ -206,11 +181,30 @@ def test_ci_repeats_a_slow_death_in_new_labs_and_judges_the_median(times, status
     assert labs[1:] == [["owner-dies"]] * (len(times) - 1)
 
 
-def test_a_result_without_a_count_of_hangs_shows_no_zero():
-    old = msgspec.json.decode(
-        b'{"mode":"connections","service":"cluster","total":100,"failed":9}', type=Figures
-    )
-    new = msgspec.json.decode(msgspec.json.encode(msgspec.structs.replace(old, hung=0)), type=Figures)
-    assert [page.fates(each) for each in ([old], [new], [old, new])] == [
-        "9 of 100", "9 of 100 (9 reset, 0 hung)", "18 of 200",
-    ]  # fmt: skip
+def test_a_trial_plays_everything_and_needs_no_earlier_results(recorded, tmp_path):
+    played = recorded({})
+    tmp_path.rmdir()
+    assert services.main(["--trial"]) == 0
+    assert {(name, case) for name, one in SERIES.items() for case in one.cases} == set(played)
+    assert services.main(["--trial", "--case=restart", str(PAIRWISE[0])]) == 0
+    assert not tmp_path.exists()
+
+
+def test_the_published_table_counts_a_bad_run_and_names_missing_ones(recorded, tmp_path, monkeypatch):
+    times = [0.4, 9.0, 0.5]
+
+    def play(_name, variant, _cases):
+        return [result(variant, "owner-dies", last_s=times.pop(), hung=0)] if variant == MAIN else []
+
+    monkeypatch.setattr(services, "play", play)
+    file = tmp_path / "connections.json"
+    assert connections.main([f"--json={file}"]) == 1
+    text = "\n".join(page.measured(json.loads(file.read_text())))
+    assert "| The owner loses power | 4 | 3 | 0.50 (9.00) |" in text
+    assert "the last after 9.00 s" in text
+    assert "pauses for 4 s: 0 of 3 runs were measured" in text
+
+
+@pytest.mark.parametrize("lab", connections.LABS, ids=lambda lab: next(iter(lab.cases)))
+def test_the_lab_accepts_the_published_cases(lab):
+    assert parse(services.command(lab.variant, lab.cases)[2:]).cases == list(lab.cases)

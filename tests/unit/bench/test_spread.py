@@ -1,13 +1,12 @@
-"""The measurement of spread Services: each way to miss a promise is named, and the tables say what was counted."""
+"""The measurement of spread Services: each way to miss a promise is named."""
 
 import pytest
 
 from bench import services, spread, spread_series
-from bench.pages import spread as page
 from bench.series import Facts
 from chaos.relay.play import Figures, Result
 from chaos.relay.site import Variant
-from chaos.relay.spread import CASES, LAYER2
+from chaos.relay.spread import CASES
 from chaos.relay.surveys import Affinity, PacketCost, Shares, Throughput
 
 SPREAD = Variant(spread=True)
@@ -65,40 +64,13 @@ def test_more_nodes_get_time_for_the_new_owners_probes():
     assert [bool(spread_series.broken(six, death(last_s=each))) for each in (0.8, 1.0)] == [False, True]
 
 
-def test_the_tables_show_the_worst_census_and_every_time():
-    runs = [surveyed(census({"a": 510, "b": 490})), surveyed(census({"a": 450, "b": 550}))]
-    assert page.shares(runs)["1000 connections, Local"] == "450 to 550 (10%)"
-    assert page.deaths([death(), death(last_s=0.9, needless=2)]) == {
-        "the owner loses power, Local": "0.50 s, 0.90 s; 52 of 200; 2 of 150"
-    }
-    assert (
-        page.links([surveyed(PacketCost(True, 20.0, 26.5))])["the owner's cost of handing it on"] == "6.5 µs"
-    )
-
-
 def test_a_trial_is_judged_and_records_nothing(tmp_path, monkeypatch, capsys):
     monkeypatch.setattr(spread_series.SUITE, "directory", tmp_path)
     monkeypatch.setattr(services, "play", lambda *_: [death(last_s=0.9)])
     monkeypatch.setattr(services, "fresh_facts", lambda: Facts("fedcba987654", "v1.35.4", ()))
-    monkeypatch.setattr(page, "write", lambda: pytest.fail("the page was written"))
     assert spread.main(["--trial", "--short"]) == 1
     assert "25 of 100 failed, the last after 0.90 s" in capsys.readouterr().out
     assert list(tmp_path.iterdir()) == []
-
-
-def test_a_failed_run_stays_on_the_page_when_more_are_added(tmp_path, monkeypatch):
-    monkeypatch.setattr(spread_series.SUITE, "directory", tmp_path)
-    monkeypatch.setattr(services, "play", lambda *_: [death()])
-    earlier = {str(SPREAD): Facts("0123456789ab", "v1.35.4", (death(last_s=0.9),))}
-    services.measure(
-        str(SPREAD), suite=spread_series.SUITE, fresh=Facts("fedcba987654", "v1.35.4", ()), earlier=earlier
-    )
-    text = "\n".join(page.measured(spread_series.SUITE.measured()))
-    assert "0.90 s, 0.50 s" in text
-    assert (
-        f"* {SPREAD}, spread-owner-dies: requests to local: 25 of 100 failed, the last after 0.90 s" in text
-    )
-    assert f"| {SPREAD} | 1 of {len(LAYER2)} | 2 | 0123456, fedcba9 | 1 |" in text
 
 
 def test_the_short_form_has_every_case_and_every_baseline():

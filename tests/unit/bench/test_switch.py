@@ -5,7 +5,7 @@ from datetime import datetime
 import pytest
 from msgspec.structs import replace
 
-from bench.pages import switch as page
+from bench.switch import report
 from bench.switch.results import Change, Command, Gap, Leg, State, Trip
 from bench.switch.router import parse
 
@@ -30,7 +30,7 @@ def test_nodes_may_lose_their_routes_in_turn() -> None:
     assert found.absences() == [Gap(1, 5, "n1"), Gap(6, 8, "n3")]
     assert found.fewest_hops() == {ALL: 2, LOCAL: 2}
     assert trip(found).complaints() == []
-    assert "| helm-ebgp | back | 60 s | 2; 2 | never | 4.0 s | 1 of 9 |  | 0123456 |" in page.measured(
+    assert "| helm-ebgp | back | 60 s | 2; 2 | never | 4.0 s | 1 of 9 |  | 0123456 |" in report.measured(
         [trip(found)]
     )
 

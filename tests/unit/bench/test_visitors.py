@@ -5,9 +5,9 @@ from msgspec.structs import replace
 
 from bench.compare.results import Comparison, Product
 from bench.facts import ROOT
-from bench.pages import compare
+from bench.pages import compare, marks
 from bench.pages import visitors as page
-from bench.visitors.results import Run, limits
+from bench.visitors.results import Run, kept, limits
 from chaos.website.clients import Outage
 from chaos.website.objects import CLUSTER, LOCAL, TRAEFIK, TUNED
 from chaos.website.visitors import KINDS, RECOMMENDED_FILE, RECOMMENDED_FLAGS, Kind, Visit
@@ -45,20 +45,23 @@ def test_each_promise_holds_for_the_worst_run():
     assert broken(run(errors=500, wait_s=60, product=Product.METALLB)) == []
 
 
-def test_the_readme_has_the_worst_run_of_both_products_with_the_same_settings():
-    theirs = run(errors=90, wait_s=60, product=Product.METALLB), run(RECOMMENDED, 1, 9, Product.METALLB)
-    ours = run(errors=3), run(errors=1, wait_s=7), run(RECOMMENDED, wait_s=5), run(errors=50, pause_s=4)
-    rows = compare.headline(Comparison("", "", []), [*theirs, *ours])[3:6]
-    assert [row.strip("| ").split(" | ")[1:] for row in rows] == [
-        ["90 errors, 60 s", "3 errors, 7.0 s"],
-        ["1 error, 9.0 s", "0 errors, 5.0 s"],
-        ["90 errors, 60 s", "not measured"],
-    ]
+def test_the_readme_has_the_medians_of_both_products_with_the_same_settings():
+    theirs = run(errors=90, wait_s=60, product=Product.METALLB)
+    ours = run(errors=3), run(errors=2, wait_s=7), run(RECOMMENDED, wait_s=5), run(errors=50, pause_s=4)
+    row = compare.headline(Comparison("", "", []), [theirs, *ours], marks.recorded("relay"))[3]
+    assert row.endswith("| 90 errors, 60 s | 2 errors, 6.0 s |")
+
+
+def test_a_new_commit_replaces_all_runs_of_vipring():
+    runs = [run(product=product) for product in Product]
+    assert kept(runs, Product.REPORTER, "another", add=True) == runs[:1]
+    assert kept(runs, Product.REPORTER, runs[0].version, add=False) == runs[:2]
+    assert kept(runs, Product.REPORTER, runs[0].version, add=True) == runs
 
 
 def test_a_failed_run_stays_on_the_page():
     failed = replace(run(), visit=None, error="no address\nmore")
-    assert page.measured([run(), failed])[-1].endswith("could not be measured: `no address`")
+    assert page.measured([run(), failed])[-1].endswith(": no address`")
 
 
 def test_the_lab_has_the_values_of_the_manual():

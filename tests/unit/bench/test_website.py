@@ -12,7 +12,6 @@ from bench.series import Facts
 from bench.website_runs import Run, complaints
 from chaos.errors import ChaosError
 from chaos.website.cases import CASES, failing_for, labs_for
-from chaos.website.clients import THROUGH_TRAEFIK, TO_CLUSTER_IP, WITH_AFFINITY, Outage
 from chaos.website.results import Count, Result, Time
 from chaos.website.site import Layout
 
@@ -89,24 +88,6 @@ def test_a_trial_repeats_only_the_slow_case_and_keeps_the_reporter_off(monkeypat
     assert played == [(name, ()) for name in ("owner-dies", "rollout-one-node", "owner-dies", "owner-dies")]
 
 
-def test_the_page_keeps_slow_and_failed_runs(tmp_path):
-    website_runs.record(
-        "owner-dies", [run(1.0), FAILED, run(150.0, counts={Count.CUT_SHORT: 1}), run(1.2)], tmp_path
-    )
-    text = "\n".join(page.measured(website_runs.recorded(tmp_path)))
-    assert "| 1.2 s (1.0, 150.0, 1.2), limit 1.5 |" in text
-    assert "run 2, could not be measured: `the cluster does not settle`" in text
-    assert "run 3, ended before the recovery" in text
-    assert "* cut-1: 0 of 3 runs were measured" in text
-
-
-def test_a_case_without_a_limit_shows_the_share_that_failed():
-    names = (*THROUGH_TRAEFIK, TO_CLUSTER_IP, WITH_AFFINITY)
-    outages = dict.fromkeys(names, Outage(120.0, 200, {"timeout": 10, "502": 6}))
-    found = {"no-reporter": [Run("0123456789ab", "v1.34.3", 1.0, Result(failing_for(120, 120), {}, outages))]}
-    assert "| 120.0 s, 8 % of them |" in "\n".join(page.measured(found))
-
-
 def test_a_failure_is_the_result_of_its_case_and_the_later_cases_get_a_new_lab(monkeypatch):
     async def well(_):
         return Result()
@@ -138,18 +119,6 @@ def test_a_count_that_was_not_taken_keeps_no_promise():
     assert broken(CASES["drain"], uncounted) == ["drain: a run lacks some of the counts"]
 
 
-def test_the_page_shows_each_random_death_and_the_open_connections():
-    def death(node, seconds):
-        result = Result({Time.SITES: seconds, Time.GRPC: 6.0}, {Count.WRONGED: 0}, note=node)
-        return Run("0123456789ab", "v1.34.3", 1.0, result)
-
-    text = "\n".join(page.measured({"random-death": [death("n2", 1.0), death("n3", 30.0)]}))
-    assert "| n2 | 1.0 s |" in text
-    assert "| n3 | 30.0 s |" in text
-    assert "| 6.0 s (6.0, 6.0) |" in text
-    assert "The node lives" not in text
-
-
 @pytest.mark.parametrize(
     ("words", "said"),
     [
@@ -164,9 +133,29 @@ def test_bad_arguments_get_one_line(words, said, capsys):
     assert said in capsys.readouterr().err.splitlines()[-1]
 
 
-def test_a_pause_stands_in_its_own_table_and_may_break_nothing():
+def test_a_pause_may_break_nothing():
     counts = {Count.OPEN: 204, Count.BROKEN: 1, Count.MARKED: 3, Count.UNMARKED: 0, Count.WRONGED: 0}
     found = {"long-grace-pause": [Run("0123456789ab", "v1.34.3", 1.0, Result(counts=counts))]}
-    assert [line for line in page.measured(found) if line.startswith("###")] == ["### The owner pauses"]
     (line,) = complaints([CASES["long-grace-pause"]], found)
     assert Count.BROKEN in line
+
+
+def test_the_published_table_keeps_slow_and_failed_runs(tmp_path, monkeypatch):
+    due = [run(1.0), FAILED, run(150.0, counts={Count.CUT_SHORT: 1}), run(1.2)]
+
+    async def play(series, _image, _logs, done):
+        while due:
+            done(series[1][0], due.pop(0).result)
+
+    file = tmp_path / "website.json"
+    monkeypatch.setattr(website, "play", play)
+    monkeypatch.setattr(website.services, "fresh_facts", lambda: Facts("0123456789ab", "v1.34.3", ()))
+    monkeypatch.setattr(website_runs, "record", lambda *_: None)
+    monkeypatch.setattr(page.marks, "RESULTS", tmp_path)
+    args = website.parse(["--published", f"--json={file}"])
+    assert website.measure(args, labs_for(args.cases), None) == 1
+    text = "\n".join(page.TABLES["website"]())
+    assert "| The sites fail | 3 | 1.2 (150.0) |" in text
+    assert "run 2: the cluster does not settle" in text
+    assert "run 3: it ended before the recovery" in text
+    assert "sticky-death: 0 of 3 runs were measured" in text
