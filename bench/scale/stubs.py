@@ -24,7 +24,6 @@ from announcer.layer2.segment.hellos import GREETING_GAP_S
 from announcer.layer2.segment.membertable import HELLO_S
 from announcer.layer2.wire import arp, signed
 from announcer.layer2.wire.frame import BROADCAST, REPLY, REQUEST, Said
-from bench.scale.results import BASELINE
 from bench.scale.site import HTTP_PORT
 from bench.scale.stubpages import Pages
 from gossip.config import SwimConfig
@@ -58,7 +57,7 @@ class Members:
     def __init__(self, settings: Settings) -> None:
         self.silent = {settings.absent}
         self._settings = settings
-        self._floods = settings.version != BASELINE and len(settings.addresses) > FLOOD_ABOVE
+        self._floods = len(settings.addresses) > FLOOD_ABOVE
         self._keys = Keyring([derive_key(settings.secret.encode())])
         self._codec = PacketCodec(_CONFIG, self._keys, os.urandom)
         self._stubs = {name: self._started(name, 1) for name in settings.addresses}
@@ -168,7 +167,6 @@ class Responders:
     def __init__(self, settings: Settings, members: Members, wire: socket.socket) -> None:
         key = signed.claim_key(derive_key(settings.secret.encode()))
         self._silent = members.silent
-        self._gap_s = 0 if settings.version == BASELINE else GREETING_GAP_S
         self._signers = {name: signed.Signer(name, [key]) for name in settings.addresses}
         self._addresses = {name: socket.inet_aton(address) for name, address in settings.addresses.items()}
         self._names = {address: name for name, address in self._addresses.items()}
@@ -189,7 +187,7 @@ class Responders:
         asked = self._names.get(heard.target_ip)
         if trailer.kind is signed.Kind.HELLO and trailer.flags & signed.FLAG_GO:
             for place, name in enumerate(self._signers):
-                asyncio.get_running_loop().call_later(place * self._gap_s, self.hello, name, heard.source)
+                asyncio.get_running_loop().call_later(place * GREETING_GAP_S, self.hello, name, heard.source)
         elif trailer.kind is signed.Kind.QUESTION and asked and asked not in self._silent:
             said = Said(
                 heard.source, self._mac, REPLY, self._mac, heard.target_ip, heard.source, heard.sender_ip
