@@ -38,6 +38,8 @@ CHECKS: Final = (
     "nodes", "other_services", "relay_planning", "resets", "routers", "services", "spread", "spread_maps", "spread_sync", "status",
 )  # fmt: skip
 """These modules check limits and publish nothing. They run only when they are named."""
+_SHORT_HEARTBEAT: Final = "--runs 9 --minutes 3 power-off last-request kill hang stall short-cut loss"
+"""That check takes 90 minutes with its defaults."""
 _SELF_RECORDING: Final = ("compare", "visitors", "scale")
 """These keep a directory of results. Each other part writes the file that `--json` names."""
 _SAMPLE_S = 5.0
@@ -49,6 +51,7 @@ def commands() -> dict[str, list[str]]:
     return {
         **{name: ["-m", *command.split()] for name, (_, command) in PUBLISHED.items()},
         **{name: ["-m", f"bench.{name}"] for name in CHECKS},
+        "heartbeat": ["-m", "bench.heartbeat", *_SHORT_HEARTBEAT.split()],
         "demo": ["-m", "chaos.demo"],
     }
 
@@ -74,8 +77,8 @@ def measure(name: str, command: list[str], results: Path) -> int:
         code, load = run([*command, "--json", str(fresh)])
         if not fresh.exists():
             return code or 1
-        # A result's own load average stays: it was read before the bench added to it.
-        found = {"version": __version__, "load": load, **json.loads(fresh.read_text())}
+        # A result's own load average was read at its start, and so belongs to the previous part.
+        found = {"version": __version__, **json.loads(fresh.read_text()), "load": load}
         fresh.with_suffix(".json").write_text(json.dumps(found, indent=1) + "\n")
         return code
     finally:
@@ -108,6 +111,9 @@ def main(argv: list[str] | None = None) -> int:
             kind = f"{PUBLISHED[name][0]} min" if name in PUBLISHED else "check"
             print(f"{name:16} {kind:>6}  python {' '.join(command)}")
         return 0
+    for path in (args.metallb, args.traefik):
+        if path and not path.exists():
+            parser.error(f"{path} does not exist")
     failed, names = [], args.names or list(PUBLISHED)
     for number, name in enumerate(names, 1):
         print(f"\n== {name} ({number} of {len(names)}): python {' '.join(known[name])}", flush=True)

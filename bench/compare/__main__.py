@@ -127,7 +127,9 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
         help=f"play only this one; may be repeated (default: {', '.join(_DEFAULT_STEPS)})",
     )
     mode = parser.add_mutually_exclusive_group()
-    mode.add_argument("--add", action="store_true", help="keep the recorded runs, and add the new ones")
+    mode.add_argument(
+        "--add", action="store_true", help="add to the recorded runs, if they are of this commit"
+    )
     mode.add_argument("--trial", action="store_true", help="one run by default; record nothing")
     parser.add_argument(
         "--logs", type=Path, metavar="DIR", help="keep each lab's logs and records in a folder of DIR"
@@ -142,14 +144,14 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
     return args
 
 
-def _require_recorded_versions(metallb: MetalLB) -> None:
+def _can_add(metallb: MetalLB) -> bool:
+    """Whether the recorded runs are of this commit. Raises ChaosError if they had other programs."""
     earlier, fresh = results.recorded(), services.fresh_facts()
-    if others := {run.commit for run in earlier.runs} - {fresh.commit}:
-        raise ChaosError(f"--add needs the recorded commit, {min(others)}; without it, the table is replaced")
     if (earlier.metallb, earlier.kubernetes) != (metallb.version, fresh.kubernetes):
         raise ChaosError(
             f"--add needs the recorded versions: MetalLB {earlier.metallb} and Kubernetes {earlier.kubernetes}"
         )
+    return all(run.commit == fresh.commit for run in earlier.runs)
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -159,8 +161,9 @@ def main(argv: list[str] | None = None) -> int:
     rounds = args.runs or (1 if args.trial else RUNS)
     try:
         metallb = args.metallb and MetalLB.read(args.metallb)
-        if args.add:
-            _require_recorded_versions(metallb)
+        if args.add and not _can_add(metallb):
+            print("the table is of another commit, so these runs are only printed", flush=True)
+            args.trial = True
         products = [_PRODUCTS[name] for name in dict.fromkeys(args.product)] or PUBLISHED
         found = compare(
             metallb, products, rounds, args.logs, [_STEPS[name] for name in args.step or _DEFAULT_STEPS]

@@ -68,6 +68,7 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
         "cases", nargs="*", metavar="CASE", help=f"{', '.join(_CASES)} (default: all that can run)"
     )
     parser.add_argument("--metallb", type=Path, metavar="DIR", help=f"a directory with {CONTENT}")
+    parser.add_argument("--trial", action="store_true", help="has no effect, because nothing is recorded")
     parser.add_argument(
         "--logs", type=Path, metavar="DIR", help="keep each lab's logs and bundles in a folder of DIR"
     )

@@ -60,7 +60,7 @@ def _options(argv: list[str]) -> argparse.Namespace:
     parser.add_argument(
         "--trial", action="store_true", help="keep the results beside the logs, and record nothing"
     )
-    parser.add_argument("--inside", nargs=3, help=argparse.SUPPRESS)
+    parser.add_argument("--inside", nargs=4, help=argparse.SUPPRESS)
     options = parser.parse_args(argv)
     if "stubs" in options.parts and not set(options.sizes or ()) <= set(SIZES):
         parser.error(f"--sizes: the part stubs takes {SIZES[0]} to {SIZES[-1]}")
@@ -85,9 +85,9 @@ def _set_up(cluster: str, logs: Path, options: argparse.Namespace) -> dict[str, 
     return {f"{percent}%": partial(update.roll, percent) for percent in shares}
 
 
-def _measure(cluster: str, logs: Path, directory: Path, options: argparse.Namespace) -> int:
+def _measure(cluster: str, logs: Path, directory: Path, measured: str, options: argparse.Namespace) -> int:
     """Run a cluster's steps, and record each at once. Returns 1 if one has failed."""
-    measured, code = commit(), 0
+    code = 0
     logs.mkdir(parents=True)
     for step, measure in _set_up(cluster, logs, options).items():
         figures, failure = {}, ""
@@ -111,13 +111,15 @@ def main(argv: list[str]) -> int:
     """Returns 1 if a step has failed or a limit is broken."""
     options = _options(argv)
     if options.inside:
-        cluster, logs, directory = options.inside
-        return _measure(cluster, Path(logs), Path(directory), options)
+        cluster, logs, directory, measured = options.inside
+        return _measure(cluster, Path(logs), Path(directory), measured, options)
     compile_packages()
     for name in ("etcd", "kube-apiserver", "kubectl"):
         program(name)  # A missing one is built, which needs the machine's network.
     logs, code = _LOGS / time.strftime("%Y%m%d-%H%M%S"), 0
     directory = logs if options.trial else results.DIRECTORY
+    # All clusters get this commit, because a run of another one deletes the earlier results.
+    measured = commit()
     for part in options.parts:
         # One cluster runs at a time, because all network namespaces share the kernel's neighbour table.
         for version, size in itertools.product(options.versions, options.sizes or _PARTS[part]):
@@ -125,7 +127,7 @@ def main(argv: list[str]) -> int:
             if not options.again:
                 (directory / f"{cluster}.json").unlink(missing_ok=True)
             print(f"{time.strftime('%X')} {cluster}: logs in {logs / cluster}", flush=True)
-            inside = ["--inside", cluster, str(logs / cluster), str(directory)]
+            inside = ["--inside", cluster, str(logs / cluster), str(directory), measured]
             code |= bool(enter("bench.scale", [*argv, *inside], timeout_s=1800 + options.rest))
     return failures(results.limits(results.recorded(directory))) | code
 

@@ -94,6 +94,7 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
     parser.add_argument(
         "--metallb", type=Path, metavar="DIR", required=True, help=f"a directory with {CONTENT}"
     )
+    parser.add_argument("--trial", action="store_true", help="has no effect, because nothing is recorded")
     parser.add_argument("--pause", action="store_true", help="wait before each direction and at the end")
     parser.add_argument(
         "--logs", type=Path, metavar="DIR", help="keep each lab's logs and objects in a folder of DIR"

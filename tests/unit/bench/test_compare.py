@@ -127,13 +127,12 @@ def test_the_products_take_turns_and_all_runs_are_recorded(directory, played):
     assert results.recorded() == comparison(*map(run, played))
 
 
-@pytest.mark.parametrize(
-    ("commit", "status", "added"), [("0123456789ab", 0, PUBLISHED), ("ba9876543210", 1, ())]
-)
-def test_runs_are_added_only_to_those_of_the_same_commit(directory, played, commit, status, added):
+@pytest.mark.parametrize(("commit", "added"), [("0123456789ab", PUBLISHED), ("ba9876543210", ())])
+def test_runs_are_added_only_to_those_of_the_same_commit(directory, played, commit, added):
     earlier = replace(run(Product.REPORTER, 9), commit=commit)
     results.record(comparison(earlier))
-    assert command.main([f"--metallb={directory}", "--add", "--runs=1"]) == status
+    assert command.main([f"--metallb={directory}", "--add", "--runs=1"]) == 0
+    assert played == [*PUBLISHED]
     assert results.recorded().runs == [earlier, *map(run, added)]
 
 

@@ -30,3 +30,9 @@ def test_by_default_only_the_published_parts_run(monkeypatch, capsys):
     assert bench.main([]) == 0
     assert names == list(bench.PUBLISHED)
     assert "not recorded: compare, visitors" in capsys.readouterr().out
+
+
+def test_a_wrong_path_is_refused_before_the_first_part(tmp_path, monkeypatch):
+    monkeypatch.setattr(bench, "run", lambda _: pytest.fail("a part has begun"))
+    with pytest.raises(SystemExit):
+        bench.main([f"--traefik={tmp_path / 'missing'}"])
