@@ -6,6 +6,7 @@ import json
 import lzma
 import os
 import platform
+import select
 import shlex
 import shutil
 import subprocess
@@ -53,6 +54,8 @@ _QEMU = (
 )
 _OPTIONS = "console=ttyS0 quiet panic=-1 norandmaps mitigations=off init_on_alloc=0 cryptomgr.notests"
 """With norandmaps, QEMU translates a program once, and not for each process."""
+_WAKE_S = 10
+"""QEMU can leave an idle guest asleep for good, with its timers. A space on the serial port wakes it, and JSON ignores that."""
 WITHOUT_DUP = "-nodup"
 """After a kernel's version, it names a guest whose nft_dup cannot load."""
 
@@ -75,6 +78,8 @@ class Guest:
 
     def _answer(self):
         self._waiting = True
+        while not select.select([self._qemu.stdout], [], [], _WAKE_S)[0]:
+            print(end=" ", file=self._qemu.stdin, flush=True)
         line = self._qemu.stdout.readline()
         self._waiting = False
         assert line, f"the guest has stopped:\n{self._console.read_text(errors='replace')[-5000:]}"
