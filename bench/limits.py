@@ -47,6 +47,11 @@ def undecided(figures: Sequence[float], bound: float) -> bool:
     return 0 < misses < _MOST_MISSES and 2 * misses >= len(figures)
 
 
+def exceeded(limits: Iterable[Limit]) -> list[str]:
+    """A line for each limit that was not kept, even if its figure is within the margin."""
+    return [limit.line() for limit in limits if not limit.kept]
+
+
 def failures(limits: Iterable[Limit]) -> int:
     """Print every limit; 1 if one has failed, else 0."""
     code = 0

@@ -7,6 +7,7 @@ import msgspec
 
 from bench import relay, speaker_rest
 from bench.facts import ROOT
+from bench.limits import exceeded
 from bench.pages import marks
 from bench.pages.marks import table, typical
 from bench.relay_traffic import CONTROL, DEFAULT, NO_LISTS, SPREAD
@@ -36,7 +37,7 @@ def traffic(found: Mapping[str, Any]) -> list[str]:
             ["Traffic", "Rounds", "Without the relay, µs", *(f"{name}, %" for name in _SIDES.values())], rows
         ),
         *marks.origin_of("relay", found, *setup),
-        *marks.failures(limit.line() for limit in facts.limits() if not limit.kept),
+        *marks.failures(exceeded(facts.limits())),
     ]
 
 
@@ -57,7 +58,7 @@ def at_rest(found: Mapping[str, Any]) -> list[str]:
     return [
         *table(["Services", "Speakers", "Anonymous memory, MB", "CPU, % of a core"], rows),
         *marks.origin_of("speaker_rest", found),
-        *marks.failures(limit.line() for row in facts.rows for limit in row.limits if not limit.kept),
+        *marks.failures(exceeded(limit for row in facts.rows for limit in row.limits)),
     ]
 
 

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from bench.facts import ROOT
+from bench.limits import exceeded
 from bench.pages import marks
 from bench.pages.marks import UNKNOWN, table
 from bench.scale.results import TODAY, Found, Run, limits, recorded
@@ -55,7 +56,7 @@ def measured(found: Found) -> list[str]:
         "",
         *table(["Real speakers in an update", "`maxUnavailable`", *_UPDATE], rolled),
         *marks.origin("scale", [(run.version, run.commit) for run in shown], [run.load for run in shown]),
-        *marks.failures([*failed, *(limit.line() for limit in limits(found) if not limit.kept)]),
+        *marks.failures([*failed, *exceeded(limits(found))]),
     ]
 
 

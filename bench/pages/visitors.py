@@ -6,6 +6,7 @@ from typing import Final
 
 from bench.compare.results import Product
 from bench.facts import ROOT
+from bench.limits import exceeded
 from bench.pages import marks
 from bench.pages.marks import table, typical
 from bench.visitors import results
@@ -53,7 +54,7 @@ def _failures(runs: Sequence[Run]) -> Iterable[str]:
             yield f"run {number} ({run.product}): {run.error}"
         elif not run.visit.recovered:
             yield f"run {number} ({run.product}): it ended before the recovery, so its figures are lower bounds"
-    yield from (limit.line() for limit in results.limits(runs) if not limit.kept)
+    yield from exceeded(results.limits(runs))
 
 
 def measured(runs: Sequence[Run]) -> list[str]:

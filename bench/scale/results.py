@@ -39,10 +39,12 @@ def recorded(directory: Path = DIRECTORY) -> Found:
 
 def record(directory: Path, cluster: str, run: Run) -> None:
     """Add a run to a cluster's file, and delete the files of other commits."""
+    runs = [run]
     for name, earlier in recorded(directory).items():
         if any(one.commit != run.commit for one in earlier):
             (directory / f"{name}.json").unlink()
-    runs = [*recorded(directory).get(cluster, ()), run]
+        elif name == cluster:
+            runs = [*earlier, run]
     directory.mkdir(parents=True, exist_ok=True)
     (directory / f"{cluster}.json").write_bytes(
         msgspec.json.format(msgspec.json.encode(runs), indent=1) + b"\n"
