@@ -106,14 +106,17 @@ PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").r
 @pytest.mark.parametrize("file", RESULTS, ids=lambda file: file.stem)
 def test_every_result_has_its_commit_and_its_command(file: Path) -> None:
     text = file.read_text()
-    assert re.search(r'"commit": "[0-9a-f]{7,12}(-dirty)?"', text)
+    commits = re.findall(r'"commit": "([^"]*)"', text)
+    assert commits
+    for measured in commits:
+        assert re.fullmatch(r"[0-9a-f]{7,12}(-dirty)?", measured), measured
     assert re.search(r'"version": "\d', text)
     assert file.stem in PUBLISHED
 
 
 def test_every_bench_that_a_page_quotes_is_one_and_listed() -> None:
     quoted = {name for page in PAGES for name in re.findall(r"python\s+-m\s+bench\.(\w+)", page.read_text())}
-    assert quoted
+    assert {"forecast", "scale", "visitors"} <= quoted
     assert quoted <= {*commands(), "failover", "pages", "switch"}
     for module in {command[1] for command in commands().values()}:
         assert find_spec(module), module
