@@ -205,9 +205,9 @@ class Node(Host):
             assert time.monotonic() < deadline, f"no {kind.__name__} {fields} among {self.events}"
             self.child.send(*requests)
             readable([self.child], 0.1 if self.child.flush() else 0.001)
-            self.events += map(self._as_with_dup, self.child.receive())
+            self.events += map(self.as_with_dup, self.child.receive())
 
-    def _as_with_dup(self, event):
+    def as_with_dup(self, event):
         """So that a case expects the same events with TEE."""
         if not (isinstance(event, Available) and TEE in os.environ):
             return event

@@ -357,7 +357,7 @@ def the_next_check_finds_what_nftables_does_not_count():
         def found() -> list:
             events = process.check()
             assert process.check(2) == []
-            return events
+            return [a.as_with_dup(each) for each in events]
 
         legacy = Available(4, "iptables-legacy")
         for rules, event in (
