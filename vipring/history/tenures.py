@@ -199,11 +199,12 @@ def _is_elected(sighting: TimedEntry, known: Evidence) -> bool:
     """Return whether the speaker that logged a gratuitous ARP (`sighting`) had itself elected the sender as owner.
 
     Gratuitous ARPs are repeated, and the election is logged only with the first. The speaker's entries from the
-    preceding CONTESTED_S are therefore searched too.
+    preceding CONTESTED_S are therefore searched too. An election after the frame does not count.
     """
     node, source = sighting.entry.node, sighting.source
     same = (each for each in known.sightings if each.source is source and each.entry.node == node)
-    return any(each.entry.elected is not None and 0 <= sighting.at - each.at < CONTESTED_S for each in same)
+    elections = (each.entry.elected for each in same if 0 <= sighting.at - each.at < CONTESTED_S)
+    return any(at is not None and at <= sighting.entry.at for at in elections)
 
 
 def _add_reported(found: list[Tenure], tenure: Tenure) -> None:

@@ -49,6 +49,7 @@ def test_the_timeline_tells_what_happened():
 RARE = {
     "an owner stays": 61,
     "a new owner's ring is cut": 119,
+    "the loser is elected later": 138,
     "the loser is heard last": 308,
     "a speaker hangs": 382,
     "an unseen restart": 597,
