@@ -16,6 +16,12 @@ from cluster.errors import ApiError, ClusterError
 
 STAGGER_S: Final = 0.1, 5.0
 """The first and the longest delay before another parallel connection attempt starts."""
+CONCURRENT_ATTEMPTS: Final = 3
+"""How many connection attempts may be unanswered and younger than the first delay of STAGGER_S.
+
+With a higher value, the TLS handshakes on a busy CPU delay each other past that delay, which starts still more of them.
+With a lower one, attempts that go to a dead server hold up the others.
+"""
 _GROWTH: Final = 1.3
 _Work: TypeAlias = Callable[[ApiClient], Awaitable[object]]
 
@@ -31,6 +37,7 @@ class Connections:
         self._new_client = new_client
         self._on_error = on_error
         self._scopes: set[anyio.CancelScope] = set()
+        self._slots = anyio.Semaphore(CONCURRENT_ATTEMPTS)
 
     def renew(self) -> None:
         """Cancel the functions that were passed to `run`, so that each restarts on a new connection."""
@@ -54,15 +61,21 @@ class Connections:
         `on_error` gets the error of each failed attempt, and "" on success. `renew` does not cancel a direct call.
         """
         async with anyio.create_task_group() as tasks:
-            won, (pause_s, longest_s) = anyio.Event(), STAGGER_S
-            while not won.is_set():
-                tasks.start_soon(self._attempt, work, on_error, won, tasks.cancel_scope)
-                with anyio.move_on_after(pause_s):
-                    await won.wait()
-                pause_s = min(longest_s, pause_s * _GROWTH)
+            pause_s, longest_s = STAGGER_S
+            with anyio.CancelScope() as connecting:
+                while True:
+                    async with self._slots:
+                        tasks.start_soon(self._attempt, work, on_error, connecting, tasks.cancel_scope)
+                        await anyio.sleep(STAGGER_S[0])
+                    await anyio.sleep(pause_s - STAGGER_S[0])
+                    pause_s = min(longest_s, pause_s * _GROWTH)
 
     async def _attempt(
-        self, work: _Work, on_error: Callable[[str], None], won: anyio.Event, race: anyio.CancelScope
+        self,
+        work: _Work,
+        on_error: Callable[[str], None],
+        connecting: anyio.CancelScope,
+        race: anyio.CancelScope,
     ) -> None:
         async with self._new_client() as client:
             try:
@@ -70,11 +83,11 @@ class Connections:
             except ApiError:
                 pass  # An HTTP error also proves that the server is alive.
             except ClusterError as error:
-                if not won.is_set():
+                if not connecting.cancel_called:
                     on_error(str(error))
                 return
-            if not won.is_set():
-                won.set()
+            if not connecting.cancel_called:
+                connecting.cancel()
                 on_error("")
                 await work(client)
                 race.cancel()

@@ -8,7 +8,7 @@ import anyio
 import pytest
 
 from cluster.api.client import ApiClient
-from cluster.api.connections import Connections
+from cluster.api.connections import CONCURRENT_ATTEMPTS, Connections
 from cluster.api.credentials import Access
 from cluster.errors import ApiError
 from reporter import delivery, network
@@ -95,6 +95,43 @@ async def test_work_begins_on_the_first_connection_that_answers_and_again_after_
         await until(lambda: len(began) == 2)
         tasks.cancel_scope.cancel()
     assert (began[0] >= 3, began[1] >= 6, errors) == (True, True, ["", ""])
+
+
+async def test_only_a_few_connections_are_opened_at_once(monkeypatch):
+    monkeypatch.setattr("cluster.api.connections.STAGGER_S", (600.0, 600.0))
+    opening, began = [], []
+
+    def new_client():
+        opening.append(len(opening) + 1 - len(began))
+        return ApiClient(Access(server.url))
+
+    async def work(client):
+        began.append(client)
+        await anyio.sleep_forever()
+
+    async with (
+        ScriptedServer(lambda _, answer: answer.json({})) as server,
+        anyio.create_task_group() as tasks,
+    ):
+        connections = Connections(new_client, lambda _: None)
+        for _ in range(10):
+            tasks.start_soon(connections.run, work)
+        await until(lambda: len(began) == 10)
+        tasks.cancel_scope.cancel()
+    assert (len(opening), max(opening)) == (10, CONCURRENT_ATTEMPTS)
+
+
+async def test_connections_to_a_dead_server_do_not_block_later_ones():
+    async def api(_request, answer):
+        await (answer.json({}) if len(server.requests) > 2 * CONCURRENT_ATTEMPTS else anyio.sleep_forever())
+
+    async with ScriptedServer(api) as server:
+        connections = Connections(partial(ApiClient, Access(server.url)), pytest.fail)
+        with anyio.fail_after(30):
+            async with anyio.create_task_group() as tasks:
+                for _ in range(5):
+                    tasks.start_soon(connections.once, lambda client: client.raw("GET", "/work"))
+    assert [each.path for each in server.requests].count("/work") == 5
 
 
 class Owner:
