@@ -140,10 +140,13 @@ def tenures(
                 # speaker observed. Another node may have owned the address then.
                 breaks += (span.start for span in blind)
             _add_sighted(found, step, breaks)
-            if not _is_elected(step, known):
+            late_s = _elected_after(step, known)
+            if late_s is None or late_s > 0:
                 # The speaker that logged this gratuitous ARP had not elected the sender as owner. A speaker that still
                 # owns the address defends it with its own gratuitous ARP, so in that case record a move back.
-                _reclaim(found, step.source.run.node, at + _ANSWER_S, step.source)
+                # One that withdrew right after a late election was only slow to record the move.
+                holds_s = SAME_S + (late_s or 0.0)
+                _reclaim(found, step.source.run.node, at + _ANSWER_S, step.source, holds_s=holds_s)
         elif kind == 0:
             _add_reported(found, step)
         elif found and found[-1].node == step.node and found[-1].report is not None:
@@ -195,16 +198,17 @@ def _repetitions(contest: Sequence[TimedEntry]) -> Iterator[TimedEntry]:
         nodes.add(each.entry.node)
 
 
-def _is_elected(sighting: TimedEntry, known: Evidence) -> bool:
-    """Return whether the speaker that logged a gratuitous ARP (`sighting`) had itself elected the sender as owner.
+def _elected_after(sighting: TimedEntry, known: Evidence) -> float | None:
+    """Return how long after a gratuitous ARP (`sighting`) the speaker that logged it elected the sender as owner.
 
+    The seconds are negative if the election came first, and None if there was none.
     Gratuitous ARPs are repeated, and the election is logged only with the first. The speaker's entries from the
-    preceding CONTESTED_S are therefore searched too. An election after the frame does not count.
+    preceding CONTESTED_S are therefore searched too.
     """
     node, source = sighting.entry.node, sighting.source
     same = (each for each in known.sightings if each.source is source and each.entry.node == node)
     elections = (each.entry.elected for each in same if 0 <= sighting.at - each.at < CONTESTED_S)
-    return any(at is not None and at <= sighting.entry.at for at in elections)
+    return min((at - sighting.entry.at for at in elections if at is not None), default=None)
 
 
 def _add_reported(found: list[Tenure], tenure: Tenure) -> None:

@@ -50,6 +50,7 @@ RARE = {
     "an owner stays": 61,
     "a new owner's ring is cut": 119,
     "the loser is elected later": 138,
+    "a hung loser elects the winner later": 269,
     "the loser is heard last": 308,
     "a speaker hangs": 382,
     "an unseen restart": 597,
