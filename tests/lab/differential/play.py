@@ -2,7 +2,7 @@
 
 from tests.lab.differential.flows import Tcp, Udp
 from tests.lab.differential.site import Site
-from tests.lab.differential.situations import FORWARD_CHAIN, LONG_CUT, Fate, Outcome, Situation
+from tests.lab.differential.situations import FORWARD_CHAIN, LONG_CUT, OTHER_POD, Fate, Outcome, Situation
 from tests.lab.differential.speakers import Speakers
 from tests.unit.speaker.builders import view
 from tests.unit.speaker.relay.simulated import ALIVE, DEAD
@@ -20,6 +20,9 @@ class Play(Speakers):
         self.away = set()
         self.on_dead_nodes = set()
         """The ports of the flows that a node other than the first owner had when it died."""
+        self.begun_in_cuts = set()
+        self.on_dead_pods = set()
+        """The ports of the flows that began in a cut, and whose Pod died in a later one."""
 
     def fates(self) -> dict[int, Fate]:
         """That of each flow, by its port."""
@@ -30,6 +33,7 @@ class Play(Speakers):
         excuses = dict.fromkeys(self.site.refused_ports(), FORWARD_CHAIN)
         reset = {port for port, flow in self.clients.flows.items() if flow.outcome is Outcome.RESET}
         excuses |= dict.fromkeys(reset & self.on_dead_nodes, LONG_CUT)
+        excuses |= dict.fromkeys(reset & self.on_dead_pods, OTHER_POD)
         flows = self.clients.flows.items()
         return {port: Fate(flow.name, flow.outcome, excuses.get(port, "")) for port, flow in flows}
 
@@ -44,7 +48,10 @@ class Play(Speakers):
         for number, event in enumerate(self.situation.events, 1):
             self._happen(number, event, busy)
             self.finish()
-        self.use(busy + silent + add(Tcp, "new", FLOWS) + add(Udp, "new", FLOWS))
+        add(Tcp, "new", FLOWS)
+        add(Udp, "new", FLOWS)
+        # Also those begun in a cut. Without the relay, a broken flow shows only when it sends.
+        self.use(self.clients.flows.values())
         self.finish()
 
     def _happen(self, number: int, event: str, busy: list) -> None:
@@ -71,6 +78,9 @@ class Play(Speakers):
         if for_good and victim != self.first_ingress:
             self.on_dead_nodes |= self.site.ports_on(victim, self.setting.version)
         if for_good:
+            for name in rest if self.begun_in_cuts else ():
+                served = self.site.ports_on(name, self.setting.version, to_pod_of=victim)
+                self.on_dead_pods |= served & self.begun_in_cuts
             self[victim].core = self[victim].decider = None
         pairs = [(name, victim) for name in rest] + [(victim, name) for name in rest if not for_good]
         self.use(busy)
@@ -81,7 +91,9 @@ class Play(Speakers):
         self.away.add(victim)
         self._tell(pairs, DEAD)
         self.advance(0.3)
-        self.use(self.clients.add(Tcp, "begun in the cut", FLOWS))
+        begun = self.clients.add(Tcp, "begun in the cut", FLOWS)
+        self.begun_in_cuts |= {flow.port for flow in begun}
+        self.use(begun)
         if not for_good:
             self.advance(self.situation.cut_s - 0.7)
             self.site.set_cut(victim, cut=False)

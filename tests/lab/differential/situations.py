@@ -88,6 +88,7 @@ class Fate(NamedTuple):
 
 FORWARD_CHAIN = "a forward chain that the proof cannot see"
 LONG_CUT = "a cut longer than the grace period"
+OTHER_POD = "avoided one dead Pod, and got one that died later"
 
 
 class Difference(NamedTuple):
