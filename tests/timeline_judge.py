@@ -184,6 +184,11 @@ class Judge:
         if self._unwitnessed(heard[-1].at - WITNESS_AGE_S if heard else at, at):
             return
         former = {each.node for each in earlier if not heard or each.at > heard[-1].at - CLOSE_S}
+        # The last move may have been seen only behind a partition, so that the client never heard its frame.
+        for last in [each["at"] for each in moves if each["at"] < at][-1:]:
+            former |= {
+                each.node for each in earlier if not each.arrives and abs(each.at - last) <= self.within_s
+            }
         if move["from"] not in (former or {None}):
             yield "wrong former owner"
         for start, victim, lasts in self.truth.deaths if move["ownerless_s"] is not None else ():

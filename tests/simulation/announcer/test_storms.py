@@ -55,6 +55,7 @@ RARE = {
     "a speaker hangs": 382,
     "an unseen restart": 597,
     "a repetition is no rival": 950,
+    "two nodes are cut off together": 957,
 }
 
 
