@@ -2,7 +2,16 @@
 
 from tests.lab.differential.flows import Tcp, Udp
 from tests.lab.differential.site import Site
-from tests.lab.differential.situations import FORWARD_CHAIN, LONG_CUT, OTHER_POD, Fate, Outcome, Situation
+from tests.lab.differential.situations import (
+    FLUSHED_SPREAD,
+    FORWARD_CHAIN,
+    LONG_CUT,
+    OTHER_POD,
+    OUTPUT_FIREWALL,
+    Fate,
+    Outcome,
+    Situation,
+)
 from tests.lab.differential.speakers import Speakers
 from tests.unit.speaker.builders import view
 from tests.unit.speaker.relay.simulated import ALIVE, DEAD
@@ -34,6 +43,10 @@ class Play(Speakers):
         reset = {port for port, flow in self.clients.flows.items() if flow.outcome is Outcome.RESET}
         excuses |= dict.fromkeys(reset & self.on_dead_nodes, LONG_CUT)
         excuses |= dict.fromkeys(reset & self.on_dead_pods, OTHER_POD)
+        if self.situation.firewall == "output-to-nodes" and "owner-cut" in self.situation.events:
+            excuses |= dict.fromkeys(reset & self.begun_in_cuts, OUTPUT_FIREWALL)
+        if self.setting.spread and self.situation.events[-1].endswith("entries"):
+            excuses |= dict.fromkeys(reset & self.begun_in_cuts, FLUSHED_SPREAD)
         flows = self.clients.flows.items()
         return {port: Fate(flow.name, flow.outcome, excuses.get(port, "")) for port, flow in flows}
 

@@ -89,6 +89,8 @@ class Fate(NamedTuple):
 FORWARD_CHAIN = "a forward chain that the proof cannot see"
 LONG_CUT = "a cut longer than the grace period"
 OTHER_POD = "avoided one dead Pod, and got one that died later"
+OUTPUT_FIREWALL = "connected before the address moved back, past a strict output firewall"
+FLUSHED_SPREAD = "spread while a node was away, and then flushed from conntrack"
 
 
 class Difference(NamedTuple):
