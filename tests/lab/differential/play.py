@@ -91,9 +91,9 @@ class Play(Speakers):
         if for_good and victim != self.first_ingress:
             self.on_dead_nodes |= self.site.ports_on(victim, self.setting.version)
         if for_good:
-            for name in rest if self.begun_in_cuts else ():
-                served = self.site.ports_on(name, self.setting.version, to_pod_of=victim)
-                self.on_dead_pods |= served & self.begun_in_cuts
+            paths = self.site.paths.items()
+            served = {port for port, (entry, pod) in paths if entry in rest and pod == victim}
+            self.on_dead_pods |= served & self.begun_in_cuts
             self[victim].core = self[victim].decider = None
         pairs = [(name, victim) for name in rest] + [(victim, name) for name in rest if not for_good]
         self.use(busy)

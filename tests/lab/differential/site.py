@@ -97,14 +97,11 @@ class Site(Network):
         listed = self._forward_chain.nft("list set inet host refused") if self._forward_chain else ""
         return set(map(int, re.findall(r"\d+", listed.partition("elements")[2])))
 
-    def ports_on(self, name: str, version: int, *, to_pod_of: str = "") -> set[int]:
-        """The clients' ports for which a node has a conntrack entry, optionally only to one node's Pod."""
+    def ports_on(self, name: str, version: int) -> set[int]:
+        """The clients' ports for which a node has a conntrack entry."""
         with self.named[name].entered():
             entries = Path("/proc/thread-self/net/nf_conntrack").read_text()
-        pattern = rf"dst={ip_address(VIP[version]).exploded} sport=(\d+)"
-        if to_pod_of:
-            pattern += f" .* src={ip_address(self.named[to_pod_of].endpoint[version]).exploded} "
-        return set(map(int, re.findall(pattern, entries)))
+        return set(map(int, re.findall(rf"dst={ip_address(VIP[version]).exploded} sport=(\d+)", entries)))
 
     def route_to(self, name: str) -> None:
         self.move(self.named[name])
