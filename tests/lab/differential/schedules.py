@@ -118,6 +118,8 @@ class Silences:
     """A silent node is probed twice a second, so a shorter return can go unnoticed. So can a shorter change of the majority."""
     DETECTION_S = 0.5
     """The period includes this time to detect the silence. One that starts again needs none."""
+    EARLY_S = 0.1
+    """The modelled ring's earliest verdict comes this much sooner, and so does the end of the period."""
 
     def __init__(self, nodes, grace_s: float) -> None:
         self._nodes, self._grace_s = set(nodes), grace_s
@@ -136,6 +138,6 @@ class Silences:
             start, end = self._spans.get(key, (now, now))
             start = now if now - end > self.NOTICED_S else start
             self._spans[key] = start, now
-            began_again = start > self._began[node]
-            if round(now - start + 0.1, 1) >= self._grace_s - self.DETECTION_S * began_again:
+            shorter_s = self.DETECTION_S if start > self._began[node] else self.EARLY_S
+            if round(now - start + 0.1 + shorter_s, 1) >= self._grace_s:
                 self.too_long.setdefault(node, now)
