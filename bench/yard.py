@@ -13,8 +13,6 @@ import subprocess
 import sys
 import tempfile
 import time
-import urllib.error
-import urllib.request
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial
@@ -23,15 +21,15 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Final, Self
 
+from bench import daemons
 from bench.facts import ROOT
-from bench.objects import FIRST_NODE, LABELS, NAMESPACE, POOLS, twin
+from bench.objects import FIRST_NODE, NAMESPACE, POOLS, twin
 from chaos import released
 from chaos.family import Family
 from vipring.kube.client import NO_SERVICE
 
 API: Final = IPv4Address("198.18.0.1")
 CLIENT: Final = IPv4Address("198.18.0.2")
-STATUS_PORT: Final = 7472
 PATIENCE_S: Final = 120.0
 _PRODUCT: Final = (
     "_vipring_aliases",
@@ -168,7 +166,7 @@ class Yard:
         self._service_count = services
         self._stack = ExitStack()
         self.nodes: dict[str, Host] = {}
-        self.speakers: dict[str, subprocess.Popen[bytes]] = {}
+        self.speakers: dict[str, subprocess.Popen[str]] = {}
 
     def __enter__(self) -> Self:
         compile_product()
@@ -235,17 +233,12 @@ class Yard:
         before: Sequence[str],
         python: Sequence[str],
         environment: Mapping[str, str] | None = None,
-    ) -> subprocess.Popen[bytes]:
-        with (self.directory / f"{name}.out").open("wb") as out:
-            process = subprocess.Popen(
-                [*before, sys.executable, *python],
-                env={**os.environ, **(environment or {})},
-                stdin=subprocess.DEVNULL,
-                stdout=out,
-                stderr=subprocess.STDOUT,
-                # A scheduling group of its own, as a Pod has.
-                start_new_session=True,
-            )
+    ) -> subprocess.Popen[str]:
+        log = self.directory / f"{name}.out"
+        log.unlink(missing_ok=True)
+        process = daemons.spawn(
+            [*before, sys.executable, *python], log, {**os.environ, **(environment or {})}
+        )
         stack.callback(process.wait)
         stack.callback(process.kill)
         return process
@@ -273,17 +266,9 @@ class Yard:
         secret.mkdir(exist_ok=True)
         (secret / "secretkey").write_text(_SECRET)
         host = self.nodes[name]
-        environment = {
-            "METALLB_NODE_NAME": name,
-            "METALLB_HOST": str(host.address),
-            "METALLB_ML_BIND_ADDR": str(host.address),
-            "METALLB_ML_LABELS": ",".join(f"{key}={value}" for key, value in LABELS.items()),
-            "METALLB_ML_NAMESPACE": NAMESPACE,
-            "METALLB_ML_SECRET_KEY_PATH": str(secret),
-        }
+        environment = daemons.speaker_environment(name, host.address, secret) | self._code
         flags = ["speaker", "--port=7472", "--config=config", f"--relay={self._relay or 'auto'}"]
         flags += [f"--kubeconfig={self.kubeconfig}", f"--namespace={NAMESPACE}", *self._flags]
-        environment |= self._code
         self.speakers[name] = self._start(
             self._stack, name, host.enter, ["-m", "vipring", *flags], environment
         )
@@ -315,18 +300,13 @@ class Yard:
 
     def status(self, name: str, *, vips: bool = True) -> dict[str, Any]:
         """/status of a speaker; empty while it does not answer. Thousands of addresses cost it time and megabytes."""
-        page = "status" if vips else f"status?service={NO_SERVICE}"
-        try:
-            with urllib.request.urlopen(self._url(name, page), timeout=10) as answer:
-                found: dict[str, Any] = json.load(answer)
-                return found
-        except OSError:
-            return {}
+        code, body = self._get(name, "status" if vips else f"status?service={NO_SERVICE}")
+        return json.loads(body) if code == 200 else {}
 
-    def _url(self, name: str, path: str) -> str:
+    def _get(self, name: str, path: str) -> tuple[int, bytes]:
         if name in _CONTROLLERS:
-            return f"http://{API}:{_CONTROLLERS[name]}/{path}"
-        return f"http://{self.nodes[name].address}:{STATUS_PORT}/{path}"
+            return daemons.get(API, f"/{path}", _CONTROLLERS[name])
+        return daemons.get(self.nodes[name].address, f"/{path}")
 
     def list_anew(self) -> None:
         """Have the one speaker list all Services anew; `listed` counts how often it has."""
@@ -346,14 +326,7 @@ class Yard:
 
     def page(self, name: str, path: str) -> int:
         """The HTTP status of a page of a speaker or controller; 0 while it does not answer."""
-        try:
-            with urllib.request.urlopen(self._url(name, path), timeout=10) as answer:
-                code: int = answer.status
-                return code
-        except urllib.error.HTTPError as error:
-            return error.code
-        except OSError:
-            return 0
+        return self._get(name, path)[0]
 
     def owned(self) -> int:
         """Addresses that exactly one speaker announces."""

@@ -12,11 +12,12 @@ from typing import Final
 import msgspec
 
 from announcer.relay.probes import PROVEN, Kind
+from bench.daemons import HTTP_PORT
 from bench.facts import ROOT
 from bench.scale import meters
 from bench.scale.layout import OWNED, POD_NETWORK, REAL, STUB_NETWORK, Layout
 from bench.scale.results import Figures
-from bench.scale.site import HTTP_PORT, VIPRING, Site, in_parallel, ip, nft, wait
+from bench.scale.site import VIPRING, Site, in_parallel, ip, nft, wait
 from bench.scale.stubs import Settings
 from chaos.errors import ChaosError
 from chaos.lab.network.switch import SWITCH

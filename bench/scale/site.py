@@ -5,7 +5,6 @@ and writes their Nodes and Pods. It must be PID 1 of its own namespaces (`bench.
 """
 
 import contextlib
-import http.client
 import itertools
 import json
 import os
@@ -20,6 +19,7 @@ from typing import Final
 
 import msgspec
 
+from bench import daemons
 from bench.scale import objects
 from bench.scale.objects import Object
 from chaos import install
@@ -34,7 +34,6 @@ from chaos.lab.plan import API_ADDRESS, API_PORT, HOSTS, OBSERVER, STRANGER, Lab
 from chaos.lab.tools import set_sysctl, tool_environment
 
 POOL: Final = IPv4Network("198.18.128.0/18")
-HTTP_PORT: Final = 7472
 VIPRING: Final = (sys.executable, "-P", "-m", "vipring")
 _PODS: Final = f"/api/v1/namespaces/{install.NAMESPACE}/pods"
 _SPEAKERS: Final = f"/apis/apps/v1/namespaces/{install.NAMESPACE}/daemonsets/speaker"
@@ -212,17 +211,8 @@ class Site:
     ) -> subprocess.Popen:
         """Start a program that logs to NAME.log. If it is `piped`, only its standard error goes there."""
         usual = {"PATH": tool_environment()["PATH"], "PYTHONPATH": str(self._source), "HOME": str(_PRIVATE)}
-        with (self.logs / f"{name}.log").open("ab") as log:
-            return subprocess.Popen(
-                [*_entrance(host), *command],
-                env=usual | variables,
-                cwd="/",
-                stdin=subprocess.PIPE if piped else subprocess.DEVNULL,
-                stdout=subprocess.PIPE if piped else log,
-                stderr=log,
-                text=True,
-                start_new_session=True,
-            )
+        log = self.logs / f"{name}.log"
+        return daemons.spawn([*_entrance(host), *command], log, usual | variables, cwd="/", piped=piped)
 
     def address(self, node: str) -> str:
         return str(self.plan.node(node).address)
@@ -236,13 +226,7 @@ class Site:
             node,
             node,
             [*VIPRING, *arguments, *self._speaker_flags, f"--kubeconfig={self._kubeconfig}"],
-            METALLB_NODE_NAME=node,
-            METALLB_HOST=address,
-            METALLB_NAMESPACE=install.NAMESPACE,
-            METALLB_ML_BIND_ADDR=address,
-            METALLB_ML_NAMESPACE=install.NAMESPACE,
-            METALLB_ML_LABELS="app=metallb,component=speaker",
-            METALLB_ML_SECRET_KEY_PATH=str(_PRIVATE),
+            **daemons.speaker_environment(node, address, _PRIVATE),
         )
 
         def ready() -> bool:
@@ -266,12 +250,8 @@ class Site:
 
     def get(self, node: str, path: str) -> bytes | None:
         """A page of a node's speaker, or None if it does not answer with 200."""
-        connection = http.client.HTTPConnection(self.address(node), HTTP_PORT, timeout=10)
-        with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):
-            connection.request("GET", path)
-            answer = connection.getresponse()
-            return answer.read() if answer.status == http.client.OK else None
-        return None
+        code, body = daemons.get(self.address(node), path)
+        return body if code == 200 else None
 
     def ring_has(self, members: int) -> bool:
         """Whether every speaker counts so many live members."""

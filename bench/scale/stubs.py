@@ -24,7 +24,7 @@ from announcer.layer2.segment.hellos import GREETING_GAP_S
 from announcer.layer2.segment.membertable import HELLO_S
 from announcer.layer2.wire import arp, signed
 from announcer.layer2.wire.frame import BROADCAST, REPLY, REQUEST, Said
-from bench.scale.site import HTTP_PORT
+from bench.daemons import HTTP_PORT
 from bench.scale.stubpages import Pages
 from gossip.config import SwimConfig
 from gossip.fastlane.flooding import FLOOD_ABOVE

@@ -39,7 +39,7 @@ NODE_PROGRAMS: Final = {
     name: KUBERNETES._replace(package=f"/cmd/{name}") for name in ("kubelet", "kube-scheduler")
 }
 """What a lab with real kubelets needs beside those."""
-_KNOWN: Final = PROGRAMS | NODE_PROGRAMS
+_KNOWN: Final = PROGRAMS | NODE_PROGRAMS | {"kubectl": KUBERNETES._replace(package="/cmd/kubectl")}
 
 
 class Tool(NamedTuple):

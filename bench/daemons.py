@@ -1,0 +1,58 @@
+"""Starts and probes the processes of the light clusters, which have no kubelet."""
+
+import contextlib
+import http.client
+import subprocess
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Final
+
+from chaos import install
+
+HTTP_PORT: Final = 7472
+
+
+def spawn(
+    command: Sequence[str],
+    log: Path,
+    environment: Mapping[str, str],
+    *,
+    cwd: str | None = None,
+    piped: bool = False,
+) -> subprocess.Popen[str]:
+    """Start a program that appends its output to `log`. If it is `piped`, only its standard error goes there."""
+    with log.open("ab") as out:
+        return subprocess.Popen(
+            command,
+            env=environment,
+            cwd=cwd,
+            stdin=subprocess.PIPE if piped else subprocess.DEVNULL,
+            stdout=subprocess.PIPE if piped else out,
+            stderr=out,
+            text=True,
+            # A scheduling group of its own, as a Pod has.
+            start_new_session=True,
+        )
+
+
+def speaker_environment(node: str, address: object, secret: Path) -> dict[str, str]:
+    """The variables of a speaker's Pod. `secret` is the directory with the file `secretkey`."""
+    return {
+        "METALLB_NODE_NAME": node,
+        "METALLB_HOST": str(address),
+        "METALLB_NAMESPACE": install.NAMESPACE,
+        "METALLB_ML_BIND_ADDR": str(address),
+        "METALLB_ML_NAMESPACE": install.NAMESPACE,
+        "METALLB_ML_LABELS": "app=metallb,component=speaker",
+        "METALLB_ML_SECRET_KEY_PATH": str(secret),
+    }
+
+
+def get(address: object, path: str, port: int = HTTP_PORT) -> tuple[int, bytes]:
+    """The status and the body of a page. The status is 0 if the process does not answer."""
+    connection = http.client.HTTPConnection(str(address), port, timeout=10)
+    with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):
+        connection.request("GET", path)
+        answer = connection.getresponse()
+        return answer.status, answer.read()
+    return 0, b""
