@@ -4,12 +4,12 @@ import contextlib
 import http.client
 import subprocess
 from collections.abc import Mapping, Sequence
+from ipaddress import IPv4Address
 from pathlib import Path
-from typing import Final
 
+from bench.objects import LABELS
 from chaos import install
-
-HTTP_PORT: Final = 7472
+from chaos.stage import STATUS_PORT
 
 
 def spawn(
@@ -35,7 +35,7 @@ def spawn(
         )
 
 
-def speaker_environment(node: str, address: object, secret: Path) -> dict[str, str]:
+def speaker_environment(node: str, address: str | IPv4Address, secret: Path) -> dict[str, str]:
     """The variables of a speaker's Pod. `secret` is the directory with the file `secretkey`."""
     return {
         "METALLB_NODE_NAME": node,
@@ -43,12 +43,12 @@ def speaker_environment(node: str, address: object, secret: Path) -> dict[str, s
         "METALLB_NAMESPACE": install.NAMESPACE,
         "METALLB_ML_BIND_ADDR": str(address),
         "METALLB_ML_NAMESPACE": install.NAMESPACE,
-        "METALLB_ML_LABELS": "app=metallb,component=speaker",
+        "METALLB_ML_LABELS": ",".join(f"{key}={value}" for key, value in LABELS.items()),
         "METALLB_ML_SECRET_KEY_PATH": str(secret),
     }
 
 
-def get(address: object, path: str, port: int = HTTP_PORT) -> tuple[int, bytes]:
+def get(address: str | IPv4Address, path: str, port: int = STATUS_PORT) -> tuple[int, bytes]:
     """The status and the body of a page. The status is 0 if the process does not answer."""
     connection = http.client.HTTPConnection(str(address), port, timeout=10)
     with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):

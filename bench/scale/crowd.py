@@ -12,7 +12,6 @@ from typing import Final
 import msgspec
 
 from announcer.relay.probes import PROVEN, Kind
-from bench.daemons import HTTP_PORT
 from bench.facts import ROOT
 from bench.scale import meters
 from bench.scale.layout import OWNED, POD_NETWORK, REAL, STUB_NETWORK, Layout
@@ -21,6 +20,7 @@ from bench.scale.site import VIPRING, Site, in_parallel, ip, nft, wait
 from bench.scale.stubs import Settings
 from chaos.errors import ChaosError
 from chaos.lab.network.switch import SWITCH
+from chaos.stage import STATUS_PORT
 
 _HOST: Final = "n4"
 """The network namespace of all stubs. It has no Node."""
@@ -72,7 +72,7 @@ class Crowd:
             version=site.spawn(SWITCH, "version", [sys.executable, "-c", _VERSION], piped=True)
             .communicate()[0]
             .strip(),
-            speaker_url=f"http://{site.address(REAL[0])}:{HTTP_PORT}",
+            speaker_url=f"http://{site.address(REAL[0])}:{STATUS_PORT}",
         )
         command = [sys.executable, "-m", "bench.scale.stubs"]
         self._stubs = site.spawn(_HOST, "stubs", command, piped=True, PYTHONPATH=str(ROOT))

@@ -24,8 +24,8 @@ from announcer.layer2.segment.hellos import GREETING_GAP_S
 from announcer.layer2.segment.membertable import HELLO_S
 from announcer.layer2.wire import arp, signed
 from announcer.layer2.wire.frame import BROADCAST, REPLY, REQUEST, Said
-from bench.daemons import HTTP_PORT
 from bench.scale.stubpages import Pages
+from chaos.stage import STATUS_PORT
 from gossip.config import SwimConfig
 from gossip.fastlane.flooding import FLOOD_ABOVE
 from gossip.meta import Meta
@@ -229,7 +229,7 @@ async def _serve(settings: Settings) -> None:
     responders = Responders(settings, members, wire)
     asyncio.get_running_loop().add_reader(wire, responders.receive)
     await asyncio.start_server(members.exchange, "0.0.0.0", settings.port)
-    await asyncio.start_server(pages.serve, "0.0.0.0", HTTP_PORT, backlog=1024)
+    await asyncio.start_server(pages.serve, "0.0.0.0", STATUS_PORT, backlog=1024)
     async with asyncio.TaskGroup() as tasks:
         hellos = tasks.create_task(responders.send_hellos())
         print("ready", flush=True)

@@ -40,6 +40,7 @@ NODE_PROGRAMS: Final = {
 }
 """What a lab with real kubelets needs beside those."""
 _KNOWN: Final = PROGRAMS | NODE_PROGRAMS | {"kubectl": KUBERNETES._replace(package="/cmd/kubectl")}
+"""kubectl is built only when a benchmark needs it and the machine has none."""
 
 
 class Tool(NamedTuple):

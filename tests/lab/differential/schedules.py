@@ -119,7 +119,7 @@ class Silences:
     DETECTION_S = 0.5
     """The period includes this time to detect the silence. One that starts again needs none."""
     EARLY_S = 0.1
-    """The modelled ring's earliest verdict comes this much sooner, and so does the end of the period."""
+    """The modelled ring can declare a death this long before DETECTION_S. The period is then shorter by as much."""
 
     def __init__(self, nodes, grace_s: float) -> None:
         self._nodes, self._grace_s = set(nodes), grace_s
