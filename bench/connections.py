@@ -15,7 +15,6 @@ import msgspec
 from bench import dns_and_edit_series, facts, interruption_series, series, services, spread_series
 from chaos.relay.play import Result
 from chaos.relay.site import Variant
-from vipring import __version__
 
 RUNS: Final = 3
 
@@ -62,27 +61,19 @@ LABS: Final = (
 )
 
 
-class Run(msgspec.Struct, frozen=True):
-    """One run of a case, and the code that played it."""
-
-    version: str
-    commit: str
-    result: Result
-
-
 class Facts(msgspec.Struct, frozen=True):
     """All runs that came to their end."""
 
     kubernetes: str
-    runs: list[Run]
+    runs: list[Result]
 
 
-def results(runs: Sequence[Run], lab: Lab, case: str) -> list[Result]:
+def results(runs: Sequence[Result], lab: Lab, case: str) -> list[Result]:
     """Every result of one case in one of LABS."""
-    return [run.result for run in runs if (run.result.variant, run.result.case) == (str(lab.variant), case)]
+    return [run for run in runs if (run.variant, run.case) == (str(lab.variant), case)]
 
 
-def complaints(runs: Sequence[Run]) -> Iterator[str]:
+def complaints(runs: Sequence[Result]) -> Iterator[str]:
     """Every promise that was broken or not measured, a line each."""
     for lab in LABS:
         for case, title in lab.cases.items():
@@ -101,9 +92,7 @@ def main(argv: list[str] | None = None) -> int:
     args = parser.parse_args(argv)
     fresh = services.fresh_facts()
     runs = [
-        Run(__version__, fresh.commit, result)
-        for lab in LABS * RUNS
-        for result in services.play(str(lab.variant), lab.variant, lab.cases)
+        result for lab in LABS * RUNS for result in services.play(str(lab.variant), lab.variant, lab.cases)
     ]
     if args.json:
         facts.write(args.json, fresh.commit, msgspec.to_builtins(Facts(fresh.kubernetes, runs)))

@@ -64,12 +64,11 @@ def measured(found: Mapping[str, Any]) -> list[str]:
                 events.append([*first, *_effects(results)])
             elif results:
                 downloads.append([*first, *_rates(results)])
-    builds, loads = [(run.version, run.commit) for run in runs], [run.result.load for run in runs]
     return [
         *table(_HEAD, events),
         "",
         *table(["Downloads", "Nodes", "Runs", "Policy Local, Mbit/s", "Policy Cluster, Mbit/s"], downloads),
-        *marks.origin("connections", builds, loads, f"Kubernetes {facts.kubernetes}"),
+        *marks.origin_of("connections", found, f"Kubernetes {facts.kubernetes}"),
         *marks.failures(connections.complaints(runs)),
     ]
 

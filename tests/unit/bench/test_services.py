@@ -199,7 +199,7 @@ def test_the_published_table_counts_a_bad_run_and_names_missing_ones(recorded, t
     monkeypatch.setattr(services, "play", play)
     file = tmp_path / "connections.json"
     assert connections.main([f"--json={file}"]) == 1
-    text = "\n".join(page.measured(json.loads(file.read_text())))
+    text = "\n".join(page.measured({"version": "0.8.0", "load": 1.0, **json.loads(file.read_text())}))
     assert "| The owner loses power | 4 | 3 | 0.50 (9.00) |" in text
     assert "the last after 9.00 s" in text
     assert "pauses for 4 s: 0 of 3 runs were measured" in text
