@@ -191,7 +191,7 @@ test-bgp: setup  ## BGP with FRR, BIRD and GoBGP in every combination, of which 
 test-claims: $(STAMP)  ## 10,000 random schedules of faults against the claims, with both settings of failure detection, and 1,000 storms against the timeline (20 to 45 minutes; VIPRING_SEED=N begins elsewhere)
 	VIPRING_SCHEDULES=$${VIPRING_SCHEDULES:-10000} VIPRING_STORMS=$${VIPRING_STORMS:-1000} $(BIN)/python -m pytest -s tests/simulation/announcer $(ARGS)
 
-bench: setup kube-programs kube-tools node-programs  ## every figure of the README and docs/figures/, as root (130 minutes; the comparison needs ARGS="--metallb DIR --traefik FILE"; ARGS=--list)
+bench: setup kube-programs kube-tools node-programs  ## every figure of the README and docs/figures/, as root (110 minutes; the comparison needs ARGS="--metallb DIR --traefik FILE"; ARGS=--list)
 	@PYTHON=$(PYTHON) tools/setup-tools.sh bench
 	$(BIN)/python -m bench $(ARGS)
 

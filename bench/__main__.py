@@ -1,4 +1,4 @@
-"""`python -m bench`: every figure of the README and docs/figures/, one lab at a time, in about 130 minutes.
+"""`python -m bench`: every figure of the README and docs/figures/, one lab at a time, in about 110 minutes.
 
 Each part is a command of its own, which is printed before it runs. Its results replace those in bench/results/,
 and the pages are written after each part.
@@ -22,17 +22,17 @@ from bench.facts import RESULTS, ROOT
 from vipring import __version__
 
 PUBLISHED: Final = {
-    "compare": (42, "bench.compare"),
-    "visitors": (17, "bench.visitors"),
-    "relay": (5, "bench.relay --only traffic"),
-    "outages": (11, "bench.failover --published"),
-    "connections": (18, "bench.connections"),
-    "website": (16, "bench.website --published"),
-    "speaker_rest": (6, "bench.speaker_rest --settle 30 --seconds 30"),
-    "scale": (14, "bench.scale --parts stubs update --unavailable 10"),
-    "fastlane": (1, "bench.fastlane"),
+    "compare": (35, "bench.compare"),
+    "visitors": (14, "bench.visitors"),
+    "relay": (4, "bench.relay --only traffic"),
+    "outages": (13, "bench.failover --published"),
+    "connections": (14, "bench.connections"),
+    "website": (12, "bench.website --published"),
+    "speaker_rest": (7, "bench.speaker_rest --settle 30 --seconds 30"),
+    "scale": (9, "bench.scale --parts stubs update --unavailable 10"),
+    "fastlane": (2, "bench.fastlane"),
 }
-"""The estimated minutes and the command of each part. The first three make the README's comparison."""
+"""The minutes on two cores, and the command of each part. The first three make the README's comparison."""
 CHECKS: Final = (
     "arp", "controlplane", "decide", "dns_and_edits", "false_deaths", "forecast", "heartbeat", "interruptions", "new_service",
     "nodes", "other_services", "relay_planning", "resets", "routers", "services", "spread", "spread_maps", "spread_sync", "status",

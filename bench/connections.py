@@ -1,6 +1,6 @@
 """The cases of chaos/relay that docs/figures/relay.md publishes, with Kubernetes' own kube-proxy.
 
-`python -m bench.connections [--json FILE]`, about 18 minutes, as root. Each run has a new lab, and is judged by
+`python -m bench.connections [--json FILE]`, about 14 minutes, as root. Each run has a new lab, and is judged by
 the suite that its cases belong to. Exits with 1 if a promise was broken or a run is missing.
 """
 

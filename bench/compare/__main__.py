@@ -1,6 +1,6 @@
 """What clients notice with MetalLB and with vipring, and what each costs when idle.
 
-Each run starts the ordinary cluster for each product in turn, and needs root. A lab takes about seven minutes.
+Each run starts the ordinary cluster for each product in turn, and needs root. A lab takes about six minutes.
 With --metallb, the results replace those in bench/results/compare/, the README and docs/figures/metallb.md.
 Without it, only vipring runs, and nothing is recorded. Exits with 1 if a lab has failed.
 
