@@ -10,6 +10,8 @@ import pytest
 import yaml
 
 from bench.__main__ import PUBLISHED, commands
+from speaker.main import LIMITED_HANDOVER_S
+from speaker.ring.shell import LEAVE_S
 from vipring.daemon.flags import parse_speaker
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -48,7 +50,7 @@ def test_containers_are_confined_and_not_throttled(kind: str) -> None:
 
 def test_speaker_declares_the_ring_and_may_leave_in_time() -> None:
     pod = workload("DaemonSet")
-    assert pod["terminationGracePeriodSeconds"] == 10
+    assert pod["terminationGracePeriodSeconds"] == 10 > LEAVE_S + 1 + LIMITED_HANDOVER_S
     assert pod["hostNetwork"] is True
     containers = pod["containers"]
     assert isinstance(containers, list)

@@ -5,6 +5,7 @@ from ipaddress import ip_network
 from types import SimpleNamespace
 from unittest.mock import Mock
 
+import anyio
 import pytest
 from msgspec.structs import replace
 from prometheus_client.core import GaugeMetricFamily
@@ -14,13 +15,14 @@ from announcer.layer2.messages import Announced, Exited, InterfacesChanged
 from announcer.layer2.process.handle import DeferredNdpResponder
 from cluster.config.model import Pool
 from gossip.outputs import MemberJoined
-from speaker.announcer import Announcer, Listener, NotReady, ReadinessCheck
+from speaker.announcer import Announcer, Handover, Listener, NotReady, ReadinessCheck
 from speaker.decide.decider import Decider
 from speaker.decide.protocols import ANNOUNCED
 from speaker.layer2.watchdog import STARTUP_CHECKS
 from speaker.main import Speaker
 from speaker.options import SpeakerOptions
 from speaker.status import Unready
+from tests.eventloop import run_ready_tasks
 from tests.unit.speaker.builders import CONFIG, VIP, elect, node, our_meta, piece, service, view
 from tests.unit.speaker.fakes import Bell, Process, Quiet
 from tests.unit.speaker.states import samples
@@ -149,6 +151,34 @@ async def test_an_announcer_needs_no_protocol():
     assert made.ready() is None
     assert json.loads(await made.status({}))["version"] == "observed"
     assert samples(made.state)["observed", ()] == 1
+
+
+class Holder(Quiet, Handover):
+    """Announces until another node has `taken` over."""
+
+    def __init__(self):
+        self.taken = anyio.Event()
+
+    async def handed_over(self):
+        await self.taken.wait()
+
+
+@pytest.mark.parametrize(("arp_limit", "waits"), [(0, False), (15, True)])
+async def test_a_leaving_speaker_waits_longer_for_a_takeover_under_an_arp_limit(
+    monkeypatch, arp_limit, waits
+):
+    monkeypatch.setattr("speaker.main.HANDOVER_S", 0)
+    made, holder = Speaker(SpeakerOptions(node_name="n1", arp_limit=arp_limit), Process()), Holder()
+    made.state.announcers = (holder,)
+    with capture_logs() as lines:
+        for number in (1, 2):
+            made._ring_events.heard(MemberJoined(view(f"n{number}", f"198.18.0.1{number}")))
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(made._leave)
+            await run_ready_tasks()
+            assert lines[-1]["event"] == ("leaving" if waits else "left")
+            holder.taken.set()
+    assert lines[-1]["event"] == "left"
 
 
 def test_an_ndp_responder_that_cannot_start_ends_the_speaker_and_kills_nothing(monkeypatch):
