@@ -18,7 +18,7 @@ from http import HTTPStatus
 from typing import Final, TypeAlias
 
 from reporter import obstacles, planner, writes
-from reporter.delivery import RetryDecision
+from reporter.delivery import ResponseTime, RetryDecision
 from reporter.detector import FAST_S, Detector, DetectorResult, Request
 from reporter.objects import TERMINATING, ConfigMap, Node, Pod, Service, Slice
 from reporter.probes import Answer, Probe
@@ -126,6 +126,7 @@ class ReporterCore:
         self.view: Final = ClusterView()
         self.detector: Final = Detector(self.view, own_node=node, port=port, rng=rng)
         self.obstacles: Final = obstacles.Obstacles()
+        self.response_time = ResponseTime()
         self.report_count = 0
         self.repeat_count = 0
         self.write_counts: Final[Counter[tuple[str, str]]] = Counter()

@@ -16,7 +16,7 @@ from reporter.throttle import NO_ANSWER
 from reporter.writes import Write
 
 FIRST_PAUSE_S: Final = 0.4
-"""The delay before the first retry of an unanswered write.
+"""The delay before the first retry of an unanswered write, unless the API server is slow (`ResponseTime`).
 
 A lower value loads a slow API server more. A higher one delays the writes after an etcd leader election.
 """
@@ -29,6 +29,34 @@ TIMEOUT_S: Final = 8.0
 It must exceed the 4 s by which Gatekeeper's admission webhooks can delay a request. With a higher value, a slow write
 holds up the pending writes for longer.
 """
+LONGEST_FIRST_PAUSE_S: Final = 2.0
+"""The longest delay before a first retry. It bounds how much one namespace's slow writes can delay another's retries."""
+_MARGIN: Final = 3
+"""A response is overdue after this multiple of the average response time."""
+_WEIGHT: Final = 0.25
+"""The weight of the newest response time in the moving average."""
+
+
+class ResponseTime:
+    """The moving average of the API server's response time, which sets the delay before a first retry.
+
+    Each retry costs a TLS handshake. If writes were retried only because the server is slow, it would get slower still.
+    """
+
+    def __init__(self) -> None:
+        self._average_s = 0.0
+        self._expires_at = -math.inf
+
+    def add(self, took_s: float, now: float) -> None:
+        """Record how long one attempt took. The average starts anew after TIMEOUT_S without a response."""
+        weight = _WEIGHT if now < self._expires_at else 1.0
+        self._average_s += weight * (took_s - self._average_s)
+        self._expires_at = now + TIMEOUT_S
+
+    def first_pause_s(self, now: float) -> float:
+        """How long a write that is sent now waits for its first retry."""
+        overdue_s = _MARGIN * self._average_s if now < self._expires_at else 0.0
+        return max(FIRST_PAUSE_S, min(overdue_s, LONGEST_FIRST_PAUSE_S))
 
 
 class RetryDecision(Enum):
@@ -43,7 +71,9 @@ class RetryDecision(Enum):
 
 
 class Owner(Protocol):
-    """The methods of `ReporterCore` that a `Delivery` calls while it retries a write."""
+    """The parts of `ReporterCore` that a `Delivery` uses while it retries a write."""
+
+    response_time: ResponseTime
 
     def retry_decision(self, write: Write, now: float) -> RetryDecision:
         """Decide whether the write may be retried now."""
@@ -70,7 +100,8 @@ class Delivery:
         self._owner = owner
         self._open = 1
         self._repeats = 0
-        self._repeat_at = now + FIRST_PAUSE_S
+        self._pause_s = owner.response_time.first_pause_s(now)
+        self._repeat_at = now + self._pause_s
         """When the next retry is due. It is infinite while a retry's connection is being opened."""
         self._give_up_at = now + TIMEOUT_S
 
@@ -93,12 +124,17 @@ class Delivery:
             return False
         self._open += 1
         self._repeats += 1
-        self._repeat_at = now + FIRST_PAUSE_S * GROWTH**self._repeats
+        self._repeat_at = now + self._pause_s * GROWTH**self._repeats
         self._owner.write_repeated(self.write, now)
         return True
 
-    def receive(self, status: int, now: float, *, error: str = "", retry_after_s: float = 0) -> None:
-        """Process the HTTP status of one attempt of the write, which is NO_ANSWER if its connection broke."""
+    def receive(
+        self, status: int, now: float, *, error: str = "", retry_after_s: float = 0, took_s: float = 0
+    ) -> None:
+        """Process the HTTP status of one attempt of the write, which is NO_ANSWER if its connection broke.
+
+        `took_s` is the time since that attempt was sent.
+        """
         if self.over:
             return
         self._open -= 1
@@ -111,6 +147,8 @@ class Delivery:
         if status == HTTPStatus.TOO_MANY_REQUESTS:
             self._owner.write_throttled(self.write, retry_after_s, now)
         transient = status == HTTPStatus.TOO_MANY_REQUESTS or status >= HTTPStatus.INTERNAL_SERVER_ERROR
+        if not transient:
+            self._owner.response_time.add(took_s, now)
         if not (transient and self._open):
             self._end(status, now, error)
 

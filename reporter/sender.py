@@ -22,12 +22,14 @@ async def deliver(delivery: Delivery, first: ApiClient, connections: Connections
     async def attempt(client: ApiClient) -> None:
         nonlocal answered
         status, text, retry_after_s = int(HTTPStatus.OK), "", 0.0
+        sent_at = time.monotonic()
         try:
             await client.patch(write.path, write.body, msgspec.Raw, write.content_type)
         except ClusterError as error:
             status, text, retry_after_s = error.status, str(error), error.wait_s
         answered |= client is first and status != NO_ANSWER
-        delivery.receive(status, time.monotonic(), error=text, retry_after_s=retry_after_s)
+        now = time.monotonic()
+        delivery.receive(status, now, error=text, retry_after_s=retry_after_s, took_s=now - sent_at)
         changed.set()
 
     async def repeat(client: ApiClient) -> None:

@@ -427,9 +427,11 @@ class Replica:
             self._later(self._latency(), lambda: delivery.receive(NO_ANSWER, self.clock.now))
         elif world.etcd_has_leader:
             held_s = 2.0 if key_in(delivery.write) in world.slow else world.held_s
-            self.clock.after(held_s or self._latency(), self._arrives, self.core, delivery, held_s)
+            self.clock.after(
+                held_s or self._latency(), self._arrives, self.core, delivery, held_s, self.clock.now
+            )
 
-    def _arrives(self, core, delivery, held_s):
+    def _arrives(self, core, delivery, held_s, sent_at):
         world, write = self.world, delivery.write
         if held_s and delivery.over:
             return  # The API server drops a held request whose client has gone.
@@ -440,7 +442,8 @@ class Replica:
         def answered():
             if status == HTTPStatus.TOO_MANY_REQUESTS and write.kind != "configmap" and not delivery.over:
                 world.referee.throttled(self, 2.0)
-            delivery.receive(status, self.clock.now, error="no", retry_after_s=2.0)
+            now = self.clock.now
+            delivery.receive(status, now, error="no", retry_after_s=2.0, took_s=now - sent_at)
 
         if world.api_answer != 0:
             self.clock.after(self._latency(), self._if_alive, core, answered, ())

@@ -12,7 +12,7 @@ from cluster.api.connections import CONCURRENT_ATTEMPTS, Connections
 from cluster.api.credentials import Access
 from cluster.errors import ApiError
 from reporter import delivery, network
-from reporter.delivery import Delivery, RetryDecision
+from reporter.delivery import Delivery, ResponseTime, RetryDecision
 from reporter.marks import POLICY_PREFIX
 from reporter.policy import policy_fault
 from reporter.probes import Answer, Probe
@@ -139,6 +139,7 @@ class Owner:
 
     def __init__(self):
         self.ended = []
+        self.response_time = ResponseTime()
 
     def retry_decision(self, _write, _now):
         return RetryDecision.WANTED
@@ -169,6 +170,7 @@ async def test_attempts_go_on_beside_each_other_until_one_is_answered(monkeypatc
         await first.raw("GET", "/version")
         assert await deliver(Delivery(unmark(OTHER), owner, time.monotonic()), first, connections) == reusable
     assert owner.ended == [200]
+    assert owner.response_time.first_pause_s(time.monotonic()) > delivery.FIRST_PAUSE_S
 
 
 async def test_a_broken_connection_is_followed_by_a_repeat_without_a_pause(monkeypatch):
