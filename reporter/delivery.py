@@ -30,7 +30,7 @@ It must exceed the 4 s by which Gatekeeper's admission webhooks can delay a requ
 holds up the pending writes for longer.
 """
 LONGEST_FIRST_PAUSE_S: Final = 2.0
-"""The longest delay before a first retry. It bounds how much one namespace's slow writes can delay another's retries."""
+"""The longest delay before a first retry. A higher value delays the writes that etcd drops soon after a slow response."""
 _MARGIN: Final = 3
 """A response is overdue after this multiple of the average response time."""
 _WEIGHT: Final = 0.25
@@ -100,8 +100,7 @@ class Delivery:
         self._owner = owner
         self._open = 1
         self._repeats = 0
-        self._pause_s = owner.response_time.first_pause_s(now)
-        self._repeat_at = now + self._pause_s
+        self._repeat_at = now + owner.response_time.first_pause_s(now)
         """When the next retry is due. It is infinite while a retry's connection is being opened."""
         self._give_up_at = now + TIMEOUT_S
 
@@ -124,12 +123,18 @@ class Delivery:
             return False
         self._open += 1
         self._repeats += 1
-        self._repeat_at = now + self._pause_s * GROWTH**self._repeats
+        self._repeat_at = now + FIRST_PAUSE_S * GROWTH**self._repeats
         self._owner.write_repeated(self.write, now)
         return True
 
     def receive(
-        self, status: int, now: float, *, error: str = "", retry_after_s: float = 0, took_s: float = 0
+        self,
+        status: int,
+        now: float,
+        *,
+        error: str = "",
+        retry_after_s: float = 0,
+        took_s: float | None = None,
     ) -> None:
         """Process the HTTP status of one attempt of the write, which is NO_ANSWER if its connection broke.
 
@@ -147,7 +152,8 @@ class Delivery:
         if status == HTTPStatus.TOO_MANY_REQUESTS:
             self._owner.write_throttled(self.write, retry_after_s, now)
         transient = status == HTTPStatus.TOO_MANY_REQUESTS or status >= HTTPStatus.INTERNAL_SERVER_ERROR
-        if not transient:
+        # The ConfigMap's writes must not delay the retry of a mark.
+        if took_s is not None and not transient and self.write.kind != "configmap":
             self._owner.response_time.add(took_s, now)
         if not (transient and self._open):
             self._end(status, now, error)

@@ -7,7 +7,7 @@ import pytest
 
 from reporter import delivery
 from reporter.core import Refused
-from reporter.delivery import FIRST_PAUSE_S, LONGEST_FIRST_PAUSE_S, MAX_REPEATS, TIMEOUT_S
+from reporter.delivery import FIRST_PAUSE_S, GROWTH, LONGEST_FIRST_PAUSE_S, MAX_REPEATS, TIMEOUT_S
 from tests.simulation.reporter import schedule
 from tests.simulation.reporter.cases import crowd, news, obstacles
 
@@ -56,7 +56,7 @@ def test_repeats_have_growing_pauses_and_a_bound(website):
 
 @pytest.mark.usefixtures("_real_grace")
 @pytest.mark.parametrize("held_s", [0.5, 1.0, 1.5])
-def test_a_slow_server_gets_no_repeats_after_its_first_answer(website, held_s):
+def test_only_the_first_writes_to_a_slow_server_are_repeated(website, held_s):
     world = website(reporters=["n1"], prepare=crowd(19))
     world.held_s = held_s
     schedule.power_cut(world, "n3")
@@ -69,14 +69,13 @@ def test_a_slow_server_gets_no_repeats_after_its_first_answer(website, held_s):
     assert core.repeat_count == repeats > 0
 
 
-def pause_before_the_next_repeat(world, heal):
-    """The node returns, and etcd drops the write that restores its endpoint."""
+def next_pauses(world, heal):
+    """The node returns, and etcd drops the write that restores its endpoint. Returns the pauses between its attempts."""
     before = len(attempts(world, "slice"))
     schedule.etcd_election(world, "")
     heal()
-    world.clock.run(LONGEST_FIRST_PAUSE_S + 1)
-    sent_at, repeated_at, *_ = attempts(world, "slice")[before:]
-    return repeated_at - sent_at
+    world.clock.run(LONGEST_FIRST_PAUSE_S + 2)
+    return [later - at for at, later in pairwise(attempts(world, "slice")[before:])]
 
 
 @pytest.mark.usefixtures("_real_grace")
@@ -84,13 +83,13 @@ def pause_before_the_next_repeat(world, heal):
     ("held_s", "idle_s", "pause_s"),
     [(0.3, 0, 0.9), (1.5, 0, LONGEST_FIRST_PAUSE_S), (1.5, TIMEOUT_S, FIRST_PAUSE_S)],
 )
-def test_recent_slow_answers_delay_a_repeat_within_a_bound(website, held_s, idle_s, pause_s):
+def test_recent_slow_answers_delay_only_the_first_repeat(website, held_s, idle_s, pause_s):
     world = website(reporters=["n1"])
     world.held_s = held_s
     heal = schedule.cable_cut(world, "n3")
     until_the_first_attempt(world)
     world.clock.run(4 * held_s + idle_s)
-    assert pause_before_the_next_repeat(world, heal) == pytest.approx(pause_s, abs=0.1)
+    assert next_pauses(world, heal)[:2] == pytest.approx([pause_s, FIRST_PAUSE_S * GROWTH], abs=0.1)
 
 
 def test_the_wait_for_an_election_is_no_slow_answer(website):
@@ -99,7 +98,7 @@ def test_the_wait_for_an_election_is_no_slow_answer(website):
     world.clock.after(1.5, schedule.etcd_election(world, ""))
     world.clock.run(2.5)
     assert len(world.kubernetes.marked()) == 1
-    assert pause_before_the_next_repeat(world, heal) == pytest.approx(FIRST_PAUSE_S, abs=0.03)
+    assert next_pauses(world, heal)[0] == pytest.approx(FIRST_PAUSE_S, abs=0.03)
 
 
 def test_the_first_attempt_succeeds_after_a_webhook_has_held_it(website):

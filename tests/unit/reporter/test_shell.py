@@ -3,6 +3,7 @@
 import socket
 import time
 from functools import partial
+from unittest.mock import Mock
 
 import anyio
 import pytest
@@ -155,7 +156,8 @@ class Owner:
 async def test_attempts_go_on_beside_each_other_until_one_is_answered(monkeypatch, answered, reusable):
     monkeypatch.setattr(delivery, "FIRST_PAUSE_S", 0.01)
     monkeypatch.setattr(delivery, "TIMEOUT_S", 600.0)
-    patches, owner = [], Owner()
+    patches, owner, began = [], Owner(), time.monotonic()
+    owner.response_time = Mock(wraps=owner.response_time)
 
     async def api(request, answer):
         if request.method == "PATCH":
@@ -170,7 +172,8 @@ async def test_attempts_go_on_beside_each_other_until_one_is_answered(monkeypatc
         await first.raw("GET", "/version")
         assert await deliver(Delivery(unmark(OTHER), owner, time.monotonic()), first, connections) == reusable
     assert owner.ended == [200]
-    assert owner.response_time.first_pause_s(time.monotonic()) > delivery.FIRST_PAUSE_S
+    ((took_s, now),) = (call.args for call in owner.response_time.add.call_args_list)
+    assert began + answered * delivery.FIRST_PAUSE_S < now - took_s < now
 
 
 async def test_a_broken_connection_is_followed_by_a_repeat_without_a_pause(monkeypatch):
