@@ -8,6 +8,7 @@ import pytest
 from reporter import delivery
 from reporter.core import Refused
 from reporter.delivery import FIRST_PAUSE_S, GROWTH, LONGEST_FIRST_PAUSE_S, MAX_REPEATS, TIMEOUT_S
+from reporter.throttle import NAMESPACE_WRITERS
 from tests.simulation.reporter import schedule
 from tests.simulation.reporter.cases import crowd, news, obstacles
 
@@ -17,10 +18,11 @@ def attempts(world, kind="pod"):
     return [at for at, write in world.referee.attempts if write.kind == kind]
 
 
-def until_the_first_attempt(world):
+def until_the_first_attempt(world, together=1):
     for _ in range(200):
-        if not attempts(world):
+        if len(attempts(world)) < together:
             world.clock.run(0.01)
+    assert len(attempts(world)) == together
     return attempts(world)[0]
 
 
@@ -60,7 +62,7 @@ def test_only_the_first_writes_to_a_slow_server_are_repeated(website, held_s):
     world = website(reporters=["n1"], prepare=crowd(19))
     world.held_s = held_s
     schedule.power_cut(world, "n3")
-    until_the_first_attempt(world)
+    until_the_first_attempt(world, together=NAMESPACE_WRITERS)
     world.clock.run(held_s + 0.1)
     core = world.replicas[0].core
     repeats = core.repeat_count
