@@ -32,6 +32,8 @@ class Play(Speakers):
         self.begun_in_cuts = set()
         self.on_dead_pods = set()
         """The ports of the flows that began in a cut, and whose Pod died in a later one."""
+        self.flushed = set()
+        """The ports of the flows that began in a cut, and whose own node later lost its conntrack entries."""
 
     def fates(self) -> dict[int, Fate]:
         """That of each flow, by its port."""
@@ -43,12 +45,20 @@ class Play(Speakers):
         reset = {port for port, flow in self.clients.flows.items() if flow.outcome is Outcome.RESET}
         excuses |= dict.fromkeys(reset & self.on_dead_nodes, LONG_CUT)
         excuses |= dict.fromkeys(reset & self.on_dead_pods, OTHER_POD)
-        if self.situation.firewall == "output-to-nodes" and "owner-cut" in self.situation.events:
-            excuses |= dict.fromkeys(reset & self.begun_in_cuts, OUTPUT_FIREWALL)
-        if self.setting.spread and self.situation.events[-1].endswith("entries"):
-            excuses |= dict.fromkeys(reset & self.begun_in_cuts, FLUSHED_SPREAD)
+        behind_firewall = (
+            self.situation.firewall == "output-to-nodes" and self.site.firewalled == self.ingress
+        )
+        if behind_firewall and "owner-cut" in self.situation.events:
+            elsewhere = self._begun_in_cuts_on(self.machines.keys() - {self.ingress})
+            excuses |= dict.fromkeys(reset & elsewhere, OUTPUT_FIREWALL)
+        if self.setting.spread:
+            excuses |= dict.fromkeys(reset & self.flushed, FLUSHED_SPREAD)
         flows = self.clients.flows.items()
         return {port: Fate(flow.name, flow.outcome, excuses.get(port, "")) for port, flow in flows}
+
+    def _begun_in_cuts_on(self, nodes) -> set[int]:
+        """The ports of the flows that began in a cut, and whose Pod was picked by kube-proxy on one of `nodes`."""
+        return self.begun_in_cuts & {port for port, (entry, _) in self.site.paths.items() if entry in nodes}
 
     def _play(self) -> None:
         add = self.clients.add
@@ -76,9 +86,12 @@ class Play(Speakers):
             self.set_maintenance(victim, on=True)
             self.advance(1)
         elif event.endswith(("entries", "stale")):
+            losers = [victim] if event.startswith("owner") else self.machines
             if event == "stale":
                 self.site.forget_connections()
-            for name in [victim] if event.startswith("owner") else self.machines:
+            else:
+                self.flushed |= self._begun_in_cuts_on(losers)
+            for name in losers:
                 self.site.lose_entries(name, self.setting.version)
         elif others:
             self._cut(victim, busy, for_good=event.endswith("dies"))
@@ -91,9 +104,9 @@ class Play(Speakers):
         if for_good and victim != self.first_ingress:
             self.on_dead_nodes |= self.site.ports_on(victim, self.setting.version)
         if for_good:
-            paths = self.site.paths.items()
-            served = {port for port, (entry, pod) in paths if entry in rest and pod == victim}
-            self.on_dead_pods |= served & self.begun_in_cuts
+            self.on_dead_pods |= {
+                port for port in self._begun_in_cuts_on(rest) if self.site.paths[port][1] == victim
+            }
             self[victim].core = self[victim].decider = None
         pairs = [(name, victim) for name in rest] + [(victim, name) for name in rest if not for_good]
         self.use(busy)

@@ -74,8 +74,8 @@ class Site(Network):
     def prepare(self, setting: Setting, firewall: str) -> None:
         """Remove what the last play left, and set up the nodes of this one. One of them gets the firewall."""
         self._setting, names = setting, list(self.named)[: len(setting.pods)]
-        firewalled = setting.choose("firewall", names) if firewall else ""
-        self._forward_chain = self.named[firewalled] if firewall == "forward" else None
+        self.firewalled = setting.choose("firewall", names) if firewall else ""
+        self._forward_chain = self.named[self.firewalled] if firewall == "forward" else None
         self.forget_connections()
         self.paths.clear()
         for name in list(self._cut):
@@ -84,7 +84,7 @@ class Site(Network):
             self.lose_entries(name, setting.version)
         removed = "".join(f"add table {each}\ndelete table {each}\n" for each in _TABLES)
         for name in names:
-            own = _firewall(setting.version, firewall) if name == firewalled else ""
+            own = _firewall(setting.version, firewall) if name == self.firewalled else ""
             self.named[name].nft(f"{removed}{_NETWORK_PLUGIN}\n{self._proxy(self.named[name])}\n{own}")
 
     def set_proxy(self, name: str, *, running: bool) -> None:
