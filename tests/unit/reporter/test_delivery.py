@@ -1,25 +1,34 @@
 """Which responses decide when the next write is first repeated."""
 
 from http import HTTPStatus
-from unittest.mock import Mock
+from types import SimpleNamespace
 
 import pytest
 
 from reporter.delivery import FIRST_PAUSE_S, Delivery, ResponseTime
+from reporter.writes import MERGE_PATCH, Write
 
 SLOW = {"took_s": 0.5}
 FAST = {"took_s": 0.01}
 
 
+def write(kind="pod"):
+    return Write(kind, "/path", MERGE_PATCH, {}, version="1", namespace="default")
+
+
+def ignore(*_, **__):
+    pass
+
+
 def pause_after(*responses):
-    owner = Mock(response_time=ResponseTime())
+    owner = SimpleNamespace(response_time=ResponseTime(), write_throttled=ignore, write_ended=ignore)
 
     def respond(took_s, status=HTTPStatus.OK, kind="pod"):
-        Delivery(Mock(kind=kind), owner, 0).receive(status, 0, took_s=took_s)
+        Delivery(write(kind), owner, 0).receive(status, 0, took_s=took_s)
 
     for response in responses:
         respond(**response)
-    return Delivery(Mock(), owner, 0).next_deadline()
+    return Delivery(write(), owner, 0).next_deadline()
 
 
 def test_the_pause_shrinks_gradually_once_responses_are_fast_again():
