@@ -229,15 +229,16 @@ async def test_a_rolling_update_raises_no_error(lab):
     await lab.api.patch(CONTROLLERS, {"spec": {"template": template}}, msgspec.Raw)
 
     async def look():
+        """Returns how many speakers are new."""
         said = await doctor(lab, "--json")
         seen.append((said.code, json.loads(said.text)["findings"]))
         seen.append((0, msgspec.to_builtins(await found(lab))))
-        pods = await stage.speaker_pods()
-        return (
-            len(pods) == 3 and old.isdisjoint(pod.metadata.name for pod in pods.values()) and not seen[-1][1]
-        )
+        return len({pod.metadata.name for pod in (await stage.speaker_pods()).values()} - old)
 
-    await eventually(look, bool, pause_s=0)
+    # The speakers start one after the other, while doctor competes for the CPU. So each has its own deadline.
+    await eventually(look, lambda new: new >= 2, pause_s=0)
+    await eventually(look, lambda new: new == 3, pause_s=0)
+    await eventually(look, lambda _: not seen[-1][1], pause_s=0)
     everything = [each for _, all_ in seen for each in all_]
     print(f"{len(seen)} looks")
     faults = [each for each in everything if each["severity"] != "note"]
