@@ -70,8 +70,11 @@ def limits(runs: Sequence[Run]) -> list[Limit]:
         for traefik, bound in LONGEST_WAIT_S.items():
             longest_s = max(experience(one, kinds(traefik=traefik)).longest_wait_s for one in cuts)
             found.append(Limit(f"power cuts, longest wait behind {traefik}", longest_s, bound, "s"))
-        errors = sum(experience(one, kinds(traefik=TUNED, new=False)).errors.total() for one in cuts)
-        found.append(Limit("power cuts, errors of open pages with the recommended set-up", errors, 0, ""))
+        # The two have separate limits, because a cut between a new visitor's handshake and its first answer always
+        # causes an error. That is rare, and the name of the broken limit then tells the reader where to look.
+        for who, new in (("open pages", False), ("new visitors", True)):
+            errors = sum(experience(one, kinds(traefik=TUNED, new=new)).errors.total() for one in cuts)
+            found.append(Limit(f"power cuts, errors of {who} with the recommended set-up", errors, 0, ""))
         found.append(Limit("marks removed from a dead node", sum(one.unmarked for one in cuts), 0, ""))
     if pauses := visits((run for run in runs if run.pause_s <= SHORT_PAUSE_S), Product.REPORTER, paused=True):
         found.append(

@@ -36,6 +36,9 @@ def test_each_promise_holds_for_the_worst_run():
         assert broken(run(), run(kind, errors=1)) == [
             "power cuts, errors of open pages with the recommended set-up"
         ]
+        assert broken(run(), run(kind._replace(new=True), errors=1)) == [
+            "power cuts, errors of new visitors with the recommended set-up"
+        ]
     assert broken(run(errors=1, pause_s=4)) == ["pauses, errors"]
     assert broken(run(errors=1, pause_s=8)) == []
     assert broken(replace(run(), visit=replace(run().visit, unmarked=1))) == [
