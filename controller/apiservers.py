@@ -20,6 +20,14 @@ from cluster.objects import (
 
 API_PORT_NAME: Final = "https"
 """The name of the API servers' port, in `default/kubernetes` and in the chart's Service."""
+CONTROL_PLANE: Final = "node-role.kubernetes.io/control-plane"
+_READY: Final = EndpointConditions(ready=True)
+_STOPPED: Final = EndpointConditions(ready=False, serving=True, terminating=True)
+"""The conditions of a control-plane node whose API server is not listed in `default/kubernetes`.
+
+The node's kube-proxy often uses only that server, and learns of its return up to a minute late. With these conditions
+it keeps its rule for the server meanwhile. Speakers choose such a node only if no node with a ready server is left.
+"""
 
 
 class NamedPort(Object, frozen=True):
@@ -53,19 +61,25 @@ class ApiServers(msgspec.Struct, frozen=True):
 
 
 def wanted_slice(service: Service, source: ServerSlice, nodes: Collection[Node]) -> ServerSlice | None:
-    """Return the slice for `service` with the ready servers of `source`, or None if it would be empty.
+    """Return the slice for `service` with the ready servers of `source`, or None if there is none.
 
     An empty slice would make kube-proxy refuse the address, also on a worker that needs it to learn of a new server.
     """
     family = next(iter(service.spec.ip_families), source.address_type)
     ready = (each for each in source.endpoints or () if each.conditions.ready is not False)
     found = dict(_located(address, family, nodes) for each in ready for address in each.addresses[:1])
-    endpoints = [
-        Endpoint([address], EndpointConditions(ready=True), found[address])
-        for address in sorted(filter(None, found))
-    ]
-    if not endpoints or not source.ports:
+    if not any(found) or not source.ports:
         return None
+    stopped = {
+        _own_address(node, family): node.metadata.name
+        for node in nodes
+        if CONTROL_PLANE in node.metadata.labels and node.metadata.name not in found.values()
+    }
+    endpoints = [
+        Endpoint([address], _READY if address in found else _STOPPED, name)
+        for address, name in sorted((stopped | found).items())
+        if address
+    ]
     # Any further port, such as RKE2's for joining nodes, has the same number on the servers.
     ports = [
         NamedPort(each.name, source.ports[0].port if each.name == API_PORT_NAME else each.port)
@@ -86,9 +100,15 @@ def _located(address: str, family: str, nodes: Collection[Node]) -> tuple[str, s
     """
     holders = [node for node in nodes if any(each.address == address for each in node.status.addresses)]
     node = holders[0] if len(holders) == 1 else Node()
+    return _own_address(node, family, address), node.metadata.name or None
+
+
+def _own_address(node: Node, family: str, preferred: str = "") -> str:
+    """Return the first address in `family` among `preferred` and the node's InternalIPs, or "" if there is none."""
     own = (each.address for each in node.status.addresses if each.type == "InternalIP")
-    usable = (each for each in (address, *own) if (ip := parsed(each)) and f"IPv{ip.version}" == family)
-    return next(usable, ""), node.metadata.name or None
+    return next(
+        (each for each in (preferred, *own) if (ip := parsed(each)) and f"IPv{ip.version}" == family), ""
+    )
 
 
 def differs(present: ServerSlice | None, wanted: ServerSlice) -> bool:
@@ -113,8 +133,8 @@ def manifest(wanted: ServerSlice) -> dict[str, object]:
 
 
 def servers_in(piece: ServerSlice | None) -> tuple[ApiServer, ...]:
-    """Return the servers that a slice lists."""
-    endpoints = (piece and piece.endpoints) or ()
+    """Return the ready servers that a slice lists."""
+    endpoints = [each for each in (piece and piece.endpoints) or () if each.conditions.ready is not False]
     return tuple(
         ApiServer(address, each.node_name or "") for each in endpoints for address in each.addresses[:1]
     )

@@ -283,7 +283,8 @@ def test_the_api_servers_address_outlasts_updates_and_gives_a_right_to_one_slice
 
     def lists(*nodes):
         def found():
-            return kubectl("get", own, "--ignore-not-found", "-o=jsonpath={.endpoints[*].nodeName}").split()
+            ready = "-o=jsonpath={.endpoints[?(@.conditions.ready==true)].nodeName}"
+            return kubectl("get", own, "--ignore-not-found", ready).split()
 
         list(here.until(lambda _: found() == list(nodes)))
 

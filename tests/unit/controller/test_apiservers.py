@@ -17,9 +17,10 @@ from cluster.objects import (
 from controller.apiservers import NamedPort, ServerSlice, differs, servers_in, wanted_slice
 
 
-def node(name, *addresses, kind="InternalIP"):
+def node(name, *addresses, kind="InternalIP", labels=()):
     return Node(
-        ObjectMeta(name), status=NodeStatus(addresses=[NodeAddress(kind, each) for each in addresses])
+        ObjectMeta(name, labels=dict.fromkeys(labels, "")),
+        status=NodeStatus(addresses=[NodeAddress(kind, each) for each in addresses]),
     )
 
 
@@ -31,11 +32,11 @@ NODES = (
 )
 
 
-def wanted(*servers, family="IPv4", ready=None):
+def wanted(*servers, family="IPv4", ready=None, nodes=NODES):
     ports = [ServicePort(443, name="https"), ServicePort(9345, name="tcp-9345")]
     service = Service(ObjectMeta("api", "lb"), ServiceSpec(ip_families=[family], ports=ports))
     endpoints = [Endpoint([each], EndpointConditions(ready=ready)) for each in servers]
-    return wanted_slice(service, ServerSlice(endpoints=endpoints, ports=[NamedPort("https", 6443)]), NODES)
+    return wanted_slice(service, ServerSlice(endpoints=endpoints, ports=[NamedPort("https", 6443)]), nodes)
 
 
 @pytest.mark.parametrize(
@@ -56,6 +57,23 @@ def test_each_server_gets_its_node_and_an_address_of_the_services_family(servers
 
 def test_the_api_port_is_the_servers_own_and_a_further_port_keeps_its_number():
     assert wanted("198.18.0.1").ports == [NamedPort("https", 6443), NamedPort("tcp-9345", 9345)]
+
+
+def test_a_control_plane_node_without_a_server_keeps_an_endpoint_that_ranks_last():
+    role = ["node-role.kubernetes.io/control-plane"]
+    nodes = [
+        node("runs", "198.18.0.1", "198.18.5.1", labels=role),
+        node("stopped", "2001:2::2", "198.18.0.2", labels=role),
+        node("other-family", "2001:2::3", labels=role),
+        node("worker", "198.18.0.4"),
+    ]
+    found = wanted("198.18.5.1", nodes=nodes)
+    assert found.endpoints == [
+        Endpoint(["198.18.0.2"], EndpointConditions(ready=False, serving=True, terminating=True), "stopped"),
+        Endpoint(["198.18.5.1"], EndpointConditions(ready=True), "runs"),
+    ]
+    assert [each.node for each in servers_in(found)] == ["runs"]
+    assert wanted(nodes=nodes) is None
 
 
 def test_no_slice_is_empty():
