@@ -1,7 +1,7 @@
-"""Whether Kubernetes still lists this node's Pods from before its boot, by TCP SYNs to its own endpoints. Sans-IO.
+"""Detects whether Kubernetes still lists this node's Pods from before its boot, by sending them TCP SYNs. Sans-IO.
 
-That happens after a quick reboot, and if this node has the only API server. Other nodes avoid those Pods, but this
-node's service proxy would pick them.
+Such Pods stay listed after a quick reboot, or if this node has the only API server. Other nodes avoid them, but this
+node's own service proxy would send connections to them.
 """
 
 from __future__ import annotations
@@ -21,14 +21,14 @@ from speaker.relay.probing.endpoints import CONTROLLER, pod_address, trusted_sli
 MAX_PORTS: Final = 4
 """The most TCP ports on which one endpoint is probed."""
 PODS_A_ROUND: Final = 16
-"""The most endpoints that are probed every ROUND_S seconds. They take turns."""
+"""The most endpoints that are probed every ROUND_S seconds. If there are more, they take turns."""
 
 Listed: TypeAlias = tuple[EndpointAddress, ...]
-"""One endpoint, with each of its Service's TCP ports."""
+"""The IP address of one endpoint, paired with each TCP port on which it is probed."""
 
 
 def listed_here(decider: DecisionState) -> set[Listed]:
-    """Return the ready endpoints on this node, of the LoadBalancer Services with a selector and a TCP port."""
+    """Return this node's ready endpoints that belong to a LoadBalancer Service with a selector and a TCP port."""
     keys = {key for address in decider.in_use() for key in decider.users(address)}
     slices = (piece for key in keys for piece in trusted_slices(decider, [key]))
     return {each for piece in slices for each in _listed_on(decider.node, piece)}
@@ -45,9 +45,9 @@ def _listed_on(node: str, piece: EndpointSlice) -> Iterator[Listed]:
 
 
 class OldPods:
-    """Tracks the endpoints that were ready at the first look, until each has accepted a SYN or is no longer ready.
+    """Tracks the endpoints that may be left over from before the boot: those that are ready at the first `probe`.
 
-    An endpoint that becomes ready later belongs to this boot. Times are monotonic seconds.
+    Each is probed until it accepts a SYN or is no longer ready. Times are monotonic seconds.
     """
 
     def __init__(self) -> None:
@@ -66,7 +66,7 @@ class OldPods:
         return [Probe(Kind.ECHO, each.address, 0, each) for pod in doubted[:PODS_A_ROUND] for each in pod]
 
     def receive_reply(self, reply: Probe) -> None:
-        """Record a reply to a SYN. A reset may come from another Pod, which has got the old one's address."""
+        """Record a reply to a SYN. A reset is ignored, because it may come from a new Pod that reuses the old IP."""
         if self._doubted and not reply.refused:
             self._doubted = [each for each in self._doubted if reply.endpoint not in each]
 

@@ -1,8 +1,8 @@
-"""Reads how long ago this node booted, also if it is a container that shares its host's kernel.
+"""Reads how long ago this node booted, even if the node is a container that shares its host's kernel and uptime.
 
-A container gets a new network namespace at each start, and the kernel stamps each address with its creation time. So
-the oldest address, usually 127.0.0.1, dates the start. Every known error of that stamp makes the node seem older, so
-that it does not wait (decision 059).
+A container gets a new network namespace at each start, and the kernel records when each IP address was created. So the
+oldest address, usually 127.0.0.1, shows when the container started. That timestamp can be wrong, but only so that the
+node seems older. The speaker then merely skips its wait after a boot (docs/decisions/059-boot-wait.md).
 """
 
 import socket
@@ -17,7 +17,7 @@ from announcer import netlink
 _RTM_GETADDR: Final = 22
 _IFA_CACHEINFO: Final = 6
 _IPV4_ADDRESSES: Final = struct.pack("=B7x", socket.AF_INET)
-"""struct ifaddrmsg in linux/if_addr.h. The attributes of each address follow a header of this size."""
+"""The body of the request: a struct ifaddrmsg (linux/if_addr.h). Each reply has one too, followed by attributes."""
 _CREATED: Final = struct.Struct("=8xI")
 """`cstamp` in struct ifa_cacheinfo: hundredths of a second since the kernel's boot."""
 
@@ -34,7 +34,7 @@ def uptime_s() -> float:
 
 
 def _has_own_uptime() -> bool:
-    """Whether a time namespace has set the uptime back. The stamps of addresses ignore that (time_namespaces(7))."""
+    """Whether a time namespace gives this container its own uptime. The addresses' timestamps then use another clock."""
     try:
         return "boottime -" in " ".join(Path("/proc/self/timens_offsets").read_text(encoding="ascii").split())
     except OSError:

@@ -1,6 +1,6 @@
 """Decides how long a starting speaker waits for its node's service proxy and the Pod network. Sans-IO.
 
-The latter includes that Kubernetes lists none of the node's own Pods from before the boot. The waits share one deadline.
+It also waits until Kubernetes lists none of this node's Pods from before the boot. The waits share one deadline.
 Meanwhile the node may still announce addresses that no other node can. If such an address moves to another node during
 the wait, its connections are reset.
 """
@@ -27,9 +27,9 @@ A node that never gets kube-proxy waits this long at every start of its speaker.
 class BootWait:
     """The state machine of a starting speaker's wait for the service proxy and the Pod network.
 
-    `booted` is true for the first speaker since the node's boot. A later speaker sends no probes, and waits only for
-    kube-proxy's rules. `targets` returns the Pod endpoints to probe, or None while the speaker is still processing
-    changes. `listed` does the same for the endpoints on `node`, which is this one. Times are monotonic seconds.
+    `node` is this node's name. `booted` is true for the first speaker since the node's boot. A later speaker sends no
+    probes, and waits only for kube-proxy's rules. `targets` returns the other nodes' endpoints to probe, and `listed`
+    this node's ready ones. Both return None while the speaker is still processing changes. Times are monotonic seconds.
     """
 
     def __init__(

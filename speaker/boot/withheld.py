@@ -17,7 +17,7 @@ from election.election import Election
 MAX_BYTES: Final = 240
 """The bytes available for yielded prefixes in the ring's metadata: enough for 34 IPv4 or 12 IPv6 prefixes."""
 _EVERYTHING: Final = frozenset({ip_network("0.0.0.0/0"), ip_network("::/0")})
-"""Unlike an ineligible node, one that yields these prefixes still counts as an announcer of its BGP routes."""
+"""The prefixes that yield all layer 2 addresses. Unlike an ineligible node, the node still announces BGP routes."""
 
 
 def withheld(election: Election, node: str, others: AbstractSet[str]) -> frozenset[Network] | None:
@@ -39,9 +39,10 @@ def withheld(election: Election, node: str, others: AbstractSet[str]) -> frozens
 
 
 def prefixes_to_yield(election: Election, node: str, takers: AbstractSet[str]) -> frozenset[Network]:
-    """Return the prefixes whose addresses the lossy `node` leaves to the nodes `takers`.
+    """Return the prefixes whose addresses `node` leaves to the nodes `takers`, because its link loses packets.
 
-    Each address that stays with its only Pods splits the prefixes. If they then exceed the ring's metadata, those move too.
+    An address whose Pods are all on `node` normally stays there, and must be cut out of the prefixes. If that makes the
+    list too long for the ring's metadata, such addresses are yielded too.
     """
     prefixes = _prefixes(
         election, node, {each for each in election.owners() if is_yielded(election, each, node, takers)}
@@ -57,7 +58,8 @@ def _prefixes(election: Election, node: str, left: AbstractSet[Address]) -> froz
 
 
 def is_yielded(election: Election, address: Address, node: str, takers: AbstractSet[str]) -> bool:
-    """Whether the lossy `node` yields an address. A move gains nothing if its only Pods are behind the bad link."""
+    """Whether `node`, whose link loses packets, leaves `address` to one of the nodes `takers`."""
+    # If all the address's Pods are on `node`, its traffic would cross the bad link even after a move.
     return election.can_serve(address, takers) and not election.endpoints_only_on(address, node)
 
 

@@ -1,4 +1,4 @@
-"""One record for each other node: its state, and its grace period. Sans-IO.
+"""Tracks each other node's state and its grace period, in which it may return before its connections are reset. Sans-IO.
 
 Probe results, the ring and Kubernetes are the inputs. `NodeRecords._next_state` has every transition, and
 `NodeRecords._is_over` decides when a grace period ends. All other parts of the relay act on `NodeRecords.results`.
@@ -22,7 +22,7 @@ from speaker.relay.probing.targettable import TargetTable
 from speaker.relay.probing.verdicts import ProbeResults, State
 
 DETECTION_S: Final = 0.5
-"""About this much of --connection-grace-period has already passed when a node is found unreachable."""
+"""The assumed time to detect that a node is unreachable. It is subtracted from --connection-grace-period."""
 RETURN_S: Final = 2.0
 """The grace period ends this long after a returning node passes its relay probes, so that all nodes can verify it too.
 
@@ -34,44 +34,44 @@ LAST_MISSES: Final = 4
 With fewer, packet loss would hide a node that has just returned.
 """
 LAST_PINGS_S: Final = 0.5
-"""The time limit for those pings. If they take longer, this process has stalled, and they start over."""
+"""The time limit for the LAST_MISSES pings. If they take longer, this process has stalled, and they start over."""
 SLOW_REPLY_S: Final = 0.4
 """How long this node may fail to reach a majority of nodes without concluding that it was isolated.
 
 Slow replies alone can cause a brief loss of the majority, because three pings time out within about 60 ms.
 """
 RESPONDER_MISSES: Final = 2
-"""The fewest probes that a frozen node's responder has missed. It matters if a limit on ARP lets only some go out."""
+"""A node counts as frozen only if it has left at least this many ARP or NDP probes unanswered."""
 REBOOT_S: Final = 10.0
 """A node without a speaker is assumed to have rebooted only if it was unreachable for at least this long."""
 BOOT_S: Final = 60.0
-"""How long the old Pods of such a node stay avoided after it answers again."""
+"""How long new connections avoid the old Pods of a rebooted node without a speaker, once it answers pings again."""
 SLOW_BOOT_S: Final = 300.0
-"""How long a node with a speaker may take from its first answer to that speaker's return."""
+"""How long a rebooted node's old Pods are avoided at most while the node answers pings but its speaker is not back."""
 STALE_S: Final = 120.0
-"""How long a rebooted node's old Pods stay avoided after its speaker's return.
+"""How long new connections still avoid a rebooted node's old Pods after its speaker is back.
 
-If the node has the only API server, they are listed until then. kube-proxy can take another minute to reconnect.
+If that node has the only API server, kube-proxy keeps using those Pods until it reconnects, which can take a minute.
 """
 
 
 class NodeState(Enum):
-    """What this speaker takes another node for."""
+    """The state of another node, as this speaker sees it."""
 
     REACHABLE = auto()
-    """It answers pings, or the ring still hears it. If its probes have just failed, a grace period runs."""
+    """The node answers pings, or is still in the ring. A grace period may be running if its probes have just failed."""
     SILENT = auto()
-    """It is outside the ring and answers no ping. Its Pods are avoided, and its grace period runs."""
+    """The node is outside the ring and answers no ping. New connections avoid its Pods, and its grace period runs."""
     RELEASED = auto()
-    """It has stayed silent for its grace period, so its connections may be ended."""
+    """The node has stayed silent for its whole grace period, so its open connections may be reset."""
     RETURNING = auto()
-    """It answers again, but its speaker is not back. It may have rebooted, so its old Pods stay avoided."""
+    """The node answers pings again, but its speaker is not back. It may have rebooted, so its old Pods stay avoided."""
     REJOINED = auto()
-    """Its speaker is back after a boot. Its old Pods stay avoided, because kube-proxy may still use them."""
+    """The node has rebooted, and its speaker is back. Its old Pods stay avoided, because kube-proxy may lag behind."""
     UNRESPONSIVE = auto()
-    """Its kernel answers, but both the ring and Kubernetes have lost it. Its responder is probed."""
+    """The node answers pings, but its speaker and its kubelet are both silent. It is now probed by ARP or NDP."""
     FROZEN = auto()
-    """Its responder has stayed silent for a grace period too. Connections through it end, but not those to its Pods."""
+    """The node hangs: it ignores ARP or NDP probes too. Connections through it are reset, but not those to its Pods."""
 
 
 _UNREACHABLE: Final = frozenset({NodeState.SILENT, NodeState.RELEASED})
@@ -84,36 +84,35 @@ class Grace:
     """A running grace period, during which a node's open connections are not reset."""
 
     until: float
-    """When the last pings begin, which confirm that the node is still unreachable."""
+    """When the period's last pings begin. They must confirm that the node is still unreachable before the period ends."""
     awaited: bool
-    """Whether the node may return with open connections, so that packets of unknown connections are held."""
+    """Whether the node may return with open connections. If so, packets of unknown connections are dropped, not reset."""
     overdue: bool = False
-    """Whether the period ran out while this node reached no majority, and so may itself be isolated."""
+    """Whether the period ran out while this speaker reached too few nodes to rule out that it is itself isolated."""
     last_pings_at: float = -math.inf
     last_misses: dict[bytes, int] = field(default_factory=dict)
-    """How many of the last pings each packed address has missed."""
+    """For each of the node's packed IP addresses, how many of the period's last pings it has missed."""
 
 
 @dataclass(slots=True)
 class NodeRecord:
-    """All that is remembered about one node, apart from its addresses' counts of missed probes."""
+    """What this speaker remembers about one other node. The missed probes of each address are counted in its `Target`."""
 
     state: NodeState = NodeState.REACHABLE
     grace: Grace | None = None
     ring_agrees: bool = False
-    """Whether the node answers no ping, and the ring suspects it or has lost it. Never true without a speaker."""
+    """Whether the node answers no ping, and the ring also suspects it or has lost it. False if it runs no speaker."""
     silent_since: float = -math.inf
-    """When the node became SILENT. Another silence during its boot does not change this."""
+    """When the node became SILENT. It is not updated if the node falls silent again while RETURNING or REJOINED."""
     entered_at: float = -math.inf
-    """When the node entered its current state."""
     boot_until: float = math.inf
-    """When the state RETURNING or REJOINED ends at the latest. Infinite in all others."""
+    """When the state RETURNING or REJOINED ends at the latest. It is infinite in all other states."""
     responder_misses: int = 0
     responder_answered: bool = False
     postponed: dict[str, float] = field(default_factory=dict)
-    """The namespaces whose Pods fell silent later than the node, each with the time until which they are spared.
+    """The namespaces whose Pods kept answering after the node had stopped, each with the end of its own grace period.
 
-    That never affects the node's state or another namespace (docs/decisions/073-verdicts-by-namespace.md).
+    Such a postponement affects neither the node's state nor another namespace (decision 073).
     """
 
     @property
@@ -126,10 +125,10 @@ _NOTHING_KNOWN: Final = NodeRecord()
 
 
 class NodeRecords:
-    """The records of all probed nodes, and whether this node reaches a majority. Times are monotonic seconds.
+    """The records of all probed nodes, and whether this node reaches a majority of nodes. Times are monotonic seconds.
 
-    It only reads `table` and `members`. `node_object` looks up a Node by name. `grace_s` is how long after a node's
-    last reply its connections may be reset. A node about which there is nothing to remember has no stored record.
+    This class never changes `table` or `members`. `node_object` looks up a Node by name. `grace_s` is how long after a
+    node's last reply its connections may be reset. A healthy node has no stored record.
     """
 
     def __init__(
@@ -144,16 +143,17 @@ class NodeRecords:
         self._period_s = grace_s - DETECTION_S
         self._records: dict[str, NodeRecord] = {}
         self.majority = True
-        """Whether this node reached a majority at the last count. Only this class sets it."""
+        """Whether this node reached a majority of nodes at the last call of `count_majority`."""
         self._minority_at = self._majority_at = -math.inf
         self._clients_since = math.inf
-        """Since when client packets have arrived although this node reaches no majority. Infinite otherwise."""
+        """When a client's packet first arrived after this node had lost the majority. Infinite if none has."""
         self._results: ProbeResults | None = None
 
     # Inputs from the probes of a node's addresses. Each is called after `target` has been updated.
 
     def pings_failed(self, target: Target, now: float) -> None:
-        """An address has become unreachable. Nothing is held for a node that never answered, or has shut down."""
+        """Begin a node's grace period, because its address `target` has become unreachable."""
+        # A node that never answered, or whose speaker has shut down, is not expected back with open connections.
         name, members = target.place.node, self._members
         record = self._record(name)
         had_connections = target.answered or _is_awaited(record)
@@ -162,12 +162,13 @@ class NodeRecords:
         self._update(name, now)
 
     def relay_probes_failed(self, target: Target, now: float) -> None:
-        """A verified address has failed its relay probes. Outside the ring, that only means that its rules are gone."""
+        """Begin a node's grace period, because its address `target` has stopped passing relay probes."""
+        # If the node's speaker is gone, the failure is expected: the relay's rules do not outlast it for long.
         if not self._members.missing_from_ring(target.place.node):
             self._begin_grace(self._record(target.place.node), now, awaited=True)
 
     def answered(self, target: Target, now: float, *, again: bool, relays: bool) -> None:
-        """An address has answered a probe. With `again` it was unreachable, and with `relays` that was a relay probe."""
+        """Record a reply from `target`. `again`: it was unreachable until now. `relays`: it answered a relay probe."""
         name = target.place.node
         if name not in self._records and name in self._members.present:
             return
@@ -183,9 +184,9 @@ class NodeRecords:
         self._update(name, now, speaker_runs=relays)
 
     def probe_is_due(self, target: Target, now: float) -> bool:
-        """An address is about to be probed, and any miss is counted. This is what ends a grace period.
+        """End the grace period of `target`'s node if it is over. Call it before each probe, after counting any miss.
 
-        Returns whether the last pings begin, so that the majority must be pinged too.
+        Returns True if the period's last pings begin now. The caller must then ping all nodes, to confirm the majority.
         """
         record = self._records.get(target.place.node)
         if record is None or (grace := record.grace) is None or now < grace.until:
@@ -202,45 +203,43 @@ class NodeRecords:
         return begins
 
     def responder_probed(self, name: str, answer: WireAnswer) -> None:
-        """A node's responder was probed by ARP or NDP. A node that cannot be probed never counts as frozen."""
+        """Record the result of an ARP or NDP probe of a node. A probe that could not be carried out is not a miss."""
         if (record := self._records.get(name)) is not None:
             record.responder_answered |= answer is WireAnswer.ANSWERED
             record.responder_misses += answer is WireAnswer.SILENT
 
-    # Inputs from the probes of a namespace's Pods
-
     def pods_failed(self, name: str, namespace: str, now: float) -> None:
-        """A namespace's Pods have fallen silent later than their node, so they are spared for a grace period from now."""
+        """Start a separate grace period for a namespace's Pods on the node `name`, which fell silent later than it."""
         self._record(name).postponed[namespace] = now + self._period_s
 
     def end_postponement(self, name: str, namespace: str, silent_at: float = math.inf) -> bool:
-        """Stop sparing a namespace's Pods if their time was over by `silent_at`, and return whether that is a change."""
+        """End a namespace's separate grace period if it had run out by `silent_at`. Returns whether one was ended."""
         postponed = self._records[name].postponed if name in self._records else {}
         if over := namespace in postponed and postponed[namespace] <= silent_at:
             del postponed[namespace]
         return over
 
-    # Inputs from the ring, Kubernetes, the rules and the timer
+    # Other inputs, and queries
 
     def member_changed(self, name: str, now: float, *, alive: bool) -> None:
-        """The ring has reported a member's new state, which `members` already shows."""
+        """Update a node's record after the ring has reported a new state for it. Update `members` first."""
         self._results = None
         self._update(name, now, speaker_runs=alive)
 
     def nodes_changed(self, now: float) -> None:
-        """The probed addresses, or the nodes that have a speaker, have changed."""
+        """Update all records after a change of the probed addresses, or of the nodes that have a speaker."""
         self._results = None
         for name in list(self._records):
             self._update(name, now)
 
     def forget_results(self) -> None:
-        """Something else that `results` shows has changed, such as the verified neighbours."""
+        """Discard the cached `results`. Call it when data outside the records changes, such as a verified neighbour."""
         self._results = None
 
     def count_majority(self, now: float) -> Sequence[Target]:
         """Re-evaluate whether this node reaches a majority. Returns the addresses whose grace period starts again.
 
-        After this node's network returns, the others answer one by one, and the later ones must not be treated as dead.
+        When this node's own network returns, the others answer one by one. So each silent one gets a new grace period.
         """
         if self.has_majority() == self.majority:
             return ()
@@ -258,16 +257,14 @@ class NodeRecords:
         return silent
 
     def clients_arrive(self, now: float) -> None:
-        """Packets of clients are being held. Without a majority, that shows that this node is the last survivor."""
+        """Record that clients' packets arrive. If this node reaches no majority, it is then a survivor, not isolated."""
         if not self.majority:
             self._clients_since = min(self._clients_since, now)
 
     def handle_timer(self, now: float) -> None:
-        """End the waits for a boot that have run out."""
+        """Move on the nodes whose time in the state RETURNING or REJOINED has run out."""
         for name in [name for name, record in self._records.items() if record.boot_until <= now]:
             self._update(name, now)
-
-    # Queries
 
     def next_deadline(self) -> float | None:
         """When `handle_timer` is due."""
@@ -306,10 +303,8 @@ class NodeRecords:
             )
         return self._results
 
-    # The transitions
-
     def _update(self, name: str, now: float, *, speaker_runs: bool = False) -> None:
-        """Move a node to the state that follows from an input. `speaker_runs`: it has joined the ring, or relays."""
+        """Apply all state transitions that are due for a node. `speaker_runs`: it has just joined the ring or relayed."""
         if (targets := self._table.by_node.get(name)) is None:
             self._records.pop(name, None)
             return
@@ -318,7 +313,7 @@ class NodeRecords:
         doubted = name in self._members.suspected or self._members.missing_from_ring(name)
         agreed, record.ring_agrees = record.ring_agrees, silent and doubted
         if record.ring_agrees and not agreed:
-            # A firewall may have dropped the pings for long, so the period counts from when the ring agrees.
+            # Pings may have been failing for a long time because of a firewall. So restart the grace period now.
             self._begin_grace(record, now, awaited=_is_awaited(record))
         while (state := self._next_state(name, now, silent=silent, back=speaker_runs)) != record.state:
             self._enter(name, state, now)
@@ -326,7 +321,7 @@ class NodeRecords:
             del self._records[name]
 
     def _next_state(self, name: str, now: float, *, silent: bool, back: bool) -> NodeState:
-        """Return a node's next state. `silent`: none of its addresses answers. `back`: its speaker has shown up."""
+        """Return a node's next state. `silent`: none of its addresses answers. `back`: its speaker is running again."""
         record = self._records[name]
         if silent and self._table.watches(name):
             return NodeState.RELEASED if record.grace is None else NodeState.SILENT
@@ -334,7 +329,8 @@ class NodeRecords:
             case NodeState.SILENT | NodeState.RELEASED:
                 return NodeState.RETURNING if self._may_have_rebooted(name, now) else NodeState.REACHABLE
             case NodeState.RETURNING if back:
-                # After a pause or a cut, the speaker is back together with its node. A boot takes longer.
+                # If the speaker is back within RETURN_S of the node's first reply, the node has only paused, not
+                # rebooted.
                 return NodeState.REJOINED if now >= record.entered_at + RETURN_S else NodeState.REACHABLE
             case NodeState.RETURNING | NodeState.REJOINED:
                 return NodeState.REACHABLE if now >= record.boot_until else record.state
@@ -366,27 +362,26 @@ class NodeRecords:
     def _may_have_rebooted(self, name: str, now: float) -> bool:
         if not self._members.without_speaker(name):
             return self._members.missing_from_ring(name)
-        # No speaker will end the wait early, so only a long outage counts. Leave out the time before this node last
-        # regained a majority, when the fault may have been its own.
+        # Assume a reboot only after a long outage, because no returning speaker can correct a wrong guess. Do not count
+        # the time before this node last regained a majority, when the fault may have been its own.
         since = max(self._records[name].silent_since, self._majority_at)
         return self.majority and now >= since + REBOOT_S
 
     def _only_kernel_answers(self, name: str) -> bool:
-        """Whether the speaker and the kubelet are both silent. A speaker that has announced its leave does not hang."""
+        """Whether a node's speaker and kubelet are both silent. False if the speaker has left the ring gracefully."""
         lost = self._members.missing_from_ring(name) and name not in self._members.left
         return lost and self._node_object(name).silent
-
-    # The grace period
 
     def _begin_grace(self, record: NodeRecord, now: float, *, awaited: bool) -> None:
         record.grace, self._results = Grace(now + self._period_s - LAST_MISSES * RETRY_S, awaited), None
 
     def _is_over(self, name: str, grace: Grace, now: float) -> bool:
-        """Whether a period that has run out ends now. First the pings must show who is cut off: that node, or this one."""
+        """Whether a grace period whose time is up may end. Pings must show that `name` is cut off, and not this node."""
         targets = self._table.by_node[name]
         lossy = any(each.lossy and each.state is not State.PROVEN for each in targets)
         if lossy and name in self._members.present:
-            # The ring still hears the node. Lost ARP or NDP packets can stop all probes for several seconds.
+            # Extend the period: the node is still in the ring, and lost ARP or NDP packets can stop all probes for
+            # seconds.
             grace.until = now + SILENT_S
             return False
         if any(each.misses for each in targets if each.state is not State.SILENT):
