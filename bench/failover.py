@@ -39,7 +39,7 @@ from chaos.scenarios import SCENARIOS
 
 BROKEN: Final = ROOT / ".lab" / "broken"
 """The records and logs of runs that broke a promise."""
-BUDGET_MIN: Final = 70.0
+BUDGET_MIN: Final = 75.0
 """A scenario is left out if its runs would end after this many minutes."""
 INTERRUPTED: Final = (130, -signal.SIGINT)
 """The exit statuses of `python -m chaos run` after SIGINT, with its signal handler and before it has one."""
