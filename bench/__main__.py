@@ -5,7 +5,7 @@ and the pages are written after each part.
 
     python -m bench --metallb DIR --traefik FILE   all published parts
     python -m bench --list                         the parts and the further checks
-    python -m bench outages arp                    only these
+    python -m bench outages decide                 only these
 """
 
 import argparse
@@ -14,6 +14,7 @@ import os
 import subprocess
 import sys
 import time
+from collections.abc import Collection
 from pathlib import Path
 from statistics import mean
 from typing import Final
@@ -34,12 +35,19 @@ PUBLISHED: Final = {
 }
 """The minutes on two cores, and the command of each part. The first three make the README's comparison."""
 CHECKS: Final = (
-    "arp", "controlplane", "decide", "dns_and_edits", "false_deaths", "forecast", "heartbeat", "interruptions", "new_service",
-    "nodes", "other_services", "relay_planning", "resets", "routers", "services", "spread", "spread_maps", "spread_sync", "status",
+    "decide", "dns_and_edits", "false_deaths", "forecast", "interruptions", "nodes", "relay_planning", "resets", "routers",
+    "services", "spread", "spread_maps", "spread_sync",
 )  # fmt: skip
-"""These modules check limits and publish nothing. They run only when they are named."""
-_SHORT_HEARTBEAT: Final = "--runs 9 --minutes 3 power-off last-request kill hang stall short-cut loss"
-"""That check takes 90 minutes with its defaults."""
+"""These modules check limits and publish nothing. `make test-all` runs each, or a test that plays it."""
+REMOVED: Final = {
+    "arp": "`make test ARGS=tests/lab/test_responder.py` asks a responder with 10,000 addresses, but times no single reply",
+    "controlplane": "`make test ARGS=tests/unit/controller` counts the controller's requests, but times none",
+    "heartbeat": '`make bench ARGS="outages fastlane false_deaths"` times failovers and counts false deaths',
+    "new_service": "`make test ARGS=tests/unit/controller` checks that a new Service gets its address, but does not time that",
+    "other_services": "`make test ARGS=tests/unit/cluster/services` checks which EndpointSlices a speaker keeps",
+    "status": "`make bench ARGS=scale` times `vipring status` in large clusters",
+}
+"""The checks of earlier releases, and what comes closest to each. docs/compatibility.md has their last results."""
 _SELF_RECORDING: Final = ("compare", "visitors", "scale")
 """These keep a directory of results. Each other part writes the file that `--json` names."""
 _SAMPLE_S = 5.0
@@ -51,7 +59,6 @@ def commands() -> dict[str, list[str]]:
     return {
         **{name: ["-m", *command.split()] for name, (_, command) in PUBLISHED.items()},
         **{name: ["-m", f"bench.{name}"] for name in CHECKS},
-        "heartbeat": ["-m", "bench.heartbeat", *_SHORT_HEARTBEAT.split()],
         "demo": ["-m", "chaos.demo"],
     }
 
@@ -85,6 +92,14 @@ def measure(name: str, command: list[str], results: Path) -> int:
         fresh.unlink(missing_ok=True)
 
 
+def _refuse_unknown(parser: argparse.ArgumentParser, names: list[str], known: Collection[str]) -> None:
+    for name in names:
+        if name in REMOVED:
+            parser.exit(2, f"The check {name} was removed in 0.9.0. {REMOVED[name]}.\n")
+        if name not in known:
+            parser.error(f"{name}: allowed are {', '.join(known)}")
+
+
 def main(argv: list[str] | None = None) -> int:
     """Run the chosen measurements, and write the pages. Returns 1 if one failed or exceeded a limit."""
     known = commands()
@@ -103,9 +118,7 @@ def main(argv: list[str] | None = None) -> int:
     else:
         # Nothing is recorded then, so one run is enough.
         known["compare"].append("--trial")
-    for name in args.names:
-        if name not in known:
-            parser.error(f"{name}: allowed are {', '.join(known)}")
+    _refuse_unknown(parser, args.names, known)
     if args.list:
         for name, command in known.items():
             kind = f"{PUBLISHED[name][0]} min" if name in PUBLISHED else "check"

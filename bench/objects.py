@@ -1,13 +1,11 @@
 """An API server with so many Services in it, as a process of its own: `python -m bench.objects --help`.
 
 Prints `ready` once it serves. Every Service has an address of each family asked for, and for each an EndpointSlice of two
-endpoints, whose nodes are those of the cluster in turn. On SIGUSR1 it makes its one client list Services and EndpointSlices
-anew and prints `listed` when that watches them again.
+endpoints, whose nodes are those of the cluster in turn.
 """
 
 import argparse
-import signal
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 from typing import Final
@@ -15,7 +13,6 @@ from typing import Final
 import anyio
 
 from chaos.family import Family
-from chaos.lab.apiserver.faults import Faults
 from chaos.lab.apiserver.server import ApiServer, listening_socket
 from chaos.lab.apiserver.store import SERVICE_NETWORK, SERVICE_NETWORK6, Store
 
@@ -28,9 +25,6 @@ POOLS: Final = ("198.18.64.0/18", "2001:2:0:1::1:0/112")
 ENDPOINTS: Final = 2
 _VIPS: Final = {4: FIRST_VIP, 6: FIRST_VIP6}
 _PODS: Final = {4: IPv4Address("198.19.0.0"), 6: IPv6Address("2001:2:0:2::")}
-_LISTED: Final = ("services", "endpointslices.discovery.k8s.io")
-_PAGE: Final = 250
-_POLL_S: Final = 0.02
 
 
 def twin(address: IPv4Address) -> IPv6Address:
@@ -109,36 +103,10 @@ def service(store: Store, number: int, among: int, family: Family = Family.IPV4)
         )
 
 
-async def until(condition: Callable[[], bool]) -> None:
-    """Wait for a condition."""
-    while True:
-        if condition():
-            return
-        await anyio.sleep(_POLL_S)
-
-
-async def list_anew(server: ApiServer, services: int) -> None:
-    """Cut the watches, say once that their version is too old, and wait for the lists and for the watches that follow them."""
-
-    def asked(verb: str) -> list[int]:
-        return [server.audit.count(verbs=(verb,), resource=resource) for resource in _LISTED]
-
-    pages, watches, whole = asked("list"), asked("watch"), -(-services // _PAGE)
-    server.set_faults(Faults(drop=True, gone="status", resources=_LISTED))
-    # A list request proves nothing yet: after a cut, the client sends one to detect a restore of etcd.
-    await until(lambda: all(now > then for now, then in zip(asked("watch"), watches, strict=True)))
-    server.set_faults(Faults())
-    watches = asked("watch")
-    await until(lambda: all(now >= then + whole for now, then in zip(asked("list"), pages, strict=True)))
-    # A client that is disconnected during a list continues that list.
-    await until(lambda: all(now > then for now, then in zip(asked("watch"), watches, strict=True)))
-    print("listed", flush=True)
-
-
 async def serve(
     address: str, kubeconfig: Path, node_count: int, service_count: int, family: Family, pools: Sequence[str]
 ) -> None:
-    """Serve until SIGTERM."""
+    """Serve until the process is ended."""
     networks = (SERVICE_NETWORK, SERVICE_NETWORK6)
     async with ApiServer([listening_socket(address)], service_networks=networks) as server:
         nodes(server.store, node_count, pools)
@@ -146,11 +114,7 @@ async def serve(
             service(server.store, number, node_count, family)
         await anyio.Path(kubeconfig).write_text(server.kubeconfig())
         print("ready", flush=True)
-        with anyio.open_signal_receiver(signal.SIGTERM, signal.SIGUSR1) as signals:
-            async for number in signals:
-                if number == signal.SIGTERM:
-                    break
-                await list_anew(server, service_count)
+        await anyio.sleep_forever()
 
 
 def main() -> None:

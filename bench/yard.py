@@ -8,7 +8,6 @@ import compileall
 import json
 import os
 import shutil
-import signal
 import subprocess
 import sys
 import tempfile
@@ -31,7 +30,6 @@ from speaker.boot.shell import mark_started
 from vipring.kube.client import NO_SERVICE
 
 API: Final = IPv4Address("198.18.0.1")
-CLIENT: Final = IPv4Address("198.18.0.2")
 PATIENCE_S: Final = 120.0
 _PRODUCT: Final = (
     "_vipring_aliases",
@@ -46,7 +44,6 @@ _PRODUCT: Final = (
 )
 _STARTED_AT_ONCE: Final = 5
 """More would starve those that run already."""
-_CONTROLLERS: Final = {"controller-1": 7473, "controller-2": 7474}
 _POLL_S: Final = 0.1
 _SECRET: Final = "a secret of the bench"
 
@@ -146,7 +143,7 @@ class Host:
 class Yard:
     """The bridge, the API server, the nodes and their speakers; a context manager.
 
-    Services have an IPv4 address each, or an IPv6 one with `ipv6`, or both with `dual`. A speaker's second responder is not started where
+    Services have an IPv4 address each, and with `dual` also an IPv6 one. A speaker's second responder is not started where
     `pools` has no range of IPv6. `relay` is the speakers' --relay. Without it they find no kube-proxy, so the relay is unavailable.
     `flags` are further ones of the speakers. With a `release`, they run that commit's code.
     """
@@ -156,7 +153,6 @@ class Yard:
         *,
         nodes: int,
         services: int,
-        ipv6: bool = False,
         dual: bool = False,
         pools: Sequence[str] = POOLS,
         relay: str | None = None,
@@ -165,7 +161,7 @@ class Yard:
     ) -> None:
         self._flags = flags
         self._code = {"PYTHONPATH": str(released.sources(release)), "PYTHONSAFEPATH": "1"} if release else {}
-        self._family = Family.DUAL if dual else Family.IPV6 if ipv6 else Family.IPV4
+        self._family = Family.DUAL if dual else Family.IPV4
         self._pools = pools
         self._relay = relay
         self._node_count = nodes
@@ -194,8 +190,6 @@ class Yard:
                 if self._relay is not None:
                     imitate_kube_proxy(host.enter)
                     host.forward()
-            self.client = Host("client", CLIENT, "02:00:00:00:00:0c")
-            stack.callback(self.client.close)
             self._stack = stack.pop_all()
         return self
 
@@ -279,14 +273,6 @@ class Yard:
             self._stack, name, host.enter, ["-m", "vipring", *flags], environment
         )
 
-    def start_controllers(self) -> None:
-        """Start a leader and a standby, with the same code as the speakers. Wait until both are ready."""
-        flags = ["controller", f"--host={API}", f"--kubeconfig={self.kubeconfig}", f"--namespace={NAMESPACE}"]
-        for name, port in _CONTROLLERS.items():
-            python = ["-m", "vipring", *flags, f"--port={port}"]
-            self._start(self._stack, name, [], python, {"METALLB_POD_NAME": name} | self._code)
-            until(f"{name} ready", lambda name=name: self.page(name, "readyz") == 200)
-
     def _serves(self) -> bool:
         if self._api.poll() is not None:
             raise SystemExit(f"bench: the API server ended:\n{self.output('api')}")
@@ -310,17 +296,7 @@ class Yard:
         return json.loads(body) if code == 200 else {}
 
     def _get(self, name: str, path: str) -> tuple[int, bytes]:
-        if name in _CONTROLLERS:
-            return daemons.get(API, f"/{path}", _CONTROLLERS[name])
         return daemons.get(self.nodes[name].address, f"/{path}")
-
-    def list_anew(self) -> None:
-        """Have the one speaker list all Services anew; `listed` counts how often it has."""
-        self._api.send_signal(signal.SIGUSR1)
-
-    def listed(self) -> int:
-        """How many lists the speaker has completed after `list_anew`."""
-        return self.output("api").count("listed")
 
     def announced(self, name: str) -> int:
         """Addresses that a speaker has begun to announce, as its log says."""
@@ -331,7 +307,7 @@ class Yard:
         return self.output(name).count(f'"event":"{event}"')
 
     def page(self, name: str, path: str) -> int:
-        """The HTTP status of a page of a speaker or controller; 0 while it does not answer."""
+        """The HTTP status of a page of a speaker; 0 while it does not answer."""
         return self._get(name, path)[0]
 
     def owned(self) -> int:

@@ -23,7 +23,6 @@ from bench.__main__ import main as every_bench
 from bench.compare.__main__ import parse as parse_compare
 from bench.forecast.__main__ import parse as parse_forecast
 from bench.routers.__main__ import parse as parse_routers
-from bench.switch.__main__ import parse as parse_switch
 from bench.visitors.__main__ import parse as parse_visitors
 from chaos.relay.__main__ import parse as parse_relay
 from tests.chart.helm import CHART, Helm
@@ -204,16 +203,13 @@ def test_the_modules_in_sentences_exist(called: list[list[str]]) -> None:
 @pytest.mark.parametrize("called", calls("python", BLOCKS))
 def test_a_module_takes_the_flags_and_cases(called: list[list[str]], tmp_path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "DIR/chart").mkdir(parents=True)
-    for file in ("chart/Chart.yaml", "speaker.tar"):
-        (tmp_path / "DIR" / file).touch()
+    (tmp_path / "DIR").mkdir()
     (tmp_path / "FILE").touch()
     parsers = {
         "chaos.relay": parse_relay,
         "bench.compare": parse_compare,
         "bench.forecast": parse_forecast,
         "bench.routers": parse_routers,
-        "bench.switch": parse_switch,
         "bench.visitors": parse_visitors,
     }
     for flag, module, *arguments in called:

@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from bench.__main__ import CHECKS
+
 pytestmark = pytest.mark.system
 
 ROOT = Path(__file__).parents[2]
@@ -60,6 +62,10 @@ def test_every_part_of_test_all_exists_and_no_bench_records():
     commands = "".join(planned(*part.split()) for part in parts)
     benches = re.findall(r"-m bench\.(\w+) *(.*)", commands)
     assert benches == [(name, "--trial") for name in ("services", "spread", "nodes", "website")]
+    checks = set(re.findall(r"-m bench (.*)", commands))
+    assert checks <= set(CHECKS)
+    played_by_tests = {"relay_planning", "resets", "spread_maps", "spread_sync"}
+    assert set(CHECKS) - checks - {name for name, _ in benches} == played_by_tests
 
 
 @pytest.mark.parametrize(

@@ -5,13 +5,9 @@ import time
 
 import pytest
 
-from announcer.layer2.wire import arp as arp_wire
-from announcer.layer2.wire import ndp as ndp_wire
-from announcer.layer2.wire.frame import Wire
-from bench import arp, speaker_rest
+from bench import speaker_rest
 from bench.limits import Limit, failures
 from bench.processes import Reading, Usage, peak_mb, usage
-from bench.questions import QUESTIONS
 from chaos.family import Family
 
 pytestmark = pytest.mark.slow(seconds=1)
@@ -98,11 +94,6 @@ def test_a_reading_of_this_process_moves_with_it() -> None:
     assert peak_mb(os.getpid()) > 1
 
 
-def test_latencies_become_microseconds() -> None:
-    row = arp.Row.of("speaker, 10 addresses", 101, [1000 * number for number in range(1, 101)])
-    assert (row.sent, row.answered, row.p50, row.most) == (101, 100, 50.5, 100.0)
-
-
 def test_the_second_responder_counts() -> None:
     speakers, arps, ndps = ([Usage(rss, 9.0, 8.0, 0.008, 12.0)] * 5 for rss in (74.0, 13.0, 17.0))
     found = speaker_rest.limits(2000, speakers, arps, ndps, Family.DUAL)
@@ -110,14 +101,3 @@ def test_the_second_responder_counts() -> None:
     row = speaker_rest.Row(2000, tuple(speakers), tuple(arps), found, Family.DUAL, tuple(ndps))
     assert row.name == "2000 of each family"
     assert row.without_relay.by_node("core") == [pytest.approx(0.024)] * 5
-
-
-@pytest.mark.parametrize(("family", "wire"), [(Family.IPV4, arp_wire), (Family.IPV6, ndp_wire)])
-def test_a_client_knows_the_answer_to_its_question(family: Family, wire: Wire) -> None:
-    by = QUESTIONS[family]
-    question = by.request(by.first)
-    answer = wire.answer(question, bytes.fromhex("020000000101"), {by.first.packed})
-    assert isinstance(answer, bytes)
-    assert arp.answered(by, answer) == by.first.packed
-    assert arp.answered(by, question) is None
-    assert arp.answered(by, b"\2" + answer[1:5] + b"\1" + answer[6:]) is None

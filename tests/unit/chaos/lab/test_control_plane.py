@@ -1,4 +1,4 @@
-"""The bench on a real control plane, as far as it works without one: its programs and the audit log."""
+"""The parts of a real control plane that work without one: finding its programs, and reading its audit log."""
 
 import json
 from pathlib import Path

@@ -1,1 +1,0 @@
-"""The move from a real MetalLB with BGP to vipring, and back."""
