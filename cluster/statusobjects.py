@@ -29,7 +29,7 @@ log = structlog.get_logger()
 PAUSE_S: Final = 0.1
 """The pause between writes of two status objects, because all speakers write at once after a start."""
 AGAIN_S: Final = 5.0
-"""The interval of the search for objects that another program has changed or deleted, while there may be any."""
+"""How often to look for objects that another program has changed or deleted, after a watch event or in a conflict."""
 SERVICE_LABELS: Final = "metallb.io/service-namespace", "metallb.io/service-name"
 """The labels that name a status object's Service."""
 _TIME: Final = "lastTransitionTime"
@@ -68,9 +68,9 @@ class Failures:
 
 
 class Repairs:
-    """Wakes the task that corrects other programs' changes, with the backoff of `Corrections`. It logs each conflict.
+    """Tells a writer when to correct objects that another program has changed, with the backoff of `Corrections`.
 
-    `kind` names the objects in the log. The backoff starts anew whenever the result of `epoch` has changed.
+    It logs each conflict, and `kind` names the objects there. A new value from `epoch` resets the backoff.
     """
 
     def __init__(self, kind: str, rng: random.Random, epoch: Callable[[], object] = lambda: None) -> None:
@@ -85,11 +85,11 @@ class Repairs:
         self._checks.changed()
 
     def undone(self) -> dict[str, list[str]]:
-        """Return the keys of the objects whose corrections are undone, under their kind. Empty without a conflict."""
+        """Return `{kind: keys}` for the objects that another program keeps overwriting, or `{}` if there are none."""
         return {self._kind: self._corrections.undone} if self._corrections.undone else {}
 
     async def next(self, find_wrong: Callable[[], Collection[str]]) -> list[str]:
-        """Wait for the next search, and return those of the keys from `find_wrong` that must be corrected now."""
+        """Wait until a check is due, call `find_wrong` for the wrong objects' keys, and return those to correct now."""
         await self._checks.next()
         corrections = self._corrections
         if (epoch := self._epoch()) != self._last_epoch:
@@ -118,7 +118,8 @@ def _differs(report: Report | None, present: Resource | None) -> bool:
 
 
 def _subject(name: str, labels: Mapping[str, str]) -> str:
-    """Return the key of a status object's Service, or else its name. MetalLB recreates an object under a new name."""
+    """Return the key under which an object's corrections are counted: its Service's key, or else its own name."""
+    # The name alone would not do, because MetalLB recreates a Service's status object under a new name.
     return "/".join(labels[each] for each in SERVICE_LABELS if each in labels) or name
 
 
@@ -126,8 +127,8 @@ class StatusObjects:
     """Reconciles the status objects of one kind whose `labels` identify this process as their writer.
 
     It sends no request before the first `want`. Another writer's object with a desired name is replaced. `pod` returns
-    the Pod for the ownerReference, so that Kubernetes deletes the objects with that Pod. A change by `want`
-    is written at once, whereas corrections of other programs back off. `Repairs` describes `epoch`.
+    the Pod for the ownerReference, so that Kubernetes deletes the objects with that Pod. Changes requested by `want`
+    are written at once. Changes by other programs are corrected with a backoff, which a new value of `epoch` resets.
     """
 
     def __init__(
@@ -159,7 +160,7 @@ class StatusObjects:
         self._seen: set[str] = set()
         """The names of the objects to check in the next repair pass, after a watch event or a write conflict."""
         self._wrong: dict[str, list[str]] = {}
-        """The names of the wrong objects that wait for their correction, by `_subject`."""
+        """The names of the objects that another program has changed and that await correction, grouped by `_subject`."""
         self._writing = ""
         self._news = anyio.Event()
 
@@ -245,7 +246,8 @@ class StatusObjects:
         try:
             await self._client.patch(f"{self._path}/{name}/status", patch, msgspec.Raw)
         except ApiError as error:
-            # MetalLB can delete a new object before it has its status. A retry from here would bypass the backoff.
+            # The object was changed or deleted, which MetalLB can do even before it has a status. Leave it to the next
+            # check, because a retry from here would bypass the backoff.
             if not (error.conflict or error.not_found):
                 raise
             self._check_later(name)

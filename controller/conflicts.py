@@ -22,9 +22,10 @@ AGAIN_S: Final = 60.0
 The first rewrite is immediate. With a lower value, the two controllers overwrite each other faster.
 """
 LONGEST_S: Final = 300.0
-"""The longest such pause. It is shorter than that of other objects, because kube-proxy serves only the status's address.
+"""The longest pause between rewrites of a Service's status that another controller keeps overwriting.
 
-For the same reason, each Service has a pause of its own.
+A wrong status is an outage, because kube-proxy serves only the address in it. So this limit is lower than for other
+objects, and each Service has its own backoff.
 """
 OVER_S: Final = 600.0
 """A write conflict ends once no other controller has overwritten the Service's status for this long.
@@ -53,14 +54,14 @@ class _Contest:
     reported_at: float = -math.inf
 
     def undone(self, now: float) -> None:
-        """Schedule the next rewrite, because the one at `due` has been undone."""
+        """Schedule the next rewrite, because another controller has overwritten the one that was made at `due`."""
         if self.free or now - self.due >= SETTLED_S:
             self.free, self.due, self.pause_s = max(0, self.free - 1), now, AGAIN_S
         else:
             self.due, self.pause_s = max(now, self.due + self.pause_s), longer(self.pause_s, LONGEST_S)
 
     def lasts(self, now: float) -> bool:
-        """Whether the conflict has been reported, and its last rewrite has not yet lasted long enough to end it."""
+        """Whether the conflict is ongoing: it has been reported, and the last rewrite is less than SETTLED_S old."""
         return self.reported_at > -math.inf and now - self.due < SETTLED_S
 
 
@@ -126,7 +127,7 @@ class WriteConflicts:
         }
 
     def undone(self, now: float) -> dict[str, list[str]]:
-        """Return the keys of the Services with an ongoing conflict over annotations, in the form of `Repairs.undone`."""
+        """Return the keys of the Services whose annotations another program keeps overwriting, by kind, for /status."""
         keys = sorted(key for key, contest in self._annotations.items() if contest.lasts(now))
         return {"Service annotations": keys} if keys else {}
 

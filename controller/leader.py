@@ -136,7 +136,7 @@ class Leader:
         self.api_slice: ApiSliceWriter | None = None
 
     def undone(self) -> dict[str, list[str]]:
-        """Return the objects whose corrections another program keeps undoing, by kind, except Services' statuses."""
+        """Return the objects that another program keeps overwriting, by kind. Services' statuses are not included."""
         of_slice = self.api_slice.repairs.undone() if self.api_slice else {}
         return self.contests.undone(time.monotonic()) | self._undone() | of_slice
 

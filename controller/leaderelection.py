@@ -73,13 +73,13 @@ class LeaderElection:
         self._pause: anyio.CancelScope | None = None
 
     def leading(self) -> bool:
-        """Whether this process is the leader now, by its own clock. That alone does not allow a write."""
+        """Whether this process is the leader now, by its own clock. Before a write, it must also check `may_write`."""
         return time.monotonic() < self.candidate.lead_until
 
     def may_write(self) -> bool:
-        """Whether this process may write now, by its own clock.
+        """Whether this process may write to the API server now, by its own clock.
 
-        Ask only when there is something to write, because an idle leader then renews its Lease.
+        Call it only when there is something to write, because the call makes an idle leader renew its Lease early.
         """
         if self.candidate.prepare_write(time.monotonic()) and self._pause is not None:
             self._pause.cancel()

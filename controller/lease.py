@@ -13,7 +13,10 @@ from cluster.api.backoff import MAX_RETRY_AFTER_S
 from cluster.errors import ClusterError
 
 LEASE_S: Final = 10
-"""No controller takes the Lease before it has seen no change for this long. Releases up to 0.8.0 never wait longer."""
+"""The shortest time for which a standby must see no renewal before it takes the Lease.
+
+Releases up to 0.8.0 always wait exactly this long, whatever duration the Lease states.
+"""
 WRITE_S: Final = 7.0
 """How long the leader may write to the API server, counted from when it sent its last successful Lease renewal.
 
@@ -24,7 +27,7 @@ RENEW_S: Final = 2.0
 POLL_S: Final = 1.0
 """The interval at which a standby controller reads the Lease, while no watch shows renewals."""
 QUIET_S: Final = RENEW_S + POLL_S
-"""A Lease watch is closed after this long without a renewal, if the Lease's duration is LEASE_S.
+"""A standby closes its Lease watch after this long without a renewal. `Candidate.quiet_s` adds to it for longer Leases.
 
 A GET follows, because only that distinguishes a dead leader from a dead API server.
 """
@@ -40,20 +43,20 @@ BARRED_S: Final = 30.0
 
 @dataclass(frozen=True, slots=True)
 class Timers:
-    """A leader with nothing to write renews the Lease every `renew_s`. It asks the standby to wait for `duration_s`."""
+    """An idle leader renews the Lease every `renew_s`. A standby takes over after `duration_s` without a renewal."""
 
     renew_s: float
     duration_s: int
 
 
 TIMERS: Final = Timers(renew_s=9.0, duration_s=17)
-"""Each renewal is a write to the cluster's datastore, so they are as rare as a standby that waits for LEASE_S allows.
+"""The default timers. Renewals are rare, because each is a write to the cluster's datastore.
 
-The duration leaves time for a second request if a renewal hangs. A new Service may wait that long after the leader's
-death.
+They must still come within LEASE_S, after which a standby of an older release takes over. The duration leaves time for
+a second request if a renewal hangs. After the leader's death, a new Service may wait that long for its address.
 """
 QUICK_TIMERS: Final = Timers(renew_s=RENEW_S, duration_s=LEASE_S)
-"""For a controller that keeps the API servers' address, which can lead to a dead server while no controller leads."""
+"""The timers with --api-service. A standby must take over quickly, because only a leader removes a dead API server."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,9 +106,9 @@ class Candidate:
     false, a process that has no permission for the Lease acts as the leader anyway.
 
     `term` numbers this process's periods as the leader, and is None between them. No other controller writes during a
-    term, so the leader's state stays valid. `write_until` is the time at which its right to write to the API server
-    expires. An idle leader lets that happen, and regains the right by `prepare_write`. It still counts as the leader
-    until `lead_until`, when its renewal is overdue.
+    term, so the leader's state stays valid. `write_until` is when its right to write to the API server expires. An idle
+    leader renews so rarely that this right lapses, and `prepare_write` then triggers an early renewal. The process
+    counts as the leader until `lead_until`, when its regular renewal is overdue.
     """
 
     def __init__(self, name: str, nonce: str, *, required: bool, timers: Timers = TIMERS) -> None:
@@ -119,7 +122,7 @@ class Candidate:
         self._terms = 0
         self._due: float | None = -math.inf
         self._early_at = math.inf
-        """From this time on, a write brings the next renewal forward. It never does so for a retry."""
+        """From when `prepare_write` may trigger an early renewal. Infinite during a request, and after a failed one."""
         self._next: Request = Read()
         self._outputs: list[Request] = []
         self._sent_at = self._read_at = 0.0
@@ -149,7 +152,7 @@ class Candidate:
 
     @property
     def quiet_s(self) -> float:
-        """How long a watch may show no renewal before it is closed. A longer Lease is renewed that much later."""
+        """How long a standby's watch may show no renewal before it is closed. It grows with the Lease's duration."""
         return QUIET_S + self._duration_s - LEASE_S
 
     @property

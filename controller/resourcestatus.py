@@ -85,7 +85,7 @@ def _key(kind: Kind, resource: Resource) -> str:
 
 
 class _Written(NamedTuple):
-    """A resource's last written status, and what the API server made of it. MetalLB's CRDs drop the conditions."""
+    """The status last written to a resource, and what the API server stored. MetalLB's CRDs drop the conditions."""
 
     status: Checked
     stored: Mapping[str, object]
@@ -128,13 +128,13 @@ class ResourceStatusWriter:
             client, STATE, namespace=watch.namespace, labels=labels, rng=rng, may_write=may_write
         )
         self._written: dict[str, _Written] = {}
-        """By the resource's UID."""
+        """The last write to each resource, by the resource's UID."""
         self._overwritten: set[str] = set()
-        """The keys of the resources whose status must be written again."""
+        """The keys of the resources whose status another program has overwritten, and that are due for correction."""
         self._repairs = Repairs("resource status", rng)
 
     def undone(self) -> dict[str, list[str]]:
-        """Return the resources whose status another program keeps overwriting, in the form of `Repairs.undone`."""
+        """Return the resources whose status another program keeps overwriting, by kind, for /status."""
         return self._repairs.undone() | self._state.repairs.undone()
 
     async def run(self, batches: Batches) -> Never:
@@ -222,7 +222,7 @@ class ResourceStatusWriter:
         before, (valid,) = self._written.get(metadata.uid), status.conditions
         self._written[metadata.uid] = _Written(status, stored)
         self._overwritten.discard(_key(kind, resource))
-        # The watch may have shown a later write while this one waited for its response.
+        # Check again: the watch may have reported another program's write while this request was in flight.
         self._repairs.changed()
         if valid.reason in ("ConfigurationError", "NoEffect") and (
             before is None or before.status.conditions != (valid,)

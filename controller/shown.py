@@ -38,9 +38,9 @@ class Statuses:
         return held if held and self._overwritten(service) else current_addresses(service)
 
     def preempted(self, before: Service, after: Service) -> bool:
-        """Whether another program gave a Service its first address from a pool, while our own choice is unconfirmed.
+        """Whether another program gave a Service its first pool address before this controller's own write was confirmed.
 
-        Velero does that when it restores a status. Our choice is then void, and the address is checked like any other.
+        Velero does that when it restores a status. The controller then drops its choice, and validates that address.
         """
         write = self._writes.open.get(after.metadata.key)
         if write is None or write.is_echo(after) or not current_addresses(after) or self._overwritten(after):

@@ -78,9 +78,9 @@ class ControllerStatus(msgspec.Struct, frozen=True):
     pending_codes: dict[str, str] = {}
     """The machine-readable reason (a `PendingCode`) for each Service that has no address."""
     undone: dict[str, list[str]] = {}
-    """The objects whose corrections another program keeps undoing, by kind. `contested` has the Services' statuses."""
+    """The objects that another program keeps overwriting, by kind. Services' statuses are listed in `contested`."""
     api_servers: ApiServers | None = None
-    """What the leader keeps for the API servers' address. Null without --api-service."""
+    """The Service for the API servers' address, and the servers in its EndpointSlice. Null without --api-service."""
 
 
 def controller_status(

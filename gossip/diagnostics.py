@@ -13,7 +13,7 @@ class PathQuality(StrEnum):
 
     CLEAN = auto()
     LOSSY = auto()
-    """Heavy and lasting loss of signed pings and ICMP echoes alike, while some acks are prompt."""
+    """Heavy and lasting loss of both signed pings and ICMP echoes. Some acks are fast, so it is not a full queue."""
     IMPAIRED = auto()
     """Any other trouble: lighter or shorter loss, an outage, a full queue or a stalled process."""
 
@@ -30,5 +30,6 @@ class RingDiagnostics(msgspec.Struct, frozen=True, kw_only=True):
     round_trip_ms: dict[str, float] = {}
     """The recent round-trip time of signed heartbeats, for each monitored member that regularly answers some.
 
-    Those are the nearest member, and any whose ICMP echoes are lost or take longer than a heartbeat interval.
+    Most heartbeats are ICMP echoes. Signed ones go regularly only to one neighbour in the ring, and to members whose
+    echoes are lost or take longer than a heartbeat interval.
     """

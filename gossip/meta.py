@@ -86,7 +86,7 @@ class Meta:
     gave_up: bool = False
     """After booting, the member waited for Pods on other nodes to answer its probes, and that wait timed out."""
     lossy: bool = False
-    """The member yields addresses through `lost`, because its link loses packets (speaker/ring/lossylink.py)."""
+    """Whether the member gives up the prefixes in `lost` because its link loses packets (speaker/ring/lossylink.py)."""
     lossy_peer: int | None = None
     """The name hash of a member to which this one loses many heartbeats, while it reaches the others well."""
 

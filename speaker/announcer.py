@@ -1,8 +1,8 @@
 """The interface between the main loop and the announcers (docs/decisions/046-announcers.md).
 
-Every announcer inherits from `Announcer`, and from each optional part that it needs. It reads decisions through a
-`DecisionView`, and reports what it learns as an `Output`, which the main loop applies. What only layer 2 or the relay
-does has no interface here: it is called directly, through `SpeakerState.responders` and `SpeakerState.relay`.
+Every announcer inherits from `Announcer`, and from each optional interface that it needs. It reads decisions through a
+`DecisionView`, and reports what it learns as an `Output`, which the main loop applies. Methods that only layer 2 or
+only the relay has are not declared here. Callers reach them through `SpeakerState.responders` and `SpeakerState.relay`.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ class JournalWrite:
 
 @dataclass(frozen=True, slots=True)
 class ProbeResponder:
-    """A request to probe a node's responder by ARP or NDP, on the segment where the node has `address`."""
+    """A request to check by ARP or NDP whether the speaker on node `name` answers, on the segment of `address`."""
 
     name: str
     address: Address

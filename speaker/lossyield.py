@@ -1,6 +1,7 @@
 """Moves the layer 2 addresses off a node whose link loses packets. speaker/ring/lossylink.py decides when.
 
-The node advertises the prefixes that it leaves to others, as after a boot. So earlier releases elect the same owners.
+The node lists the prefixes that it gives up in its ring metadata, in the same field as during its wait after a boot.
+Speakers of earlier releases read that field too, so all speakers elect the same new owners.
 """
 
 from __future__ import annotations
@@ -29,7 +30,10 @@ class LossYield:
         self._inputs: object = None
 
     def update(self, now: float, *, tick: bool) -> None:
-        """Call it before each batch of decisions. `tick` is true for the main loop's periodic call."""
+        """Give up or take back this node's addresses, according to the packet loss on its link.
+
+        Call it before each batch of decisions. `tick` is true for the main loop's periodic call.
+        """
         link, ring, decider = self._link, self._ring, self._state.decider
         if tick:
             gateway_lossy = self._state.gateway_path(now) is PathQuality.LOSSY
@@ -50,7 +54,9 @@ class LossYield:
             self._write(Line("info", "lossYieldEnded", {}))
 
     def _takers(self) -> set[str]:
-        """Return the nodes that are better owners. A lossy node is better than one that cannot forward, or may reboot."""
+        """Return the nodes to which this node may leave its addresses."""
+        # Leave out nodes that may be worse owners than this one: those that may be unable to forward, lose packets too,
+        # cannot serve some pool, or are in maintenance.
         members, maintained = self._ring.table, self._state.decider.election.maintenance_nodes
         return members.eligible.difference(members.waiting, members.lossy, members.blocked.values, maintained)
 
@@ -61,7 +67,7 @@ class LossYield:
         return prefixes if fits(prefixes, by_segment=state.mode.by_segment) else None
 
     def _can_move(self) -> bool:
-        """Whether some Service's address would move, and the relay would keep the connections of all that do."""
+        """Whether at least one address would move to another node, and the relay would keep their connections open."""
         state, decider, takers = self._state, self._state.decider, self._takers()
         relay = state.relay.gaps()
         own = self._ring.table.present.values.get(state.node)

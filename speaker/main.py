@@ -4,9 +4,9 @@
     ring       -> RingKeeper --------+-> inbox -> main loop -> Decider -> announcers, logs, Events, metrics, status
     the wire   -> announcers --------+
 
-Everything runs in one thread. Only the main loop changes the Decider, but not all input passes it.
-The ring, the BGP sessions and the relay run their protocols in tasks of their own, and queue only the results. The
-relay's tasks also read the Decider, between two iterations of the loop, and so do the HTTP pages.
+Everything runs in one thread. Only the main loop changes the Decider, but not all input goes through that loop.
+The ring, the BGP sessions and the relay run their protocols in tasks of their own, and put only the results into the
+inbox. The relay's tasks and the HTTP handlers also read the Decider, between two iterations of the loop.
 
 The loop renews the responders' watchdog timers, so this node stops answering if the loop stalls.
 """
@@ -103,7 +103,7 @@ With a lower value, nobody may answer while the next owner still checks by ARP o
 value can delay the exit.
 """
 LIMITED_HANDOVER_S: Final = 6.0
-"""HANDOVER_S under --arp-limit, where takeovers are slow. It must fit into the Pod's termination grace period of 10 s."""
+"""Replaces HANDOVER_S under --arp-limit, which slows takeovers. It must fit into the Pod's grace period of 10 s."""
 INPUTS_PER_ITERATION: Final = 500
 """The maximum number of queued inputs that one iteration of the main loop handles.
 

@@ -1,4 +1,4 @@
-"""The label value by which status objects name their node. Pure."""
+"""Turns a node's name into the label value that identifies the node on `metallb.io` status objects. Pure."""
 
 from typing import Final
 

@@ -8,7 +8,7 @@ from typing import Final
 from cluster.objects import Node
 
 WINDOW_S: Final = 1800.0
-"""How long a reboot counts. A server in a reboot loop may need several minutes for each boot."""
+"""How long a reboot is remembered. It is long, because a server in a reboot loop may need minutes for each boot."""
 _MOST: Final = 256
 """The most reboots that are remembered. The oldest are dropped first."""
 
@@ -20,7 +20,7 @@ class Reboots:
         self._seen: deque[tuple[float, str]] = deque(maxlen=_MOST)
 
     def set_node(self, old: Node | None, new: Node, now: float) -> None:
-        """Handle a Node's change. `old` is None for a new Node."""
+        """Record a reboot if the Node's boot ID has changed. `old` is None for a new Node."""
         before, after = old.status.node_info.boot_id if old else "", new.status.node_info.boot_id
         if before and after and before != after:
             self._seen.append((now, new.metadata.name))

@@ -128,7 +128,7 @@ class SpeakerState:
     on_config: Callable[[], None] = lambda: None
     """Called whenever the Decider's configuration or `config_error` may change."""
     undone: Callable[[], dict[str, list[str]]] = dict
-    """Returns the status objects whose corrections another program keeps undoing, by kind."""
+    """Returns, by kind, the status objects that this speaker keeps correcting and another program keeps overwriting."""
     last_iteration: float = 0.0
     updates: int = 0
     update_errors: int = 0

@@ -128,7 +128,7 @@ class RingStatus(msgspec.Struct, frozen=True):
     round_trip_ms: dict[str, float] = {}
     """The round-trip time of signed heartbeats in the last 10 s, for each monitored member that regularly answers some."""
     gateway: str = ""
-    """`clean` or `lossy`: how the default gateway answered while members recently missed heartbeats. Else empty."""
+    """Whether the default gateway loses probes: `clean` or `lossy`. Empty unless members recently missed heartbeats."""
 
 
 class ClaimStatus(msgspec.Struct, frozen=True):
@@ -233,11 +233,11 @@ class PeerStatus(msgspec.Struct, frozen=True):
     bfd_fault: str = ""
     """The `BfdFault` code if BFD is the cause of the session's `error`, else empty."""
     hold_time_s: int | None = None
-    """The negotiated hold time of an established session. With 0, the router waits for ever."""
+    """The negotiated hold time of an established session. 0 means that the session never times out."""
     floating_next_hops: bool = False
-    """Whether floating next hops are configured for the router's network."""
+    """Whether the router's network has floating next hops: spare addresses that another node takes over at a death."""
     restart_refused: bool = False
-    """Whether the router rejected this session, after a restart or an edit, for about as long as it keeps stale routes."""
+    """Whether the router refused this session after a graceful restart, for about as long as it kept the old routes."""
 
 
 class ServiceDiagnosis(msgspec.Struct, frozen=True):
@@ -573,7 +573,7 @@ class SpeakerStatus(msgspec.Struct, frozen=True):
     past_limits: dict[str, tuple[str, ...]] = {}
     """The size limits (`Limit`) that each Service exceeds. Filled only in the `table` view."""
     undone: dict[str, list[str]] = {}
-    """The status objects whose corrections another program keeps undoing, by kind. Each is named by its Service, if any."""
+    """The status objects that another program keeps overwriting, by kind. Each is listed by its Service, if any."""
 
 
 def route_status(address: Address, decider: DecisionState, wires: Sequence[WireStatus]) -> RouteStatus | None:

@@ -85,7 +85,8 @@ class StatusWriter:
             partial(StatusObjects, client, namespace=namespace, rng=rng, pod=self._pod),
             node_label(state.node),
         )
-        # During a network partition, speakers on both sides compete for one object. Its end changes the membership.
+        # In a network partition, speakers on both sides overwrite the same object, and their corrections back off.
+        # `epoch` resets that backoff at each membership change, such as the partition's end.
         self._layer2 = objects(L2_STATUS, labels={"metallb.io/node": node}, epoch=self._membership)
         self._bgp = objects(BGP_STATUS, labels={"metallb.io/node": node})
         self._config = objects(

@@ -199,8 +199,6 @@ class Session:
         required_us = max(self._advertised.rx_us, self._agreed.rx_us)
         return self._remote.multiplier * max(required_us, self._remote.desired_tx_us) / 1e6
 
-    # Private methods
-
     @property
     def _advertised(self) -> _Timing:
         tx_us = self.config.transmit_interval_ms * 1000

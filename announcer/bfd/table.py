@@ -193,8 +193,6 @@ class Table:
         outputs, self._outputs = self._outputs, []
         return outputs
 
-    # Private methods
-
     def _begin(self, key: Key, config: SessionConfig, now: float) -> None:
         discriminator = 0
         while not discriminator or discriminator in self._discriminators:

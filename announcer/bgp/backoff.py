@@ -5,30 +5,31 @@ from __future__ import annotations
 from typing import Final
 
 RETRY_S: Final = (0.5, 0.5, 1.0, 1.0, 2.0, 2.0, 2.0, 4.0, 8.0, 15.0)
-"""The backoff delays before successive connection attempts. Later attempts wait for `longest_s`.
+"""The delays before successive connection attempts. After the last one, `Backoff.failed` uses its `longest_s`.
 
 The first delays are short, because a restarting router is back within ten seconds.
 """
 BUSY_ATTEMPTS: Final = 6
-"""How many attempts may fail before a rejection without a reason is reported."""
+"""How many attempts may fail before it is reported that the peer closes connections without giving a reason."""
 BUSY_S: Final = 7.0
-"""For how long a peer may close connections before that is reported. GoBGP does so for 5 s after each session."""
+"""How long a peer may keep closing new connections before that is reported. GoBGP does so for 5 s after a session."""
 QUICK_RETRY_S: Final = 1.0
 QUICK_FOR_S: Final = 60.0
-"""For how long a peer that accepts and then closes is tried every QUICK_RETRY_S.
+"""How long to retry every QUICK_RETRY_S, without backoff, if the peer accepts connections and closes them at once.
 
-FRR does that to a dynamic neighbour until it drops the stale routes, so any further delay is an outage.
+FRR treats a restarted dynamic neighbour that way until it drops its stale routes. From then on, each delay is an
+outage.
 """
 
 
 class Backoff:
-    """Counts the failures since the last steady session."""
+    """Computes the delay before each connection attempt, from the failures since the last stable session."""
 
     def __init__(self) -> None:
         self._failures = 0
         self._rejected_at: float | None = None
         self.rejected_s = 0.0
-        """The seconds between the first and the latest rejection since the last session."""
+        """For how many seconds the peer has kept closing new connections before sending its OPEN."""
 
     def reset(self) -> None:
         """Begin again with the shortest delay."""

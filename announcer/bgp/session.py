@@ -29,9 +29,9 @@ CONNECT_WAIT_S: Final = 10.0
 OPEN_WAIT_S: Final = 30.0
 """The timeout for the peer's OPEN. RFC 4271 suggests four minutes, but reconnecting is better than that wait."""
 HOLD_MARGIN_S: Final = 3
-"""How much longer than a short hold time this side waits. That departs from RFC 4271 (docs/decisions/110)."""
+"""The seconds that this speaker's hold timer runs beyond a short hold time. It departs from RFC 4271 (decision 110)."""
 SHORT_HOLD_S: Final = 30
-"""Hold times below this get HOLD_MARGIN_S, and four keepalives in place of three."""
+"""A hold time below this counts as short. It gets HOLD_MARGIN_S, and four keepalives per hold time instead of three."""
 STEADY_S: Final = 10.0
 """A session that was established for at least this long resets the reconnect backoff."""
 GATHER_S: Final = 0.01
@@ -188,7 +188,7 @@ class Session:
         self.hold_s = 0
         """The hold time that was last negotiated."""
         self.restart_refused = False
-        """Whether the peer rejected this session for about as long as it kept the routes of the previous one."""
+        """Whether the peer refused connections after a graceful restart, for about as long as it kept the old routes."""
         self._attempt_at: float | None = None
         self._expires_at: float | None = None
         self._keepalive_at: float | None = None
@@ -329,8 +329,6 @@ class Session:
         """Return and clear the pending outputs, which the caller must execute in order."""
         outputs, self._outputs = self._outputs, []
         return outputs
-
-    # Private methods
 
     def _connect(self, now: float) -> None:
         self._attempt_at = None
@@ -477,7 +475,8 @@ class Session:
     def _send_messages(self, messages: Iterable[bytes], now: float) -> None:
         """Send the messages and, if there were any, restart the keepalive timer."""
         if self._send(messages):
-            # BIRD may drop a session after three quarters of the hold time, and a pause has to fit into that.
+            # BIRD may drop a session after only three quarters of the hold time. So with a short hold time, send
+            # keepalives more often, or a brief network outage would end the session.
             longest_s = self.hold_s / (4 if self.hold_s < SHORT_HOLD_S else 3)
             interval_s = min(self.config.keepalive_s or longest_s, longest_s)
             self._keepalive_at = now + interval_s * self._rng.uniform(0.75, 1.0) if self.hold_s else None
@@ -537,9 +536,9 @@ class Session:
 
 
 def silence_limit_s(hold_s: int) -> int:
-    """After how many seconds of silence this side ends a session. 0 means never.
+    """Return the seconds without a message from the peer after which this speaker ends the session. 0 means never.
 
-    TCP repeats a KEEPALIVE that was lost in a pause of 4 s only after more than 6 s.
+    A short hold time gets a margin, because TCP's backoff delivers a KEEPALIVE over 6 s late after an outage of 4 s.
     """
     return hold_s + HOLD_MARGIN_S if 0 < hold_s < SHORT_HOLD_S else hold_s
 

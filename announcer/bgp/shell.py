@@ -138,8 +138,6 @@ class Peering:
         self.session.path_down(self._loop.time())
         self.perform()
 
-    # Internal methods
-
     def perform(self) -> None:
         """Execute the session's pending outputs, and set the timer for its next deadline."""
         while outputs := self.session.take_outputs():
@@ -344,7 +342,7 @@ def _socket_to(remote: Remote, address: Address) -> socket.socket:
         else:
             caller.setsockopt(socket.IPPROTO_IP, socket.IP_TOS, _CLASS)
             caller.setsockopt(socket.IPPROTO_IP, socket.IP_TTL, _HOPS)
-        # The first retransmissions do not back off, so a lost KEEPALIVE arrives soon after a short outage.
+        # Turn off the backoff of TCP's first retransmissions, so that a lost KEEPALIVE is resent soon after an outage.
         with suppress(OSError):
             caller.setsockopt(socket.IPPROTO_TCP, _TCP_THIN_LINEAR_TIMEOUTS, 1)
         if remote.password:

@@ -161,8 +161,8 @@ class Announcements:
     def _frames(self, due: Due, view: InterfaceView) -> list[bytes]:
         """Encode a scheduled announcement, usually as one frame.
 
-        If it is meant for other speakers (`due.for_members`), return a copy for each signing key in use.
-        An ARP limit has room for only one.
+        If it is meant for other speakers (`due.for_members`), return a copy for each signing key in use. With
+        --arp-limit, only one copy is returned, to save frames.
         """
         wire = self._neighbours.sender.wire
         if due.to is not None:

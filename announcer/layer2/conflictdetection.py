@@ -1,9 +1,8 @@
 """Address conflict detection (RFC 5227): finds foreign hosts that use our addresses, and defends those. Sans-IO.
 
-An owner probes for its addresses in rounds, and leaves a settled address out of most of them. A host that replies is
-reported only after IDENTIFY_S. Meanwhile its MAC may turn out to be a member's, or its reply for an unused address may
-reveal proxy ARP.
-docs/decisions/023-other-machines.md gives the reasons.
+An owner probes for its addresses in rounds. An address that has long had no conflict is probed only rarely. A host that
+replies is reported only after IDENTIFY_S. Meanwhile its MAC may turn out to be a member's, or its reply for an unused
+address may reveal proxy ARP. docs/decisions/023-other-machines.md gives the reasons.
 """
 
 from collections import OrderedDict
@@ -28,10 +27,11 @@ RING_PROBES_PER_S: Final = 5
 ROUND_S: Final = 5.0
 """The minimum interval between two rounds of conflict probes."""
 SETTLED_S: Final = 60.0
-"""An address has settled once this node has announced it for this long without a sign of another host."""
+"""An address counts as settled, and is probed rarely, once it has been announced this long without a conflict."""
 SETTLED_PROBE_S: Final = 290.0
-"""The interval between conflict probes for a settled address. Tools such as arpwatch log each one.
-Two fit into ten minutes, so a silent host is reported within that time even if a frame is lost.
+"""The interval between conflict probes for a settled address. It is long, because tools such as arpwatch log each.
+
+Two probes fit into ten minutes. So a host that only answers probes is found within that time, even if one is lost.
 """
 IDENTIFY_S: Final = 1.0
 """How long the report of a conflicting host is delayed, to identify it as a member or a proxy ARP host."""
@@ -60,7 +60,7 @@ _CONTESTS: Final = (Who.HOST, Who.OTHER_RING, Who.EVERYTHING)
 
 
 def _turns(address: bytes, now: float) -> float:
-    """A count that rises every SETTLED_PROBE_S. Each address has its own phase, so that probes come in no bursts."""
+    """Return a counter that rises every SETTLED_PROBE_S, at a different moment for each address to avoid bursts."""
     return (now + crc32(address)) // SETTLED_PROBE_S
 
 
@@ -109,7 +109,7 @@ class ConflictDetector:
         self._round_at = now + ROUND_S
         self._round_began = now
         self._quiet_since: dict[bytes, float] = {}
-        """For each announced address, when its first round began. A sign of another host deletes the entry."""
+        """For each announced address, since when it has been probed without any sign that another host uses it."""
         self._contested_next = False
         self._events: list[ForeignAnswer] = []
         self._defended: list[bytes] = []
@@ -211,7 +211,7 @@ class ConflictDetector:
         return None
 
     def _begin_round(self, announced: Collection[bytes], now: float) -> None:
-        """Queue the addresses that have not settled, and the settled ones whose turn came since the last round."""
+        """Queue the addresses to probe in this round: all new or contested ones, and the settled ones that are due."""
         self._quiet_since = {address: self._quiet_since.get(address, now) for address in announced}
         self._round = [
             address

@@ -41,7 +41,7 @@ A host that replies to the first frame does not get the second.
 _DIRECTED_STEP: Final = 1
 """The sort key of unicast ARP or NDP updates in the send queue. They rank with a burst's second broadcast."""
 _USES: Final = {0: Use.ANNOUNCEMENT, _DIRECTED_STEP: Use.ROUTINE}
-"""The steps of a burst that an ARP limit prefers to mere repeats."""
+"""The priority under --arp-limit of a burst's first two steps. All later steps have the lowest, `Use.REPEAT`."""
 
 
 class Due(NamedTuple):

@@ -147,7 +147,7 @@ class Pace(NamedTuple):
 
 
 class LimitArp(NamedTuple):
-    """Keep all ARP frames under a switch's limit; 0 for none."""
+    """Send fewer ARP frames per second than `frames_per_s`, which is the switch's limit. 0 means no limit."""
 
     epoch: int
     at: float
@@ -326,8 +326,8 @@ class LinkProven(NamedTuple):
 class MemberEvidence(NamedTuple):
     """The result of probing a member (hashed name) for liveness by ARP or NDP.
 
-    `proven` is true if a frame from a member or the gateway arrived meanwhile, which shows that this node's link
-    works. `gateways` says for each interface (index) how well its gateway has recently answered, if that is known.
+    `proven` is true if a frame from a member or the gateway arrived meanwhile, which shows that this node's link works.
+    `gateways` pairs an interface's index with how well its gateway has recently answered, where that is known.
     """
 
     name: NameHash

@@ -194,7 +194,7 @@ class ServicePort(NamedTuple):
 
 
 class PortsListed(NamedTuple):
-    """All ports of `address` have a ServicePort entry. A new flow to another port is relayed once at most."""
+    """Marks that every open port of `address` has a ServicePort entry. A flow to any other is relayed at most once."""
 
     address: Packed
     present: bool = True

@@ -64,7 +64,7 @@ class Probe(NamedTuple):
     source: bytes = b""
     """For `Kind.PATH`, the probe's source address on the secondary network."""
     refused: bool = False
-    """In the reply to a SYN, whether that was a reset."""
+    """Whether a SYN probe was answered with a TCP reset, and not with a SYN-ACK. Set only in replies."""
 
 
 def version_of(address: bytes) -> int:

@@ -275,7 +275,7 @@ class ApiClient:
         return decoded(await self.raw("PATCH", path, data, content_type, **params), model, path)
 
     async def certified_names(self) -> tuple[tuple[str, str], ...]:
-        """Return the server certificate's alternative names as `ssl` gives them, or none if it was not verified."""
+        """Return the server certificate's subjectAltName entries as (type, value), or nothing if it was not verified."""
         async with self._exchange("GET", "/version", {}, None, {}) as response:
             tls = response.extensions["network_stream"].get_extra_info("ssl_object")
             return tuple((tls.getpeercert() if tls else {}).get("subjectAltName", ()))
@@ -486,9 +486,9 @@ def _reason(error: Exception) -> str:
 
 
 def system_reason(error: OSError) -> str:
-    """The operating system's words for a socket's error, without what Python adds to them.
+    """Return the operating system's message for a socket error, without the details that Python adds.
 
-    On Windows, os.strerror does not know the numbers of these errors, and the exception has the right text.
+    On Windows, os.strerror does not know the socket error numbers, so the exception's own text is used.
     """
     number = error.errno or 0
     known = number > 0 and not isinstance(error, ssl.SSLError) and not _WINDOWS

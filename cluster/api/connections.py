@@ -17,10 +17,10 @@ from cluster.errors import ApiError, ClusterError
 STAGGER_S: Final = 0.1, 5.0
 """The first and the longest delay before another parallel connection attempt starts."""
 CONCURRENT_ATTEMPTS: Final = 3
-"""How many connection attempts may be unanswered and younger than the first delay of STAGGER_S.
+"""The most connection attempts that may be pending while less than STAGGER_S[0] old. Further ones wait.
 
-With a higher value, the TLS handshakes on a busy CPU delay each other past that delay, which starts still more of them.
-With a lower one, attempts that go to a dead server hold up the others.
+With a higher value, TLS handshakes on a busy CPU slow each other down, and each slow attempt starts another one. With a
+lower one, attempts that go to a dead server hold up the others.
 """
 _GROWTH: Final = 1.3
 _Work: TypeAlias = Callable[[ApiClient], Awaitable[object]]

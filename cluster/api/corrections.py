@@ -1,4 +1,4 @@
-"""The backoff for corrections that another program keeps undoing. Pure; times are monotonic seconds."""
+"""Limits how often an object is rewritten while another program keeps overwriting it. Pure; times are monotonic."""
 
 from __future__ import annotations
 
@@ -8,22 +8,22 @@ from collections.abc import Collection
 from typing import Final, NamedTuple
 
 FREE: Final = 3
-"""How many times in a row an object is corrected without a pause. A user who tries something causes no conflict."""
+"""How many times in a row an object is corrected at once. So a few manual edits do not trigger the backoff."""
 FIRST_PAUSE_S: Final = 20.0
 LONGEST_PAUSE_S: Final = 1800.0
-"""The longest pause between two attempts.
+"""The longest pause between two attempts to correct an object.
 
 Every speaker makes its own attempts, so a lower value adds writes for each node. A higher one leaves objects wrong for
 longer after the other program has stopped.
 """
 SETTLED_S: Final = 120.0
-"""A correction that lasts this long ends the conflict. A program that overwrites less often is corrected each time."""
+"""If a correction is not overwritten for this long, the conflict is over and the backoff is reset."""
 _JITTER: Final = 0.3
 """The share by which a pause may be shorter, so that the speakers do not all write in the same minute."""
 
 
 def longer(pause_s: float, longest_s: float = LONGEST_PAUSE_S) -> float:
-    """Return the pause after one of `pause_s`. It grows fourfold, so that a conflict is quiet within ten minutes."""
+    """Return the pause that follows one of `pause_s`. It grows fourfold, so that writes are rare after ten minutes."""
     return min(4 * pause_s, longest_s)
 
 
@@ -33,16 +33,16 @@ class _Corrected(NamedTuple):
 
 
 class Corrections:
-    """Decides which of one writer's objects to correct, after another program has changed them.
+    """Decides which objects a writer corrects now, after another program has changed them.
 
-    An object that is still wrong after FREE corrections waits. After each pause, only one waiting object is corrected
-    as a trial, so a conflict's cost does not grow with the number of objects. The others follow if that one lasts.
-    Writes for a change of the writer's own decision must not pass through here.
+    An object that is still wrong after FREE corrections has to wait. After each pause, only one waiting object is
+    corrected, as a trial, so the number of writes does not grow with the number of objects. If that correction stays
+    for SETTLED_S, the others are corrected too. A write of newly decided content must bypass this class.
     """
 
     def __init__(self, rng: random.Random) -> None:
         self.undone: list[str] = []
-        """The sorted keys of the objects in conflict. While there are any, call `select` every few seconds."""
+        """The sorted keys of the objects that keep being overwritten. While there are any, call `select` regularly."""
         self._rng = rng
         self._corrected: dict[str, _Corrected] = {}
         self._trial: str | None = None

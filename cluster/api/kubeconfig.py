@@ -92,9 +92,9 @@ def kubeconfig_paths(path: str | None, environ: Mapping[str, str]) -> tuple[Path
 
 
 def _default_path(environ: Mapping[str, str]) -> Path:
-    """The file .kube/config in the home directory.
+    """Return the path of .kube/config in the home directory.
 
-    Windows has up to three of those. As in client-go's util/homedir, the first with such a file counts.
+    Windows has up to three candidates for the home directory. As in client-go, the first that has this file is used.
     """
     home = environ.get("HOME")
     if sys.platform == "win32":

@@ -80,7 +80,8 @@ def plugin_login(
 ) -> tuple[TokenSource | None, str, str]:
     """Run a credential plugin, and return its token source, certificate file and key file, where present.
 
-    `where` lists the kubeconfig's files as $KUBECONFIG does, and `plugin` is its `exec` section. Raises CredentialsError with the cause.
+    `where` lists the kubeconfig's files as $KUBECONFIG does, and `plugin` is its `exec` section. Raises
+    CredentialsError with the cause.
     """
     try:
         from kubernetes import client, config

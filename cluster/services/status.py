@@ -72,8 +72,8 @@ class StatusWriter:
         """Write the addresses of `ingress` to the status, preserving fields that other controllers added to them.
 
         `service` is the version from the watch. The same request sets `annotations`, and removes those that are None.
-        Returns the stored Service. Returns None if it was deleted, or has got other addresses since that version: the
-        watch will bring those, and the caller must decide again. Raises ClusterError.
+        Returns the stored Service, or None if it was deleted or another program has since given it other addresses. The
+        watch will then report that change, and the caller must decide again. Raises ClusterError.
         """
         metadata = service.metadata
         forbidden = False

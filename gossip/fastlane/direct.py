@@ -22,7 +22,7 @@ The repeats protect against bursts of packet loss, because gossip does not retra
 """
 
 _AGAIN_IF_LOSSY: Final = range(16)
-"""_AGAIN for a node whose own link loses packets. At a loss of 60 %, one recipient in eight would miss four copies."""
+"""Replaces _AGAIN if this node's link loses packets. At 60 % loss, one recipient in eight would miss four copies."""
 
 
 class Direct:

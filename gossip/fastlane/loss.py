@@ -15,27 +15,27 @@ ROUND_TRIP_S: Final = 10.0
 _OUTAGE: Final = 8
 """A run of this many lost pings is treated as an outage, and left out of the reported packet loss.
 
-Under heavy loss all runs are long, so an outage must then be this many times as long as the median run.
+Heavy loss causes long runs by chance. So under heavy loss, this number is multiplied by the median run's length.
 """
 _SCATTERED: Final = 2
-"""Loss is heavy if the median run of answered pings is no longer than this. Between outages, such runs are long."""
+"""For _OUTAGE, loss is heavy if typically at most this many pings in a row are answered. Outages leave longer runs."""
 _LEAST_GAPS: Final = 5
 """Packet loss is reported only after this many separate runs of lost pings."""
 _LEAST_PERCENT: Final = 5
 
 _SETTLE_S: Final = 0.5
-"""A path's quality leaves out younger pings, whose acks may be on their way."""
+"""`quality` ignores pings that are younger than this, because their acks may still be on the way."""
 _PERIODS: Final = 3
 _PERIOD_S: Final = 2.0
 _LASTING_SHARE: Final = 0.2
-"""Loss is lasting if it exceeds this share in each of the last _PERIODS periods of _PERIOD_S."""
+"""Loss counts as lasting if more than this share of pings was lost in each of the last _PERIODS periods."""
 _CLEAN_SHARE: Final = 0.1
 _HEAVY_PERCENT: Final = 33
-"""A ping and its ack both cross a link, so this is a loss of nearly 20 % in each direction."""
+"""The percentage of unanswered pings above which loss is heavy. It equals nearly 20 % loss in each direction."""
 _LEAST_ACKS: Final = 10
-"""Heavy loss is measured as far back as it takes to find this many acks, which tell it from an outage."""
+"""`quality` looks back until it has found this many acks. Without enough acks, heavy loss looks like an outage."""
 _PROMPT_S: Final = 0.05
-"""Unless one of the latest acks is this fast, loss is put down to a full queue, which delays every packet."""
+"""A path counts as lossy only if a recent ack was this fast. If all are slower, the cause is probably a full queue."""
 
 
 class PacketLoss:
@@ -72,7 +72,7 @@ class PacketLoss:
         return _percent(lost)
 
     def quality(self, now: float, *, echoes_lost: bool) -> PathQuality:
-        """Classify the path by the last seconds' pings. `echoes_lost`: ICMP echoes are unreliable too."""
+        """Classify the path by the pings of the last seconds. `echoes_lost` is true if ICMP echoes get lost too."""
         periods: list[list[bool]] = [[] for _ in range(_PERIODS)]
         lost: list[bool] = []
         prompt: list[bool] = []

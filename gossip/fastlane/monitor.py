@@ -69,7 +69,7 @@ class Monitor:
         self._nonce = b""
         self._watches: dict[str, Watch] = {}
         self._losses: dict[str, PacketLoss] = {}
-        """The measurements of the permanently monitored members. They outlast a false death, which heavy loss causes."""
+        """Each monitored member's loss statistics. They are kept when it is declared dead, which heavy loss can cause."""
         self._targets: frozenset[str] = frozenset()
         """The members that this node monitors permanently. Others, added on a suspected failure, stay until they answer."""
         self._nearest = ""

@@ -120,8 +120,6 @@ class BfdMonitor:
             return BfdFault.NOT_UP
         return BfdFault.ENDED_SESSION if router.last_ending is Ending.BFD_DOWN else ""
 
-    # Private helper methods of this class
-
     def _report(self, router: PeerSession) -> SessionReport | None:
         if router.config.bfd is None:
             return None

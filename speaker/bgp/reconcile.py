@@ -110,8 +110,6 @@ class PeerSessions:
         for router in list(self.by_name.values()):
             await router.closed()
 
-    # Private helper methods of this class
-
     def _begin(self, name: str, peer: Peer) -> None:
         log.info("peerAdded", peer=name, localASN=peer.shown_asn, peerASN=peer.peer_asn)
         heard = partial(self._heard, name)

@@ -1,4 +1,4 @@
-"""Which BGP sessions a node needs, their names, and which changes of a peer end one. Pure, so `vipring plan` uses it too."""
+"""Computes which BGP sessions a node needs, and which edits of a peer end one. Pure, so `vipring plan` can use it."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def sessions_of(peers: Iterable[Peer], running: Mapping[str, Peer] | None = None
 
 
 def session_settings(config: Peer) -> Peer:
-    """The configuration without the fields that can change while the session stays up."""
+    """Return the peer's settings that require a new session when they change. All other fields are blanked."""
     return dataclasses.replace(
         config,
         node_selectors=(NodeSelector(),),

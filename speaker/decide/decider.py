@@ -343,8 +343,6 @@ class Decider(DecisionState):
         """The sorted keys of the Services that have addresses, but no advertisement or peer for any of them."""
         return unadvertised(self)
 
-    # Private helper methods of this class
-
     def _moved(self, addresses: Iterable[Address], cause: str) -> None:
         for address in addresses:
             self._touch(address, cause)

@@ -121,7 +121,8 @@ class Causes:
     def eligibility(self, name: str, *, full: bool, lossy: bool = False) -> bool:
         """Record whether a live member may own every address (`full`). Returns True if it has just lost or regained that.
 
-        `lossy`: it yields because of packet loss. That is a planned move, and does not count as such a change.
+        `lossy` means that the member gives up addresses because its link loses packets. That is a planned move, so the
+        result is False.
         """
         if lossy:
             self._lossy.add(name)

@@ -152,8 +152,9 @@ class Journal:
     def eligibility(self, name: str, now: float, *, full: bool, lossy: bool = False) -> None:
         """Record a live member's change of eligibility as the journal event `limited` or `restored`.
 
-        `full` is false if the member is barred from some or all addresses, for example after a link failure.
-        `lossy`: it yields because of packet loss, which appears only as the cause of its moves.
+        `full` is false if the member is barred from some or all addresses, for example after a link failure. `lossy`
+        means that it gives up addresses because of packet loss. That records no event, but is named as the moves'
+        cause.
         """
         if self._causes.eligibility(name, full=full, lossy=lossy):
             for log in ("members", "local") if name == self._node else ("members",):
@@ -331,8 +332,6 @@ class Journal:
             **parts,
         )
         return msgspec.json.encode(page)
-
-    # Private helper methods of this class
 
     def _on_wire(self, change: OwnerChange, now: float) -> OwnerChange:
         """Return `change` with `previous` set to the node that last announced the address.

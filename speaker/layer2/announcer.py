@@ -287,12 +287,12 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
         self.claims.probe_member(view)
 
     def probe_at(self, name: str, address: Address) -> None:
-        """Probe a node's responder on the segment where the node has `address`. The ring may use another one."""
+        """Probe the speaker on node `name` by ARP or NDP, on the segment of `address`, which need not be the ring's."""
         if address.version == self.version:
             self._responder.ask(name, address)
 
     def refuted(self) -> None:
-        """Note that another member has gossiped that this node is suspect or dead, and that this node has refuted that."""
+        """Record that this node has refuted another member's gossip that it is suspect or dead."""
         self.claims.refuted()
 
     @override

@@ -1,8 +1,8 @@
-"""Follows the interface with the node IP: how well its gateway answers, and whether it has failed. Pure.
+"""Tracks the interface that has the node IP: how well its gateway answers, and whether it has failed. Pure.
 
-A failure matters if another interface is still in its subnet.
-Take a node with Ethernet and Wi-Fi in one subnet. When the cable is unplugged, a network manager removes the node IP,
-so other nodes cannot reach this one. Without this check, it would keep attracting the Services' traffic over Wi-Fi.
+Its failure needs a check of its own if another interface is in the same subnet, as with Ethernet and Wi-Fi. When the
+cable is unplugged, a network manager removes the node IP, so other nodes cannot reach this one. Without this check, the
+node would keep attracting the Services' traffic over Wi-Fi.
 """
 
 from __future__ import annotations
@@ -33,12 +33,13 @@ class NodeLink:
         self._gateways_at = -math.inf
 
     def set_gateways(self, paths: Iterable[tuple[int, GatewayPath]], now: float) -> None:
-        """Record the responder's report of the gateways, by interface index."""
+        """Record how well each interface's default gateway answers probes. `paths` has pairs of index and result."""
         self._gateways = {index: _QUALITIES.get(path) for index, path in paths}
         self._gateways_at = now
 
     def gateway_path(self, now: float) -> PathQuality | None:
-        """How well the interface's gateway answers. The responder reports that only while members are probed."""
+        """Return how well this interface's gateway answers, or None if there is no recent measurement."""
+        # The responder measures that only while it probes members that miss heartbeats.
         if self._link is None or now - self._gateways_at > WINDOW_S:
             return None
         return self._gateways.get(self._link.index)

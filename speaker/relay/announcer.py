@@ -157,7 +157,7 @@ class Relay(Announcer, ReadinessCheck, Listener):
         self._input(partial(self._core.member_doubted, view))
 
     def member_probed(self, result: MemberProbed) -> None:
-        """Handle the result of an ARP or NDP probe, whoever has asked for it."""
+        """Pass the result of a node's ARP or NDP probe to the core, even if it was the ring that asked for the probe."""
         self._core.responder_probed(result.name, result.answer)
 
     def set_speakers(self, nodes: Collection[str]) -> None:
@@ -173,11 +173,11 @@ class Relay(Announcer, ReadinessCheck, Listener):
         self._input(partial(self._core.set_marked, nodes))
 
     def on_api_server_dead(self, callback: Callable[[], None]) -> None:
-        """Register a callback for when the connections to a dead API server are reset. The speaker's own follow later."""
+        """Register a callback for when connections to a dead API server are reset. The speaker's own are reset later."""
         self._api_server_dead = callback
 
     def set_wait(self, *, held: bool, expired: bool) -> None:
-        """Pass on the state of speaker/boot/wait.py to `RelayCore.set_wait`."""
+        """Tell the core whether the speaker's startup wait delays the relay's rules (see `RelayCore.set_wait`)."""
         if (held, expired) != (self._held, self._expired):
             self._held, self._expired = held, expired
             self._input(partial(self._core.set_wait, held=held, expired=expired))
@@ -228,7 +228,7 @@ class Relay(Announcer, ReadinessCheck, Listener):
         return self._core.kube_proxy.waiting
 
     def missing_rules(self) -> MissingRules | None:
-        """Return which of kube-proxy's expected rules this node lacks. None if it lacks none that a Service needs."""
+        """Return the IP versions in which kube-proxy's rules are unexpectedly missing. None if no Service is affected."""
         return self._core.kube_proxy.missing_rules(self._availability.needed)
 
     @override
@@ -252,11 +252,11 @@ class Relay(Announcer, ReadinessCheck, Listener):
         return replace(document, relay=replace(self._status(), addresses=described))
 
     def shares(self, address: Address) -> tuple[dict[str, dict[str, float]], str]:
-        """Return each node's share of new connections, and any reason against spreading. /status calls it per address."""
+        """Return each node's share of the address's new connections, and the reason if they cannot be spread."""
         return status.of_shares(self._core, address, self._cannot_spread(address))
 
     def gaps(self) -> Gaps:
-        """Return a finder for the addresses whose connections the relay cannot protect now."""
+        """Return a `Gaps`, which reports the addresses whose connections the relay cannot protect now."""
         return Gaps(self._core, self._availability.working)
 
     @override

@@ -1,4 +1,4 @@
-"""The relay's sans-IO core. Probe results go to the nodes' records, which the planner and the resets read."""
+"""The relay's sans-IO core. It probes other nodes, and from their states derives nftables changes and TCP resets."""
 
 from __future__ import annotations
 
@@ -237,11 +237,12 @@ class RelayCore:
 
         Call `receive_reply` for pending replies first.
         """
-        # 1. Count the missed probes, which changes the records. A missed ping starts the probes of the node's Pods.
+        # 1. Update the nodes' records by counting missed probes. A missed ping also starts SYN probes of the node's
+        # Pods.
         self._node_probes.handle_timer(now)
         self._pod_probes.follow(now)
         self._pod_probes.handle_timer(now)
-        # 2. Act on the records. The order of these parts does not matter.
+        # 2. Run the parts that read the records. Their order does not matter.
         self._resets.follow(now)
         if self._resets.handle_timer(now):
             self._node_probes.ping_all(now)
@@ -292,7 +293,7 @@ class RelayCore:
         return self._planner.committed
 
     def awaited(self, address: Address) -> frozenset[str]:
-        """Return the unreachable nodes for whose return the address's unknown connections wait."""
+        """Return the unreachable nodes that may have open connections to the address, and may still return with them."""
         return self._planner.awaited(address)
 
     def groups(self, address: Address) -> list[Group]:
@@ -355,8 +356,6 @@ class RelayCore:
         """Whether a node is outside the ring, so that failed pings alone make the relay avoid its endpoints."""
         return self._node_probes.table.watches(node)
 
-    # Private helper methods of this class
-
     def _plan(self, now: float) -> None:
         first = not self.complete
         self._planner.set_probe_results(self._records.results())
@@ -364,9 +363,8 @@ class RelayCore:
         commands = self._planner.step(may_commit=self._may_commit())
         self._expect_resets(commands, now)
         self._commands += commands
-        # The clients' replies get a reset only from the new rules, so they are probed after those.
+        # Probe a dead node's idle clients only after the rule changes, because the new rules reset their replies.
         self._commands += self._idle_clients.follow(self._planner.results, now, behind=self._planner.behind)
-        # The plan says which nodes, Pods and networks must be probed from now on.
         if added := self._planner.dependencies.added:
             self._node_probes.table.select(added, now)
             added.clear()

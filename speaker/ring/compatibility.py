@@ -288,14 +288,14 @@ class SpeakerIndex:
 def _inherited(
     silent: Collection[Program], metas: Collection[_Settings], *, released: bool, so_far: bool
 ) -> bool:
-    """Whether the node label exclude-from-external-load-balancers applies because MetalLB has honoured it here.
+    """Whether to honour the node label exclude-from-external-load-balancers because this cluster's MetalLB did so.
 
-    All speakers must elect alike, so the result is False if any of them ignores the label regardless.
-    `--ignore-exclude-lb=always` has that effect. So has a speaker of MetalLB or of the oldest vipring version that
-    ignores the label (docs/decisions/022-no-flag-to-come-from-metallb.md#the-exclude-label).
+    All speakers must elect the same owners, so the result is False if any of them will ignore the label in any case.
+    That is true of a speaker with `--ignore-exclude-lb=always`. It is also true of a speaker that is set to ignore the
+    label and runs MetalLB or the oldest vipring (docs/decisions/022-no-flag-to-come-from-metallb.md#the-exclude-label).
 
-    `silent` are the speakers that advertise no election settings, and `metas` the advertised settings. `released`: a
-    member runs the oldest vipring version. `so_far` is the previous result.
+    `silent` are the speakers that advertise no election settings, and `metas` the advertised settings. `released` is
+    true if a member runs the oldest vipring version. `so_far` is the previous result.
     """
     if any(meta.always_ignores_label for meta in metas) or any(
         one.always_ignores or (one.ignores_label and (released or not one.ours)) for one in silent

@@ -1,8 +1,8 @@
-"""Decides when a node yields its addresses because its own link loses packets. Sans-IO.
+"""Decides when a node gives up ("yields") its addresses because its own link loses packets. Sans-IO.
 
-A node cannot tell by itself whose link is at fault. So a member that loses heartbeats to just one other member names
-that one in its metadata. All others may share a bad uplink, so the node must also lose packets to its gateway
-(docs/decisions/117-lossy-owner.md).
+A node that loses heartbeats cannot tell by itself whose link is at fault. So a member that loses heartbeats to exactly
+one peer names that peer in its ring metadata. A node yields only if it is named in this way. It must also lose packets
+to its gateway, because the fault could be in an uplink that all other nodes share (decision 117).
 """
 
 from __future__ import annotations
@@ -16,30 +16,36 @@ from gossip.diagnostics import PathQuality
 from speaker.ring.table import MemberTable
 
 CONFIRM_S: Final = 1.5
-"""How long heavy loss must be measured before a node yields, and the interval between attempts."""
+"""How long heavy loss must last before a node yields. If its addresses cannot move yet, it retries this often."""
 HOLD_S: Final = 300.0
-"""How long a node goes on yielding after its loss has ended. It doubles if the loss returns with the addresses."""
+"""How long a node keeps yielding after its loss has ended. It doubles if the loss recurs soon after the yield."""
 LONGEST_HOLD_S: Final = 3600.0
 TURN_S: Final = 30.0
-"""How long a node waits after another has stopped yielding, so that it measures its link without that one's traffic."""
+"""How long a node waits before it yields, after another node has stopped yielding.
+
+Until then it carried that node's traffic too, which may have caused the loss that it measured.
+"""
 RECOVERED_S: Final = 5.0
-"""How long a yielding node's link must be free of loss before it takes its addresses back from a lossy node."""
+"""A yielding node stops early if its link has had no loss for this long, and another node now loses packets."""
 
 
 class LossyLink:
-    """One node's part in the decision. The attributes go into its metadata. Times are monotonic seconds."""
+    """Decides whether this node yields its addresses because of packet loss. Times are monotonic seconds.
+
+    The caller advertises `yields` and `lossy_peer` in the ring's metadata.
+    """
 
     def __init__(self, node: str) -> None:
         self.yields = False
         self.lossy_peer: int | None = None
-        """The name hash of the only monitored member to which heartbeats are lost."""
+        """The hash of a monitored member's name, if this node loses heartbeats to that member and to no other."""
         self._node = node
         self._hash = _name_hash(node)
         self._hold_s = HOLD_S
         self._lossy_at = self._heavy_at = self._ended_at = self._other_yielded_at = -math.inf
         self._due = math.inf
         self._overloaded = False
-        """Whether the loss has followed the addresses to another node. Yielding again would not help."""
+        """Whether the loss followed the addresses to another node. Their traffic then causes it, so moves are futile."""
 
     def update(
         self,
@@ -50,11 +56,11 @@ class LossyLink:
         *,
         gateway_lossy: bool,
     ) -> None:
-        """Decide again. Call it a few times a second while heartbeats are lost.
+        """Update `yields` and `lossy_peer`. Call it a few times a second while heartbeats are lost.
 
-        `paths` has the monitored members, and may be empty if all are healthy. `can_move` tells whether this node has
-        addresses that can move without breaking connections. It is called only when all other conditions hold.
-        `gateway_lossy`: the default gateway answers, but many probes of it are lost.
+        `paths` has the quality of the path to each monitored member, and may be empty if all are clean. `can_move`
+        tells whether this node has addresses that can move without breaking connections. It is called only when all
+        other conditions hold. `gateway_lossy` is true if the default gateway answers, but many probes to it are lost.
         """
         impaired = [name for name, quality in paths.items() if quality is not PathQuality.CLEAN]
         self._name_peer(paths, impaired)
@@ -66,7 +72,7 @@ class LossyLink:
         another_is_named = any(each != self._hash for each in members.lossy_peers.groups)
         if self.yields:
             self._overloaded = another_is_named and clean_s >= RECOVERED_S
-            # Of two nodes that began at the same moment, the one with the lower name goes on.
+            # Only one node may yield at a time. If two have begun at once, the one whose name sorts first continues.
             if (
                 self._overloaded
                 or clean_s >= self._hold_s
@@ -77,7 +83,7 @@ class LossyLink:
         self._overloaded &= min(clean_s, now - self._ended_at) < HOLD_S
         if len(impaired) < len(paths) or sum(each is PathQuality.LOSSY for each in paths.values()) < 2:
             return
-        # The measurement is noisy, so a short dip does not restart the wait.
+        # Heavy loss must last for CONFIRM_S. The measurement is noisy, so a brief drop does not restart that wait.
         if now - self._heavy_at > 2 * CONFIRM_S:
             self._due = now + CONFIRM_S
         self._heavy_at = now
@@ -94,7 +100,7 @@ class LossyLink:
         self.yields, self._ended_at = False, now
 
     def _name_peer(self, paths: Mapping[str, PathQuality], impaired: list[str]) -> None:
-        """Name a member once its loss is heavy, and until its path is clean or another path is not."""
+        """Update `lossy_peer`. A member is named once its loss is heavy, and for as long as only its path is impaired."""
         named, self.lossy_peer = self.lossy_peer, None
         if len(paths) > len(impaired) == 1:
             peer = _name_hash(impaired[0])

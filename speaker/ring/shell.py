@@ -283,13 +283,13 @@ class RingKeeper:
             self._advertise_meta(urgent=True)
 
     def set_lossy(self, yielded: frozenset[Network] | None) -> None:
-        """Advertise the prefixes that this node leaves to others because of packet loss. None ends that."""
+        """Advertise the prefixes that this node leaves to others because of packet loss. With None it takes them back."""
         if yielded != self._lossy:
             self._lossy = yielded
             self._advertise_meta(urgent=True)
 
     def set_lossy_peer(self, name_hash: int | None) -> None:
-        """Advertise the only member to which this node loses heartbeats, or None."""
+        """Advertise the name hash of the only member to which this node loses heartbeats. None withdraws it."""
         before, self._lossy_peer = self._lossy_peer, name_hash
         if name_hash != before and self.ring is not None:
             self.ring.set_meta(self._meta())

@@ -53,7 +53,7 @@ class Claim:
         self.started = 0.0
         self.probes = 0
         self.skipped = False
-        """Whether the current series of probes only tests the link, and so says nothing about the address."""
+        """Whether the current round of probes leaves out the address and only tests the link, which has been silent."""
         self.nonce = b""
         self.earlier_nonces = b""
         """The nonces before `nonce`, newest first. They are concatenated, which takes the least memory."""

@@ -1,7 +1,7 @@
 """Polls the members that hold addresses which this node should own, until they release them or stop replying. Sans-IO.
 
-Each poll covers only a few of a member's addresses, in rotation, however many it holds.
-Under an ARP limit, it covers one address, and one member is polled at a time.
+Each poll covers only a few of a member's addresses, in rotation, however many it holds. With --arp-limit, a poll covers
+a single address, and only one member is polled at a time.
 """
 
 from collections.abc import Callable, Iterable

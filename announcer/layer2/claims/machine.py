@@ -37,7 +37,7 @@ OFFER_S: Final = 0.3
 With a higher value, a lost request prolongs the handover more. A lower one costs frames for each moving address.
 """
 _TAKEOVER_FRAMES: Final = PROBES_PER_WINDOW + 2
-"""A takeover needs the probes for the address, one link probe and the first announcement."""
+"""The ARP frames that taking over one address needs: its probes, one link probe and the first announcement."""
 
 
 class ClaimMachine:
@@ -129,13 +129,14 @@ class ClaimMachine:
         self.set_state(address, claim, State.ANNOUNCING, reason, holder=previous_owner)
         if reason is Reason.TOLD_TO:
             claim.taken = now
-            # The previous owner answers until it hears the announcement, so a delay would leave two owners.
+            # Exempt this announcement from the ARP limit. The previous owner answers until it hears it, so a delay
+            # would leave the address with two owners.
             self._limit.owe_announcements(len(self._neighbours.selection.home(address)))
         else:
             self.outputs.append(TellMembers(address))
 
     def accept_offer(self, address: bytes, claim: Claim, owner: bytes, now: float) -> None:
-        """Take an offered address over, if the ARP limit allows its announcement. Otherwise the offer is repeated."""
+        """Take over an address that its owner offers, unless the ARP limit has no room. The owner repeats its offer."""
         if self._limit.claim_at(1) <= now:
             self._limit.reserve(self._neighbours.selection.home(address), 1)
             self.announce(address, claim, Reason.TOLD_TO, now, owner)
@@ -249,27 +250,28 @@ class ClaimMachine:
         self.steps.schedule(address, claim, at)
 
     def _start_window(self, address: bytes, claim: Claim, now: float) -> None:
-        """Send the first probe, or wait until the ARP limit has room for the whole takeover.
+        """Send the first probe for an address, or wait until the ARP limit has room for all frames of the takeover.
 
-        On a silent link, only the link is probed, because silence for the address would decide nothing.
+        If no neighbour has been replying, only the link is probed: an unanswered probe would not show the address is
+        free.
         """
         home, links = self._neighbours.selection.home(address), self._neighbours.link_probes
         claim.skipped = probing_is_futile(self._neighbours.members, links, home, claim, now)
         if claim.skipped:
             free_at = links.free_at()
         elif claim.back_off > BACK_OFF_S[0]:
-            # An address conflict may last for ever, so its probes must not make other frames wait.
+            # These are retries after a conflict, which may last for ever. So give them a low priority.
             free_at = self._limit.free_at(Use.ROUTINE, _TAKEOVER_FRAMES)
         else:
             free_at = self._limit.claim_at(_TAKEOVER_FRAMES)
         if free_at > now:
             if claim.started < claim.since:
-                # No probe was sent yet, so this wait must not count as time without a reply.
+                # No probe has been sent yet. Move the claim's start, so that this wait does not count as unanswered.
                 claim.since = free_at
             self.steps.schedule(address, claim, free_at)
             return
         if not claim.skipped:
-            # The further probes and the announcement follow without another wait.
+            # Reserve room for the remaining probes and the announcement, so that they need not wait again.
             self._limit.reserve(home, PROBES_PER_WINDOW)
         claim.started = now
         self._send_probes(address, claim, now)

@@ -46,7 +46,8 @@ def reason_to_announce(
 def probing_is_futile(
     members: MemberTable, link_probes: LinkProbes, home: Collection[int], claim: Claim, now: float
 ) -> bool:
-    """Whether all interfaces in `home` are silent, and `reason_to_announce` gives no reason while they stay so."""
+    """Whether probing for the address is pointless, because no neighbour replies on any interface in `home`."""
+    # On such links, unanswered probes allow a takeover only in one case: see LONELY_S.
     return all(map(link_probes.is_silent, home)) and not (
         now - claim.since >= LONELY_S and _hears_only_hosts(members, link_probes, home, now)
     )

@@ -148,7 +148,7 @@ class Responder:
         self._send(Pace(*self._stamp(), frames_per_s))
 
     def limit_arp(self, frames_per_s: int) -> None:
-        """Keep all ARP frames under a switch's limit; 0 for none. Not for the NDP responder."""
+        """Tell the ARP responder the switch's limit on ARP frames per second, or 0 for none. It does not apply to NDP."""
         self._send(LimitArp(*self._stamp(), frames_per_s))
 
     def repeat_every(self, interval_s: int) -> None:

@@ -1,7 +1,7 @@
 """Keeps this node's ARP frames under a switch's rate limit (--arp-limit, decision 116). Sans-IO.
 
-Every frame is counted here, but no probe is dropped here. A part that probes waits for `free_at` before it starts its
-timeout, so a probe that was not sent is never taken for an unanswered one.
+This module counts every frame, but never drops a probe, because a dropped probe would look like an unanswered one.
+Instead, callers wait for `free_at` before they probe. A "claim" is the series of probes before an address's takeover.
 """
 
 from bisect import insort
@@ -15,35 +15,38 @@ from announcer.layer2.wire import arp, echo, signed
 from announcer.layer2.wire.frame import DropReason, Said, is_unspecified
 
 ARP_LIMIT_ALLOWED: Final = 10, 1_000
-"""The range of --arp-limit. Under a lower limit, the frames of one claim would rarely fit into their share."""
+"""The lowest and highest value of --arp-limit. Under a lower limit, the frames of one takeover would rarely fit."""
 COUNTED_S: Final = 1.05
-"""How long a frame counts: the switch's second, and a margin for the delay between counting and sending."""
+"""How long a sent frame counts against the limit: one second, plus a margin because it leaves a little later."""
 SLOW_S: Final = 0.5
-"""Under a limit, the shortest interval of a repeated probe. Its replies count against another node's limit."""
+"""The shortest interval at which a probe is repeated under a limit. Replies count against the replier's limit too."""
 _RESERVED_S: Final = 0.1
-"""How long room is kept for the frames that follow a first probe. They are due within 60 ms."""
+"""How long `reserve` keeps room free for the rest of a series of probes. Such a series takes at most 60 ms."""
 _STARVED_S: Final = 2 * COUNTED_S
-"""Once no waiting claim has found room for this long, replies to clients yield to the claims too.
+"""If claims have waited this long for room under the limit, replies to clients are dropped to make room.
 
-After twice this time, only frames that cannot wait are in the way, and a claim gets a larger share.
+If they still wait after twice this time, the room is taken by frames that cannot be held back, such as the kernel's. A
+claim may then fill more of the limit (`Use.OVERDUE_CLAIM`).
 """
 
 
 class Use(Enum):
-    """What a frame is for, which decides how much of the limit it may fill."""
+    """The purpose of a frame. It decides up to which share of the limit the frame may be sent (see _PERCENT)."""
 
     REPLY = auto()
-    """A reply to a client."""
     GREETING = auto()
-    """A hello that asks for the members' MACs, or answers one. Without signatures, claims know an owner only by its MAC."""
+    """A hello frame that asks other speakers for their MACs, or the reply to one.
+
+    It is urgent: if the network strips signatures, an address's owner can be recognised only by its MAC.
+    """
     ANNOUNCEMENT = auto()
-    """The first gratuitous frame of a burst. It may use reserved room."""
+    """The first gratuitous ARP for an address. It may use the room that `ArpLimit.reserve` has kept free."""
     CLAIM = auto()
-    """The probes before a takeover."""
+    """The probes that check whether an address is free, before this node takes it over."""
     OVERDUE_CLAIM = auto()
-    """The same, if the kernel's replies keep filling the claims' share."""
+    """A claim's probes after a long wait, as when the kernel's own ARP replies keep using up the share of CLAIM."""
     ROUTINE = auto()
-    """Other hellos, probes of members and links, and the second frame and the unicast frames of a burst."""
+    """Other hellos, probes of members and links, an address's second gratuitous ARP, and unicast ARP updates."""
     REPEAT = auto()
     """Further gratuitous frames, handover offers and conflict probes."""
 
@@ -57,13 +60,14 @@ _PERCENT: Final = {
     Use.ROUTINE: 54,
     Use.REPEAT: 34,
 }
-"""Of a limit of 15, these are 14, 12, 12, 11, 10, 8 and 5 frames.
-The rest is left for what cannot wait: the kernel's frames, and replies to probes.
+"""A frame may be sent only while the last second's frames, including it, stay within this percentage of the limit.
+
+The remainder is left for frames that cannot wait: the kernel's own, and replies to other speakers' probes.
 """
 
 
 class _Port:
-    """The times until which a switch port's latest frames count, in ascending order."""
+    """For one switch port, when each recent frame stops counting, sorted. `with_reserved` includes reserved frames."""
 
     __slots__ = ("sent", "with_reserved")
 
@@ -75,7 +79,7 @@ class _Port:
 class ArpLimit:
     """Counts the frames of the last second, and says when more may follow. Times are monotonic seconds.
 
-    Interfaces with the same MAC, such as VLANs, count as one switch port. The fullest port decides for all.
+    Interfaces with the same MAC, such as VLANs, count as one switch port. If any port is full, frames wait on all.
     """
 
     def __init__(self) -> None:
@@ -85,24 +89,27 @@ class ArpLimit:
         self._ports: dict[bytes, _Port] = {}
         self._now = -inf
         self._owed = 0
-        """How many announcements must be sent at once, whatever the count."""
+        """How many announcements may be sent at once even if the limit is reached (see `owe_announcements`)."""
         self._claims_wait_since = self._claims_wait_until = -inf
 
     def set_interfaces(self, interfaces: Mapping[int, InterfaceView], now: float) -> None:
-        """Set the interfaces in use. The frames of one that goes down still count, because it may return at once."""
+        """Set the interfaces in use. A removed interface's recent frames keep counting, because it may return at once."""
         self._interfaces, self._now = interfaces, now
         self._ports = {mac: port for mac, port in self._ports.items() if port.with_reserved[-1] > now}
 
     def observe(self, now: float) -> None:
-        """Set the time at which the next frames are counted."""
+        """Set the current time, which the methods without a `now` parameter use."""
         self._now = now
 
     def slowed(self, interval_s: float) -> float:
-        """The interval to use for a repeated probe whose usual one is `interval_s`."""
+        """Return the interval at which to repeat a probe: `interval_s`, but at least SLOW_S under a limit."""
         return max(interval_s, SLOW_S) if self.frames_per_s else interval_s
 
     def free_at(self, use: Use, frames: int = 1) -> float:
-        """The earliest time at which so many frames may be sent, which may have passed. Ask again at that time."""
+        """Return the earliest time at which `frames` frames of this `use` fit under the limit. It may be in the past.
+
+        A future time is only an estimate, because other frames may take the room. So call this method again then.
+        """
         if not self.frames_per_s or (use is Use.ANNOUNCEMENT and self._owed):
             return -inf
         too_many = self.frames_per_s * _PERCENT[use] // 100 - frames + 1
@@ -116,7 +123,7 @@ class ArpLimit:
         return at
 
     def claim_at(self, frames: int) -> float:
-        """Like `free_at` for a claim. While it waits, less urgent frames wait too, or they would take its room."""
+        """Return when a claim's frames may be sent. Until then, less urgent frames are held back to leave it room."""
         overdue = self._claims_wait_since + 2 * _STARVED_S < self._now <= self._claims_wait_until
         at = self.free_at(Use.OVERDUE_CLAIM if overdue else Use.CLAIM, frames)
         if at <= self._now or self._claims_wait_until < self._now:
@@ -132,7 +139,7 @@ class ArpLimit:
             self._add(port.with_reserved, COUNTED_S)
 
     def owe_announcements(self, frames: int) -> None:
-        """Let so many announcements pass, even if other frames have taken the room that was reserved for them."""
+        """Exempt the next `frames` announcements from the limit, even if other frames have taken their reserved room."""
         self._owed += frames
 
     def count_gratuitous(self, interface: int) -> None:
@@ -149,9 +156,10 @@ class ArpLimit:
     def filter_reply(
         self, view: InterfaceView, frame: bytes, reply: bytes | DropReason
     ) -> bytes | DropReason:
-        """Count the kernel's and the responder's replies to a received frame. Return `reply`, unless it must be dropped.
+        """Return `reply` to a received `frame`, or a DropReason if the limit has no room. Count the kernel's reply too.
 
-        A client asks again. A probe always gets its reply, because its sender would otherwise take the address.
+        Only replies to clients are dropped, because clients ask again. A speaker's probe always gets its reply, or that
+        speaker would conclude that the address is free, and take it.
         """
         if isinstance(arp.answer(frame, view.mac, [own.packed for own in view.addresses]), bytes):
             self.count(view.index)
@@ -172,7 +180,8 @@ class ArpLimit:
 
 
 def _is_probe(frame: bytes) -> bool:
-    """Whether a request may be a speaker's. Where the network strips signatures, only the sender address shows that."""
+    """Whether an ARP request may be another speaker's probe."""
+    # Some networks strip the signature. The probe can then be recognised only by its special sender IP.
     request = arp.parse(frame)
     if not isinstance(request, Said):
         return False

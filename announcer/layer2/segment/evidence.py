@@ -16,7 +16,7 @@ APART_S: Final = 0.03
 MAX_OPEN: Final = 256
 """The most members that are probed at once. Further ones are not probed, which only delays declaring them dead."""
 _IN_A_ROW_S: Final = 0.15
-"""Two requests to probe a member within this time stem from consecutive heartbeats."""
+"""Two requests to probe a member within this time are taken to mean that it has missed two heartbeats in a row."""
 
 
 class Answer(IntEnum):
@@ -70,7 +70,7 @@ class MemberProbes:
     def ask(self, name: bytes, address: bytes, now: float, *, alive: bool = True) -> None:
         """Probe the member with this hashed name and ring address, unless that is under way.
 
-        `alive` is its state in the ring. A probe that the ARP limit does not allow has no result.
+        `alive` tells whether the ring counts it as alive. If the ARP limit forbids the probe, no result is reported.
         """
         if name in self._open:
             return
@@ -85,9 +85,10 @@ class MemberProbes:
         self.handle_timer(now)
 
     def _fits_limit(self, name: bytes, now: float, *, alive: bool) -> bool:
-        """Whether to probe under an ARP limit: once a second, and not for a single lost heartbeat.
+        """Whether the ARP limit allows probing a member now. If so, the probe is recorded as sent.
 
-        Each probe costs the member two frames, because its kernel replies too.
+        Each probe costs the member two frames, because its kernel replies too. So a member is probed at most once a
+        second, and a live one only after it has missed two heartbeats in a row.
         """
         self._requested = {one: at for one, at in self._requested.items() if now - at < _IN_A_ROW_S}
         self._probed = {one: at for one, at in self._probed.items() if now - at < COUNTED_S}

@@ -1,6 +1,6 @@
-"""Finds packet loss on the way to a default gateway, from the probes that are sent anyway. Sans-IO.
+"""Measures packet loss to a default gateway, from the ARP or NDP probes that are sent to it anyway. Sans-IO.
 
-The gateway is probed together with each member that misses a heartbeat, so there are many probes when it matters.
+The gateway is probed whenever a member misses a heartbeat. So a link that loses packets provides many samples.
 """
 
 from collections import deque
@@ -8,11 +8,11 @@ from enum import Enum, auto
 from typing import Final
 
 WINDOW_S: Final = 30.0
-"""The period over which loss is measured, as for the heartbeats."""
+"""The period over which loss is measured. It equals that for heartbeats, in gossip/fastlane/loss.py."""
 _REPLIES: Final = 20
-"""Only so many of the latest replies count, so that the result follows a change within seconds."""
+"""How many of the latest replies are evaluated. The number is small, so that a change shows within seconds."""
 _LONGEST_GAP: Final = 2
-"""At most so many lost probes in a row are counted. So an outage, such as a router's restart, is not packet loss."""
+"""The most consecutive lost probes that are counted, so that an outage of the router does not look like loss."""
 _LEAST_LOST: Final = 2 * _LONGEST_GAP
 _LOSSY_SHARE: Final = 0.2
 _LEAST_REPLIES: Final = 10
@@ -29,7 +29,7 @@ class GatewayPath(Enum):
 
 
 class GatewayLoss:
-    """Compares the numbers of probes and replies. Times are monotonic seconds.
+    """Estimates the loss to one gateway by comparing the numbers of probes and replies. Times are monotonic seconds.
 
     An ARP or NDP reply does not say which probe it answers. So a late reply makes up for a probe that seemed lost.
     """

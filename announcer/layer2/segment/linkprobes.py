@@ -37,7 +37,7 @@ SILENT_ROUNDS: Final = 10
 With a lower value, packet loss or a few dead members could slow a takeover down.
 """
 _SILENT_GAP_S: Final = 0.1
-"""Replaces _ROUND_GAP_S on a silent link. With a higher value, the link's return is noticed later."""
+"""The minimum interval between rounds of probes on a silent link. A higher value notices its recovery later."""
 _RECENT_TARGETS: Final = 64
 """How many of an interface's latest probes to members are remembered, to match replies against them.
 Sending that many takes more than half a second, which leaves time for a reply.
@@ -112,7 +112,7 @@ class LinkProbes:
         gateway = self._gateways.get(interface)
         if gateway is not None and gateway.address == frame.sender_ip:
             if frame.sender_mac == gateway.mac or frame.sender_mac in gateway.probed:
-                # Replies to broadcasts count too, because heavy loss leaves few probes by unicast.
+                # Also count replies to broadcast probes. Under heavy loss, few of the probes are sent by unicast.
                 gateway.loss.answered(now)
             silent = gateway.is_silent(now)
             if gateway.answered(frame.sender_mac):
@@ -167,7 +167,7 @@ class LinkProbes:
         return self._expects_gateway(interface) or self._members.expects_members(interface)
 
     def is_silent(self, interface: int) -> bool:
-        """Whether neighbours should reply on the interface, but none was heard during the last SILENT_ROUNDS."""
+        """Whether the interface should have neighbours, but none was heard in the last SILENT_ROUNDS rounds of probes."""
         return self._unanswered_rounds(interface) >= SILENT_ROUNDS and self.expects_reply(interface)
 
     def _unanswered_rounds(self, interface: int) -> int:
@@ -187,7 +187,7 @@ class LinkProbes:
         return gateway is not None and bool(gateway.mac) and gateway.unanswered < GATEWAY_MISSES
 
     def gateway_paths(self, now: float) -> tuple[tuple[int, GatewayPath], ...]:
-        """Each interface with a gateway that is known to answer well or badly, and that result."""
+        """Return each interface's index with whether its gateway loses probes. Unknown results are left out."""
         paths = ((index, gateway.loss.path(now)) for index, gateway in self._gateways.items())
         return tuple((index, path) for index, path in paths if path is not GatewayPath.UNKNOWN)
 
@@ -208,7 +208,7 @@ class LinkProbes:
     # The methods below send ARP or NDP probes to test whether a link works.
 
     def free_at(self) -> float:
-        """When the ARP limit allows a routine link probe of the gateway and a member."""
+        """When the ARP limit has room for a round of link probes, which is one to the gateway and one to a member."""
         return self._sender.limit.free_at(Use.ROUTINE, 2)
 
     def probe_neighbours(
@@ -223,8 +223,8 @@ class LinkProbes:
         """Probe the gateway and some members other than `but`, to check that the link works.
 
         Nothing is sent if a neighbour's frame has already shown that after the time `since`. Calls within _ROUND_GAP_S
-        of the last one that probed on this interface send nothing either. On a silent link, that gap is longer for
-        calls with `since`. The link check passes none, because it counts each call as a probe.
+        of the last one that probed on this interface send nothing either. On a silent link, calls with `since` use the
+        longer _SILENT_GAP_S. The periodic link check omits `since`, because it assumes that each call sends probes.
         """
         gap_s = _ROUND_GAP_S
         if since <= now and self.is_silent(interface):

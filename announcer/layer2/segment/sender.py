@@ -42,7 +42,7 @@ class Sender:
         self.signer: Signer | None = None
         self.frames: list[Outgoing] = []
         self.limit: Final = ArpLimit()
-        """Counts every queued frame. Hellos wait for it here. Callers wait for it before they send anything else."""
+        """Counts every queued frame. Only hellos are delayed here. For other frames, callers check the limit first."""
         self._hellos: dict[Use, dict[Outgoing, None]] = {Use.GREETING: {}, Use.ROUTINE: {}}
         self._selection = selection
         self._members = members

@@ -49,7 +49,7 @@ class DropReason(StrEnum):
     SIGNED = "signed"
     """The frame is a speaker's signed message other than a probe, so it needs no reply."""
     ARP_LIMIT = "arpLimit"
-    """The reply to a client could have exceeded the switch's rate limit (--arp-limit)."""
+    """The reply to a client was not sent, because it could have exceeded the switch's rate limit (--arp-limit)."""
 
 
 class Said(NamedTuple):

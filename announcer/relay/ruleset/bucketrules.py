@@ -142,9 +142,10 @@ def _slots(width: int) -> str:
 
 
 def _code(width: int, slot: int) -> str:
-    """The chain that extracts one code from a word.
+    """Return the chain that extracts the neighbour code number `slot`, of `width` bits, from a packed 32-bit word.
 
-    It moves the bits one by one, because nftables 1.0.9 and 1.1.3 refuse the result of a shift as a priority.
+    It shifts the code down bit by bit, because nftables 1.0.9 and 1.1.3 refuse to store a shift's result in the
+    priority.
     """
     low, bits = slot * width, min(width, HOP_BITS)
     moves = "".join(

@@ -1,9 +1,11 @@
 """The rules that recognise a TCP packet or an ICMP error whose connection this node does not have.
 
-Mostly conntrack has no entry for it. But the entry of a closed connection stays for two minutes, and matches a later one
-with the same ports on another node. So does a stale entry, which stays open because its connection was reset while this
-node was away. Conntrack then calls the packet invalid, or ignores it. It does the same to a stray packet of an open
-connection. So such a packet is relayed with a tag, which keeps other nodes from answering it with a reset.
+Usually conntrack has no entry for such a packet. But an old entry can match a later connection that has the same ports
+and belongs to another node. A closed connection's entry stays for two minutes. A "stale" entry still looks open,
+because its connection was reset while this node was unreachable.
+
+Conntrack treats a packet that does not fit the old entry as invalid, or ignores it. It does the same to a stray packet
+of an open connection. So such a packet is relayed with a tag, which keeps other nodes from answering it with a reset.
 
 Limits:
 
@@ -12,10 +14,10 @@ Limits:
   first packet on that node arrives just then may be reset. A first packet that is a reset is always lost.
 * Each of MISMATCH_SETS holds 16,384 connections. For further ones, that risk applies to every packet, not only
   the first.
-* A dead node's connection hangs if another node has a closed entry with its ports, unless it began a search
-  during the grace period. Idle connections begin none, nor do those that reach a dead Pod through a living
-  node. Where the relay cannot work, such an entry can also make a moved connection hang.
-* A Pod's own TIME_WAIT has the same effect under Local. Under Cluster it does if SNAT happens to pick that
+* A dead node's connection hangs if another node has a closed entry with its ports, unless one of its packets was
+  relayed during the grace period. That does not happen to idle connections, or to those that reach a dead Pod through
+  a living node. Where the relay cannot work, such an entry can also make a moved connection hang.
+* A Pod's own TIME_WAIT has the same effect under policy Local. Under Cluster it does if SNAT happens to pick that
   port, which is possible once the relay has deleted the closed entry.
 * With more than 8 nodes, a closed entry can still catch a spread connection whose node is late in the bucket's
   group. So can a stale entry. A conntrack timeout policy then loses packets.
@@ -47,10 +49,10 @@ That holds for groups of up to 8 nodes. The return alone is no proof, because a 
 """
 _JUST_NOW_MS: Final = 250
 _ONE_TICK_MS: Final = 11
-"""How long an open entry counts as just renewed. Derived: must exceed the kernel's longest tick, 10 ms.
+"""An open connection's entry counts as just renewed for this long. It must exceed the longest kernel tick, 10 ms.
 
-The Pod's old socket renews a stale entry with each retransmission. With a higher value, the client's retransmissions
-can stay in step with those, and are all lost.
+It must also be short. A Pod's old socket renews a stale entry with each retransmission, and the client's packets are
+lost during this time. With a higher value, the client's retransmissions could all fall into it.
 """
 _MAX_EXPIRATION_S: Final = 2**32 // 1000
 """The longest timeout that a rule can compare. `ct expiration` has 32 bits, and counts milliseconds."""
@@ -80,15 +82,17 @@ def accept_known(timeouts: Timeouts, unless_open: str = "") -> str:
     """The nft rules that accept the packets of connections that this node's conntrack knows.
 
     The first two rules accept open connections: their entry has seen a reply, and the packet has renewed it to a
-    timeout that is at least a closed connection's. A reply is required because kube-proxy may have created the entry
-    by sending another node's connection to an unreachable Pod. `unless_open` is an extra rule, inserted after those.
+    timeout that is at least a closed connection's. A reply is required because kube-proxy may have created the entry by
+    sending another node's connection to an unreachable Pod. `unless_open` is an extra rule, inserted after those.
 
-    The first rule only saves time. The second excludes the times between the timeouts. It must not test for each
-    timeout in turn, because a reply on another CPU can change the timeout between two comparisons.
+    The first rule is only a fast path for an exact match. The second also accepts an entry renewed a clock tick ago. It
+    does so by excluding the ranges between the timeouts. Testing for each timeout in turn could miss an open
+    connection, because a reply on another CPU can change the entry's timeout between two comparisons.
     """
     of_open = timeouts.closed, *timeouts.longer
     exactly = ", ".join(f"{each}s" for each in of_open)
-    # nft lists a range in whole seconds. With a lower start, a saved ruleset would exclude the timeout itself.
+    # Start each range a full second above the lower timeout. `nft list` prints ranges in whole seconds, so a saved and
+    # restored ruleset would otherwise exclude that timeout itself.
     not_between = "".join(
         f" ct expiration != {lower + 1}s-{_renewed(upper, _ONE_TICK_MS)}"
         for lower, upper in pairwise(of_open)
@@ -149,8 +153,8 @@ def text(words: Words, timeouts: Timeouts, tag: int) -> str:
 
     A packet of the entry's own connection restarts the entry's timer, so the rules compare the remaining time with
     `timeouts`. That test can pass wrongly: any RST restarts the timer, and an old entry counts down through the
-    shorter timeouts. So two sets remember connections that have failed it, until a SYN reuses their ports. A packet
-    that an open entry ignores is not remembered, because it is mostly a late duplicate.
+    shorter timeouts. So two sets remember connections that have failed it, until a SYN reuses their ports. A failure
+    against an open connection's entry is not remembered, because that packet is usually just a late duplicate.
 
     The test can also fail wrongly, if the entry has custom timeouts. So a tagged packet is accepted when it comes back
     because no other node has taken it.

@@ -51,12 +51,16 @@ class Gaps:
                 yield gap
 
     def hands_over(self, address: Address, nodes: Collection[str], node_address: Address) -> bool:
-        """Whether a layer 2 address belongs to the interface of `node_address`, and `nodes` relay to each other there."""
+        """Whether a layer 2 address can move between `nodes` without a reset, and is served only by one given interface.
+
+        That interface is the one in the subnet of `node_address`. All `nodes` must be in the address's relay group
+        there.
+        """
         groups = self._core.groups(address) if address.version in self._versions else ()
-        # The clients of an address outside all subnets may arrive on any interface.
+        # Consider the interfaces in the address's subnet. If there is none, its clients may arrive on any interface.
         subnets, own = map(self._core.interfaces_containing, (address, node_address))
         used = [each for each in groups if each.interface in subnets or not subnets]
-        # Heavy loss takes a member out of the group for moments, during which no connection is reset.
+        # Packet loss can briefly drop a node from the group. Ignore such a node: its grace period prevents resets.
         needed = set(nodes) - self._core.awaited(address)
         return bool(used) and all(each.interface in own and needed.issubset(each.members) for each in used)
 

@@ -58,17 +58,16 @@ _NOTHING: Final[tuple[str, Found]] = "", {}
 _NEW: Final = "", False, False, False
 _ANY: Final = "", True, True, False
 _FAMILIES: Final = {4: AF_INET, 16: AF_INET6}
-"""The socket address family for each length of a packed address."""
 
 
 def avoided_endpoints(
     users: Sequence[User], results: ResultsByNamespace, family: int, before: Found
 ) -> tuple[Found, set[str], bool]:
-    """Return a Service address's endpoints to avoid, and the IPs of its other serving endpoints.
+    """Return a Service address's endpoints to avoid, the IPs of its other serving endpoints, and a flag.
 
-    `users` are the Services that share the address. The first result includes endpoints that are no longer ready,
-    because kube-proxy may lag behind and still pick them. The third is whether each Service has only TCP ports, and a
-    ready endpoint that is not avoided.
+    `users` are the Services that share the address. The endpoints to avoid include those that are no longer ready,
+    because kube-proxy may lag behind and still pick them. The flag is true if a client's retry can succeed elsewhere:
+    each Service has only TCP ports, and a ready endpoint that is not avoided.
     """
     replaceable = True
     found: dict[bytes, tuple[str, bool, bool, bool]] = {}
@@ -110,7 +109,8 @@ def avoided_endpoints(
 
 
 def _is_old(endpoint: Endpoint, family: int, before: Found, serving: frozenset[bytes]) -> bool:
-    """Whether an endpoint on a returning node was avoided so far, and has neither accepted a SYN nor become ready."""
+    """Whether an endpoint on a node that may have rebooted is a Pod from before the boot, and so stays avoided."""
+    # A Pod counts as new if it was not avoided so far, has accepted a SYN, or has just become ready.
     packed = _packed(endpoint.addresses[0], family) if endpoint.addresses else b""
     if packed not in before or packed in serving:
         return False
@@ -255,13 +255,11 @@ class Avoidance:
         *,
         drop: bool,
     ) -> Found:
-        """Return the endpoints that have left their EndpointSlice, but stay avoided for PROXY_LAG_S.
+        """Return the endpoints that have left their EndpointSlice, but stay avoided because kube-proxy may lag behind.
 
-        A lagging kube-proxy may still pick them, as when the kubelet withdraws its Pods after a quick reboot. An
-        endpoint is left out if its node is no longer avoided, or if a live Pod (`living`) has reused its IP. Packets
-        for the returned endpoints are steered away if possible, but not dropped.
-
-        A returning node's endpoints stay for as long as it counts as such. With `drop`, their packets may be dropped.
+        An endpoint is left out if its node is no longer avoided, or if a live Pod (`living`) has reused its IP. Others
+        stay for PROXY_LAG_S, or for as long as their node counts as returning from a reboot. Their packets are relayed
+        to another node if possible. If not, they are dropped only for a returning node, and only with `drop`.
         """
         so_far = self._removed.pop(address, {})
         self._expires.pop(address, None)

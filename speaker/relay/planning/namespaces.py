@@ -101,7 +101,8 @@ class Namespaces:
             if old != new:
                 nodes = (node for one, other in zip(old[:-1], new[:-1], strict=True) for node in one ^ other)
                 changed = _bits(nodes) | _bits(new.returning if old.serving != new.serving else ())
-                # An address may still avoid a returning node's endpoints after the last one has left its slices.
+                # An address may avoid a rebooted node's old Pods although `hosts` no longer has that node. Replan it
+                # too.
                 stale = self.avoidance if old.returning else ()
                 if queued := {one: None for one in addresses if one.hosts & changed or one.packed in stale}:
                     self._queued.setdefault(namespace, {}).update(queued)

@@ -59,9 +59,10 @@ Maps that are unfinished by then are committed later.
 _READ_WORK: Final = 40
 _VISIT_WORK: Final = 3
 VACANT_S: Final = 60.0
-"""How long after its grace period a dead node's place stays vacant in the relay group of an address that avoids Pods.
+"""How long after its grace period a dead node is not replaced in the relay group of an address with avoided Pods.
 
-Pod avoidance would lead new connections to a replacement. Derived: Kubernetes must have noticed the death by then.
+A replacement would be handed new connections, and would leave the group with them when the dead node returns. The value
+must exceed the time that Kubernetes takes to notice the death and remove the Pods, about 50 s.
 """
 _NOBODY: Final = frozenset[str]()
 _NO_PORTS: Final = frozenset[int]()
@@ -92,7 +93,7 @@ class _Hop(msgspec.Struct, gc=False):
     via: bytes | None = None
     large: bool = False
     before_loss: tuple[str, ...] = ()
-    """The relay group as it was before a member became unreachable. It is kept while that member's place is vacant."""
+    """The relay group from before a member became unreachable. It is kept until that member may be replaced."""
 
     def group(self) -> tuple[str, ...]:
         """Return the current relay group, without replacements for unreachable members that may still return.
@@ -106,8 +107,6 @@ class _Hop(msgspec.Struct, gc=False):
 
 
 class _Planned(msgspec.Struct, eq=False, gc=False):
-    """The planner's state for one Service address."""
-
     address: Address
     packed: bytes
     rule: GroupRule | None = None
@@ -163,7 +162,7 @@ class Planner:
         They were in no relay group, but may have open connections. They are tracked so that those are not reset early.
         """
         self._vacant: dict[str, float] = {}
-        """Until when the place of each dead node stays vacant (VACANT_S)."""
+        """For each dead node, until when no other node replaces it in relay groups (see VACANT_S)."""
         self._spreading = SpreadPlanner(view.node)
         self._spread_ports = SpreadPorts(view)
         self._targets = SpreadTargets(view)
@@ -343,7 +342,7 @@ class Planner:
         return commands
 
     def awaited(self, address: Address) -> frozenset[str]:
-        """Return the unreachable nodes for whose return the address's unknown connections wait."""
+        """Return the unreachable nodes that may have open connections to the address, and may still return with them."""
         return self._planned[address].awaited if address in self._planned else _NOBODY
 
     def groups(self, address: Address) -> list[Group]:
@@ -388,8 +387,6 @@ class Planner:
         """The number of endpoints that get no new connections, because their node is unreachable."""
         return len(self._avoidance)
 
-    # Private helper methods of this class
-
     def _pending(self, *, maps: bool) -> bool:
         work = self._to_read or self.behind or self._commands
         return bool(work) or (maps and self._spreading.pending)
@@ -407,7 +404,7 @@ class Planner:
         for link, members in self._links.items():
             proven = self.results.proven.get(link, {})
             if proven != members.addresses:
-                # A new node may outrank the members, and must then enter the group at once.
+                # A newly verified node may outrank a group's members. End all vacancies, so that it can enter at once.
                 if self._vacant and proven.keys() - members.nodes:
                     self._vacant = {}
                 self._links[link] = _Members(frozenset({self._view.node, *proven}), proven)

@@ -256,8 +256,6 @@ class SpreadPlanner:
         known = self._addresses.get(address) if address not in self._lingering else None
         return known is not None and not all(each.number for each in known.wanted.values())
 
-    # Private helper methods of this class
-
     def _map(self, link: Link, rule: SpreadRule) -> _Map:
         if (link, rule) not in self._maps:
             self._maps[link, rule] = _Map(link, rule)

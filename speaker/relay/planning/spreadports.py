@@ -1,4 +1,4 @@
-"""The ports of the spread addresses. The rules tell those of spread Services from others, and from closed ones. Pure."""
+"""Tracks the ports of each spread address, so that the rules can tell spread, unspread and closed ports apart. Pure."""
 
 from __future__ import annotations
 

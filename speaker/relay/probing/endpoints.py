@@ -42,10 +42,10 @@ def trusted_slices(view: _Objects, keys: Iterable[str]) -> Iterator[EndpointSlic
 def endpoints_to_try(
     node: str, slices: Iterable[EndpointSlice], skip: Collection[bytes] = ()
 ) -> list[EndpointAddress]:
-    """Select a few Pods on a node, except `skip`, to probe by SYN on a Service's port, which NetworkPolicies should admit.
+    """Select a few Pods on a node to probe by SYN, on a Service's port, which NetworkPolicies should admit.
 
-    TCP ports and serving Pods are preferred. Failing that, another protocol's port number or a Pod that is not serving
-    will do, because even a TCP reset shows that the Pod is reachable and may still have connections.
+    The packed IPs in `skip` are left out. TCP ports and serving Pods are preferred. Another protocol's port number or a
+    Pod that is not serving will also do, because even a TCP reset shows that the Pod is reachable.
     """
     found: dict[str, int] = {}
     others: dict[str, int] = {}

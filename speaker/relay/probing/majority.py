@@ -54,7 +54,7 @@ class Voters:
                 return False
             since = max(since, self._wide_since)
         others = self._answers(self.names(), since)
-        # This node counts as one that answers.
+        # Add 1 on both sides for this node itself, which counts as answering.
         return 2 * (1 + sum(others)) >= 1 + len(others)
 
     def resize(self, now: float) -> bool:

@@ -10,7 +10,6 @@ class Membership:
     """Node names, grouped by their state in the ring and by whether they have a speaker Pod. `NodeProbes` updates them."""
 
     ring: bool = False
-    """Whether this speaker has a ring."""
     present: set[str] = field(default_factory=set)
     suspected: set[str] = field(default_factory=set)
     lost: set[str] = field(default_factory=set)

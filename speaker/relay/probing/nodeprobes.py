@@ -55,12 +55,12 @@ RELAY_PROBE_RETRY_S: Final = 0.05
 RELAY_PROBE_MISSES: Final = 5
 """A neighbour is no longer verified after answering the ping, but not the relay probe, this many times in a row.
 
-With fewer, a few lost packets would take a working neighbour out of the relay. A lossy one gets LOSSY_MISSES.
+With fewer, a few lost packets would take a working neighbour out of the relay. On a lossy path, LOSSY_MISSES applies.
 """
 BACKOFF: Final = 0.25
 """The interval between failing probes, as a share of the time for which they have failed."""
 RESPONDER_S: Final = 1.0
-"""The interval of the ARP or NDP probes of a node that may be frozen. Once it counts as frozen, it is STEADY_S."""
+"""The interval between ARP or NDP probes of a node that may be frozen. STEADY_S applies once it counts as frozen."""
 BURST: Final = 32
 BURST_GAP_S: Final = 0.002
 """The pause between bursts of probes. A burst covers at most BURST addresses, so that replies fit the socket buffer."""
@@ -190,7 +190,7 @@ class NodeProbes:
             target.due = min(target.due, max(now, target.sent + RETRY_S))
 
     def ping_all(self, now: float) -> None:
-        """Probe at once the nodes that count as answering, so that the majority has fresh answers."""
+        """Ping at once all nodes that have been answering, so that the check for a majority can use fresh replies."""
         if now > self._pinged_all + RETRY_S:
             self._pinged_all = now
             for name in self._voters.names():
@@ -198,7 +198,7 @@ class NodeProbes:
                     self.probe_now(name, now)
 
     def show_forwarding(self, nodes: KeysView[str]) -> None:
-        """Set the nodes on which an endpoint answers SYNs. This affects only /status and the log."""
+        """Set the nodes that miss pings but whose Pods answer SYN probes. This affects only /status and the log."""
         if nodes != self._forwarding:
             changed, self._forwarding = self._forwarding ^ nodes, frozenset(nodes)
             for name in sorted(changed):
@@ -220,7 +220,8 @@ class NodeProbes:
             return
         if target.misses:
             self._unpinged, self._recount = None, True
-        # A node of the wide sample counts only after a fresh reply, even if it has missed no ping.
+        # Without a majority, recount after any reply: a node just added to the larger sample counts only once it
+        # replies.
         self._recount |= not self.records.majority
         name, again = target.place.node, target.state is State.SILENT
         target.record_reply(reply, now)
@@ -268,7 +269,7 @@ class NodeProbes:
             else:
                 self._count_miss(target, now)
                 probed.append(target)
-        # Send only now, so that all addresses of a node follow the same state of its record, and share their wake-ups.
+        # Send only after all misses are counted. A node's addresses then get the same next due time, and one wake-up.
         for target in probed:
             self._send(target, now)
         self._follow_majority(now)
@@ -336,8 +337,6 @@ class NodeProbes:
             for node, address, link in [each.place]
         ]
 
-    # Private helper methods of this class
-
     def _targets_changed(self) -> None:
         self._unpinged, self._recount, self._host_addresses = None, True, None
         self.records.forget_results()
@@ -378,7 +377,7 @@ class NodeProbes:
         self._set_state(target, State.PROVEN)
 
     def _probe_responder(self, target: Target, now: float) -> None:
-        """Probe the responder of a node that may be frozen. Such a node is pinged often, so its replies are the timer."""
+        """Request an ARP or NDP probe of a node that may be frozen, if one is due. Each ping reply calls this method."""
         name, address, link = target.place
         record = self.records.of(name)
         frozen = record.state is NodeState.FROZEN

@@ -59,7 +59,7 @@ class NodeState(Enum):
     """The state of another node, as this speaker sees it."""
 
     REACHABLE = auto()
-    """The node answers pings, or is still in the ring. A grace period may be running if its probes have just failed."""
+    """The node answers pings, is still in the ring, or has no speaker and never answered. A grace period may run."""
     SILENT = auto()
     """The node is outside the ring and answers no ping. New connections avoid its Pods, and its grace period runs."""
     RELEASED = auto()
@@ -207,6 +207,8 @@ class NodeRecords:
         if (record := self._records.get(name)) is not None:
             record.responder_answered |= answer is WireAnswer.ANSWERED
             record.responder_misses += answer is WireAnswer.SILENT
+
+    # Inputs from the probes of a namespace's Pods
 
     def pods_failed(self, name: str, namespace: str, now: float) -> None:
         """Start a separate grace period for a namespace's Pods on the node `name`, which fell silent later than it."""

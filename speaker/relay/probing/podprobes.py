@@ -1,8 +1,8 @@
 """Tests with TCP SYNs whether a node that does not answer pings still forwards to its Pods. Sans-IO.
 
 A firewall may drop the ring's packets and pings, and still forward. But a namespace controls whether its Pods answer,
-and may even forge endpoints. So each namespace is probed separately, and its results apply only to its own Services:
-docs/decisions/073-verdicts-by-namespace.md. On a node that may have rebooted, the SYNs find the Pods that serve again.
+and may even forge endpoints. So each namespace is probed separately, and its results apply only to its own Services
+(decision 073). After a node's reboot, the SYNs also show which of its listed Pods accept connections again.
 """
 
 from __future__ import annotations
@@ -36,8 +36,6 @@ With more, the intervals between SYN probes grow in proportion, except for the r
 
 @dataclass(slots=True, eq=False)
 class _NamespaceProbe:
-    """The state of the SYN probes to one namespace's endpoints on one node."""
-
     number: int
     """The ID, sent as `Probe.sequence`, by which replies are matched. Two namespaces may list the same endpoint."""
     node: str
@@ -57,7 +55,7 @@ class _NamespaceProbe:
     next_endpoint: int = 0
     """The index, modulo their number, of the endpoint to probe next. It advances after each unanswered SYN."""
     heard: EndpointAddress | None = None
-    """The endpoint that has answered last."""
+    """The endpoint that answered most recently."""
     answers: bool = False
     outlives_speaker: bool = False
     """Whether an endpoint has answered since its node dropped out of the ring."""
@@ -73,9 +71,9 @@ class _NamespaceProbe:
 class PodProbes:
     """Sends SYN probes to the Pods of nodes that miss pings, and derives the probe results of each namespace.
 
-    It only reads `neighbours`, and tells their records when Pods fall silent. `namespaces_on` returns the namespaces
-    that may have endpoints on a node. `endpoints_on(node, namespace, skip)` returns a few endpoints to probe, or None
-    if the namespace no longer has any there. Times are monotonic seconds.
+    It reads the ping results from `neighbours`, and reports silent Pods to `neighbours.records`. `namespaces_on`
+    returns the namespaces that may have endpoints on a node. `endpoints_on(node, namespace, skip)` returns a few
+    endpoints to probe, or None if the namespace no longer has any there. Times are monotonic seconds.
     """
 
     def __init__(
@@ -96,7 +94,7 @@ class PodProbes:
         self._queue: list[tuple[float, int]] = []
         """A heap of (due time, probe ID) for the SYN probes. Rescheduling a probe leaves a stale entry."""
         self._answering: dict[str, dict[str, bool]] = {}
-        """By node, the namespaces whose endpoints answer, each with whether that exempts them from Pod avoidance."""
+        """For each node, the namespaces whose Pods answer SYNs. True means that new connections may go to those Pods."""
         self._round_ends = -math.inf
         self._left = 0
         self._results: tuple[ProbeResults, ResultsByNamespace] | None = None
@@ -105,7 +103,7 @@ class PodProbes:
     # Inputs: changes of nodes and endpoints, SYN probe replies and timer events
 
     def follow(self, now: float) -> None:
-        """Start probing the Pods of nodes that miss pings or are returning, and stop for all others.
+        """Start probing the Pods of nodes that miss pings or may have just rebooted, and stop for all other nodes.
 
         Call it after each input to `NodeProbes`.
         """
@@ -127,7 +125,7 @@ class PodProbes:
 
     @property
     def forwarding(self) -> KeysView[str]:
-        """The nodes on which an endpoint answers."""
+        """The probed nodes on which at least one Pod answers SYNs."""
         return self._answering.keys()
 
     def touch(self, pairs: Iterable[tuple[str, str]], now: float) -> None:
@@ -325,7 +323,7 @@ class PodProbes:
         before, check.outdated = check.endpoints or (), False
         found = self._endpoints_on(check.node, check.namespace, check.serving)
         returning = check.node in self._returning
-        # A returning node's misses stay even if the endpoints are gone, because kube-proxy may still use the old ones.
+        # Keep the probe state of a rebooted node even if its endpoints are gone, because kube-proxy may still use them.
         check.endpoints = () if found is None and returning else found
         if not found or returning:
             return

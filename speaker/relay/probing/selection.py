@@ -22,7 +22,7 @@ ALL_UP_TO: Final = 64
 SAMPLE: Final = 20
 """The number of nodes that are pinged in a large cluster to check that this node reaches a majority (majority.py)."""
 WIDE_SAMPLE: Final = 128
-"""The size of the larger sample that is used if too many of those do not answer. Half of it must answer."""
+"""The number of nodes that are pinged instead of SAMPLE if too many stay silent. Half of them must then answer."""
 LINK_SAMPLE: Final = 8
 """On a segment too large to probe fully, at least this many nodes are probed to verify that relaying works."""
 RESTART_S: Final = 85.0

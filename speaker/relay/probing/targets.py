@@ -19,7 +19,7 @@ RETRY_S: Final = 0.02
 A higher value delays failure detection. A lower one mistakes a shorter burst of packet loss for a dead node.
 """
 SILENT_S: Final = 0.5
-"""The ping interval for a node in its grace period. For an unreachable node, it then backs off."""
+"""The ping interval for a node in its grace period. If the node stays unreachable, the interval grows afterwards."""
 LATE_S: Final = 0.05
 """If a probe's timer fires more than this late, this process is assumed to have stalled.
 
@@ -56,7 +56,7 @@ class Target:
     relay_probe_misses: int = 0
     relay_probe_pending: bool = False
     responder_due: float = -math.inf
-    """When the node's responder is next probed at this address, while the node may be frozen."""
+    """When the next ARP or NDP probe of this address is due. Such probes test whether the node is frozen."""
     paths: PathProbes = field(default_factory=PathProbes)
     loss: Loss = field(default_factory=Loss)
     assumed: bool = False
@@ -75,14 +75,15 @@ class Target:
 
     @property
     def lossy(self) -> bool:
-        """Whether probes were lost shortly before the latest one, while this address was verified or had no result."""
+        """Whether the path to this address has recently lost probes, so that more misses are tolerated."""
         return self.sent < self.loss.until
 
     def record_reply(self, reply: Probe, now: float) -> None:
-        """Record a reply of any kind, before it changes `state`."""
+        """Record a reply to any kind of probe. Call it before updating `state`."""
         self.misses, self.echo_pending, self.answered_at = 0, False, now
         self.echo_lost &= reply.kind is not Kind.ECHO
-        # Loss in the other states is ignored, so that the patience with a neighbour that cannot relay has an end.
+        # A lossy neighbour may miss more probes, and its grace period is extended. So ignore loss once it has failed
+        # its probes, or that extension might never end.
         counts = self.state in {State.PROBING, State.PROVEN}
         self.loss = self.loss.after_reply(reply.sequence, now, counts=counts)
 
@@ -105,10 +106,9 @@ def assumed_target(place: Place, now: float, *, relays: bool, answers: bool) -> 
 def new_target(place: Place, former: Sequence[Target], now: float) -> Target:
     """Create the probe state for a node's new address or link, inheriting from the node's `former` probe states.
 
-    The link changes when the local node loses carrier, and with it its own IP. An unreachable address stays so.
-
-    If an unreachable node gets a new address, that is unreachable too until it answers. The machine has been replaced,
-    but the EndpointSlices still list its old Pods.
+    An unreachable address stays unreachable if its link changes, as when this node loses carrier and so its own IP. A
+    new address of an unreachable node also starts as unreachable: the machine was replaced, but its old Pods are
+    listed.
     """
     before = next((each for each in former if each.place.address == place.address), None)
     if before is None and former and all(each.state is State.SILENT for each in former):

@@ -104,9 +104,9 @@ class TargetTable:
     def proven(
         self, excluded: frozenset[str]
     ) -> tuple[dict[Link, dict[str, bytes]], dict[Link, frozenset[str]]]:
-        """Return `ProbeResults.proven` and `ProbeResults.filtering`, without the `excluded` nodes.
+        """Return the values for `ProbeResults.proven` and `ProbeResults.filtering`, without the `excluded` nodes.
 
-        An assumed neighbour counts if it is not probed, and another one on its link passes relay probes.
+        A neighbour that is not probed is assumed to relay, provided that another one on its link passes relay probes.
         """
         targets, assumed = self.by_address.values(), self.selection.assumed_addresses
         proven = {link: dict(found) for link, found in assumed.items() if link in working_links(targets)}

@@ -1,4 +1,4 @@
-"""What the probes show about the other nodes and their Pods. The planner and the resets read only this."""
+"""The results of probing other nodes and their Pods, in the form that the planner and the resets read."""
 
 from __future__ import annotations
 
@@ -16,7 +16,6 @@ class State(StrEnum):
     """What the probes show about one address of a node."""
 
     PROBING = "probing"
-    """The probes have no result yet."""
     PROVEN = "proven"
     """A verified neighbour: it receives and forwards relayed packets. Only such nodes are in relay groups."""
     ALIVE = "alive"
@@ -45,7 +44,7 @@ class NeighbourChanged:
 
 @dataclass(frozen=True, slots=True)
 class ProbeResults:
-    """What the records of nodestate.py say about all nodes."""
+    """A snapshot of the state of all probed nodes, built by `NodeRecords.results`."""
 
     proven: Mapping[Link, Mapping[str, bytes]] = field(default_factory=dict)
     """The packed address of each neighbour that accepts relayed packets, by link and node name.
@@ -81,7 +80,7 @@ class ProbeResults:
     without_speaker: frozenset[str] = frozenset()
     """The nodes in `avoided` that run no speaker. The ring cannot confirm their death, so their connections are kept."""
     frozen: frozenset[str] = frozenset()
-    """The nodes of which only the kernel is known to run. Connections through them end, but not those to their Pods."""
+    """The nodes that answer pings but otherwise hang. Connections through them are reset, but not those to their Pods."""
     returning: Mapping[str, bytes] = field(default_factory=dict)
     """The nodes that answer again and may have rebooted, each with one of its packed addresses."""
 
@@ -98,7 +97,7 @@ class NamespaceResults(NamedTuple):
     """The probe results that apply to the Services of one namespace. All but `serving` are sets of node names."""
 
     avoided: frozenset[str] = frozenset()
-    """The nodes whose Pods get no new connections: `ProbeResults.avoided`, except where this namespace's endpoints answer."""
+    """The nodes whose Pods get no new connections. A node is left out if this namespace's Pods on it answer SYNs."""
     dead: frozenset[str] = frozenset()
     """The avoided nodes that once answered, and on which this namespace's endpoints now fail their SYN probes.
 
@@ -110,14 +109,14 @@ class NamespaceResults(NamedTuple):
     Either the grace period of the node or of its endpoints is still running, or the node is returning or has no speaker.
     """
     disputed: frozenset[str] = frozenset()
-    """The dead nodes that are returning, have no speaker, or on which another namespace's endpoint answers.
+    """The nodes in `dead` that may still serve UDP, because a NetworkPolicy can drop the SYN probes and admit UDP.
 
-    They may still serve UDP, because a NetworkPolicy can drop the SYN probes and admit UDP.
+    These are the nodes that answer pings again, have no speaker, or on which another namespace's Pod answers.
     """
     returning: frozenset[str] = frozenset()
-    """The avoided nodes that answer again. Only the endpoints that were avoided before stay so."""
+    """The avoided nodes that answer pings again and may have rebooted. Only their Pods from before stay avoided."""
     serving: frozenset[bytes] = frozenset()
-    """The packed addresses of the endpoints on those nodes that have accepted a SYN since."""
+    """The packed IPs of the endpoints on `returning` nodes that have accepted a SYN since their node's return."""
 
 
 class ResultsByNamespace(NamedTuple):

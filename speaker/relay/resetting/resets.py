@@ -7,8 +7,8 @@ A reset must never hit a working connection. So each requires all of this (docs/
 * A round of SYN probes to the connection's own destination has just gone unanswered.
 * A majority of nodes has just answered a ping (speaker/relay/probing/majority.py).
 
-New connections to a marked Pod are refused from the same moment on (docs/decisions/078-resets.md#refused-syns).
-So are those to an API server, while another one lives.
+Once the resets begin, new connections to a marked Pod are refused too (docs/decisions/078-resets.md#refused-syns).
+New connections to a dead API server are refused only while another API server is alive.
 """
 
 from __future__ import annotations
@@ -117,7 +117,7 @@ class _Death:
     targets: dict[_Key, _Target] = field(default_factory=dict)
     active: bool = True
     released_at: float = math.inf
-    """When the node's record ended its grace period. Infinite while that runs."""
+    """When the node's grace period ended. Infinite while that period is still running."""
 
 
 @dataclass(slots=True, eq=False)
@@ -135,7 +135,7 @@ class _Target:
     others_reset: bool = False
     """Whether all connections to this API server have been reset, except the speaker's own."""
     refused: bool = False
-    """Whether new connections to the target have been refused, and that has not been stopped."""
+    """Whether the relay's rules currently refuse new connections to the target."""
 
 
 @dataclass(slots=True)
@@ -199,7 +199,7 @@ class Resets:
         self._update_targets([node for node in self._deaths if before.get(node) != nodes.get(node)], now)
 
     def follow(self, now: float) -> None:
-        """Follow the nodes that have died, were released or have returned. Call it after each input to the records."""
+        """Act on nodes that have died, ended their grace period or returned. Call it whenever the records change."""
         if self._options is None or (results := self._records.results()) is self._results:
             return
         self._results = results
@@ -237,7 +237,8 @@ class Resets:
     def handle_timer(self, now: float) -> bool:
         """Send the SYNs and commands that are due. Call `receive_reply` for pending replies first.
 
-        Returns whether the other nodes must be pinged now, because the SYNs count only beside a fresh majority.
+        Returns True if the caller must ping the other nodes now. A lost SYN counts only if a majority has just
+        answered.
         """
         if now < self._due:
             return False
@@ -287,7 +288,7 @@ class Resets:
         return {pod_address(each.address) for each in self._node_object(node).status.addresses}
 
     def _has_replacement(self, target: _Target) -> bool:
-        """Whether the target's clients can turn to another server. The reporter marks no Service's last Pod."""
+        """Whether the target's clients can use another server. A Pod's can: the reporter never marks the last one."""
         if target.kind is ResetKind.MARKED_POD:
             return True
         dead = {address for node in self._deaths for address in self._addresses_of(node)}
@@ -315,7 +316,8 @@ class Resets:
                     death.targets[key] = self._by_sequence[probe.sequence] = target
         for target in self._by_sequence.values():
             if target.refused and not self._has_replacement(target):
-                # The refusals end together with the resets. Another round of probes resumes only the resets.
+                # Stop refusing connections to the last API server. That also stops its resets, so probe again to resume
+                # them.
                 self._stop(target)
                 target.due = now
         self._plan()
@@ -362,7 +364,7 @@ class Resets:
     # Rounds of SYN probes, which confirm that an API server or Pod is dead before its connections are reset
 
     def _begin_round(self, now: float) -> bool:
-        """Probe the targets that are due. Returns whether they still lack a majority."""
+        """Begin a round of SYN probes to the due targets. Returns True if no majority of nodes has answered recently."""
         due = [target for target in self._by_sequence.values() if target.due <= now]
         if not due:
             return False
@@ -403,8 +405,8 @@ class Resets:
             self._round = probing
             self._send(probing, now)
         else:
-            # This node seems isolated. When its network returns, the nodes answer one by one, and the later ones' API
-            # servers must not be treated as dead at once.
+            # This node seems isolated. When its network returns, the nodes answer one by one, and the later ones would
+            # look dead. So from now on, wait for the grace period before resetting connections to their API servers.
             for death in self._deaths.values():
                 death.patient = True
             for target in probing.targets:
