@@ -210,6 +210,7 @@ class Crowd:
     def _die(self, groups: Sequence[Sequence[str]], *, message: str = "dead") -> Figures:
         """Let one group of stubs die after the other. They all return in the end."""
         frames, took, entries, dead = meters.broadcasts(), [], 0, []
+        used = meters.cpu_s(self._site)
         try:
             for group in groups:
                 dead += group
@@ -224,6 +225,7 @@ class Crowd:
                 took += meters.avoided_after(REAL, pairs, verdict)
                 entries = max(entries, self._observe(_AFTERMATH_S if group is groups[-1] else 1.5))
             sent = (meters.broadcasts() - frames)["kernel"] / len(REAL) / len(groups)
+            used = meters.cpu_s(self._site) - used
         finally:
             nft("flush chain ip stubs dead\nflush chain arp stubs dead", _HOST)
             self._tell("join", *dead)
@@ -231,6 +233,7 @@ class Crowd:
         return {
             "median_s": median(took),
             "longest_s": max(took),
+            "cpu_s": mean(used.values()) / len(groups),
             "neighbours": entries,
             "broadcasts": sent,
             "projected": sent * self._size,
