@@ -63,7 +63,8 @@ class ApiServers(msgspec.Struct, frozen=True):
 def wanted_slice(service: Service, source: ServerSlice, nodes: Collection[Node]) -> ServerSlice | None:
     """Return the slice for `service` with the ready servers of `source`, or None if there is none.
 
-    An empty slice would make kube-proxy refuse the address, also on a worker that needs it to learn of a new server.
+    An empty slice would make kube-proxy refuse the address. A worker's kube-proxy that reaches the API servers by
+    this address could then never learn of their return.
     """
     family = next(iter(service.spec.ip_families), source.address_type)
     ready = (each for each in source.endpoints or () if each.conditions.ready is not False)
@@ -96,7 +97,7 @@ def wanted_slice(service: Service, source: ServerSlice, nodes: Collection[Node])
 def _located(address: str, family: str, nodes: Collection[Node]) -> tuple[str, str | None]:
     """Return a server's address in `family`, or "" if it has none, and its node, which policy Local needs.
 
-    `default/kubernetes` has only one family, so the other one's address is the node's.
+    `default/kubernetes` lists only one IP family. For the other family, the InternalIP of the server's Node is used.
     """
     holders = [node for node in nodes if any(each.address == address for each in node.status.addresses)]
     node = holders[0] if len(holders) == 1 else Node()

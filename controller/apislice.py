@@ -31,7 +31,7 @@ _APPLY: Final = "application/apply-patch+yaml"
 
 
 class ApiSliceWriter:
-    """Keeps the slice of the Service `name`, which has the same name, while this controller is the leader.
+    """While this controller leads, keeps the EndpointSlice `name` up to date. It belongs to the Service `name`.
 
     A change of the servers is written at once. Corrections of other programs' changes back off.
     """
