@@ -31,7 +31,7 @@ ifneq ($(and $(IS_ROOT),$(shell [ -O . ] || echo foreign)),)
 .SHELLFLAGS := tools/root-shell.sh
 endif
 
-.PHONY: help setup venv tools main-tools test-tools node-tools kernel-tools image-tools docs-tools image push wheel docs check-tag needs-lab demo lab check check-tests test needs-every-test needs-main needs-all test-extended test-newest test-all test-interop kube-programs kube-tools test-kube test-kube-newest test-kernels test-differential test-relay test-spread node-programs released-image test-nodes test-website test-bgp test-claims bench bench-failover soak fuzz mutate lint lock
+.PHONY: help setup venv tools main-tools test-tools node-tools kernel-tools image-tools docs-tools image push wheel docs check-tag needs-lab demo lab check check-tests test needs-every-test needs-main needs-all test-extended test-newest test-all test-interop kube-programs kube-tools test-kube test-kube-newest test-kernels test-differential test-relay test-spread node-programs released-image test-nodes test-website test-bgp test-claims bench bench-failover soak fuzz mutate generate lint lock
 
 help:  ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 19
@@ -268,6 +268,9 @@ fuzz: setup  ## mutated bytes against every decoder and a living member (ARGS="-
 
 mutate: $(STAMP)  ## plant small bugs in the cores, and list those that no test notices (ARGS="controller/lease.py", ARGS="--sample 300 --seed 1"; ARGS=--help)
 	env -u PYTHONDONTWRITEBYTECODE $(BIN)/python -m tests.mutation $(ARGS)
+
+generate: $(STAMP)  ## rewrite the files that repeat something: the CRDs, the chart's schema and files/, and docs/cli.md
+	$(BIN)/python -m tools.generate
 
 lint: $(STAMP)  ## ruff, mypy --strict (the command line also for macOS and Windows), import contracts
 	$(BIN)/ruff check .

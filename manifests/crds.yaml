@@ -1,6 +1,6 @@
 # The metallb.io resources, for Kubernetes 1.25 and later. Where MetalLB's CRDs are installed, `vipring migrate` replaces them.
 # Deleting a CRD deletes all its objects.
-# Generated: python -m cluster.config.resources.crds > manifests/crds.yaml
+# Written by `make generate` from cluster/config/resources/.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata: {name: ipaddresspools.metallb.io}

@@ -1,5 +1,5 @@
 # A key that MetalLB's chart also has means the same here. README.md lists the exceptions.
-# files/defaults.yaml repeats these defaults, because `helm upgrade --reuse-values` does not read this file.
+# `make generate` copies these defaults to files/defaults.yaml, because `helm upgrade --reuse-values` does not read this file.
 
 # The one image of speakers, controller, reporter and hook. speaker.image and controller.image are ignored.
 image:

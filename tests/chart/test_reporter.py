@@ -44,9 +44,7 @@ def test_the_policies_are_those_of_the_manifest(like_plain, kind):
     chart, plain = (
         {name: each["spec"] for name, each in of_kind(found, kind).items()} for found in (like_plain, PLAIN)
     )
-    assert chart == plain, (
-        "copy the policies of manifests/reporter.yaml to manifests/chart/files/policies.yaml"
-    )
+    assert chart == plain
 
 
 def test_every_refusal_of_a_policy_has_the_prefix():

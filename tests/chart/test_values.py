@@ -26,6 +26,8 @@ from tests.chart.rendered import speaker_options
 from vipring.daemon.flags import parse_controller
 
 PARTS = ("speaker", "controller")
+NOT_OPTIONS = ("enabled", "netAdmin", "tolerateMaster", "wanConfig")
+"""The booleans below `speaker` that have no field of their name in SpeakerOptions."""
 METALLB_DEFAULTS = {
     "nameOverride": "",
     "prometheus": {"metricsPort": 9120, "podMonitor": {"enabled": False, "interval": None}},
@@ -242,8 +244,6 @@ def test_the_programs_understand_their_settings(helm: Helm) -> None:
 @pytest.mark.parametrize(
     ("values", "option", "expected"),
     [
-        ({}, "cordon_is_maintenance", False),
-        ({"speaker": {"cordonIsMaintenance": True}}, "cordon_is_maintenance", True),
         ({}, "ignore_exclude_lb", True),
         ({"speaker": {"ignoreExcludeLB": True}}, "ignore_exclude_lb", True),
         ({"speaker": {"ignoreExcludeLB": False}}, "ignore_exclude_lb", False),
@@ -261,9 +261,6 @@ def test_the_programs_understand_their_settings(helm: Helm) -> None:
         ({"speaker": {"connectionGracePeriod": "3s"}}, "connection_grace_s", GRACE_ALLOWED_S[0]),
         ({"speaker": {"connectionGracePeriod": 30}}, "connection_grace_s", GRACE_ALLOWED_S[1]),
         ({"speaker": {"connectionGracePeriod": "7.5s"}}, "connection_grace_s", 7.5),
-        ({}, "reset_idle_clients", True),
-        ({"speaker": {"resetIdleClients": False}}, "reset_idle_clients", False),
-        ({"speaker": {"yieldOnLoss": False}}, "yield_on_loss", False),
         # Helm reads `relay: off` as false.
         ({"speaker": {"relay": False}}, "relay", "off"),
         ({"speaker": {"relay": "on"}}, "relay", "on"),
@@ -273,6 +270,16 @@ def test_the_programs_understand_their_settings(helm: Helm) -> None:
 )
 def test_a_value_reaches_the_speaker(helm: Helm, values: dict, option: str, expected: object) -> None:
     assert getattr(speaker_options(helm.render(values)), option) == expected
+
+
+@pytest.mark.parametrize(
+    "key",
+    [key for key, each in VALUES["speaker"].items() if isinstance(each, bool) and key not in NOT_OPTIONS],
+)
+def test_a_switch_sets_the_speakers_option_of_its_name(helm: Helm, default: dict, key: str) -> None:
+    option, usual = re.sub("[A-Z]+", r"_\g<0>", key).lower(), VALUES["speaker"][key]
+    assert getattr(speaker_options(default), option) is usual
+    assert getattr(speaker_options(helm.render({"speaker": {key: not usual}})), option) is not usual
 
 
 def test_each_workload_has_its_own_revision_history_limit(helm: Helm) -> None:

@@ -28,8 +28,8 @@ from chaos.relay.__main__ import parse as parse_relay
 from tests.chart.helm import CHART, Helm
 from tests.contract.kubectl import Kubectl
 from tests.namespaces import in_user_namespace
-from tests.unit.commands import PARSERS, ROOT_COMMAND
 from tests.unit.pages import PAGES, ROOT, name
+from tools.generate.commands import PARSERS, ROOT_COMMAND
 from vipring.cli import app
 
 ELSEWHERE = {

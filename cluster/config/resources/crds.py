@@ -1,4 +1,4 @@
-"""Generates the CRDs from the msgspec Structs: `python -m cluster.config.resources.crds > manifests/crds.yaml`."""
+"""Generates the CRDs from the msgspec Structs. `make generate` writes them to manifests/crds.yaml and to the chart."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from cluster.config.resources.kinds import GROUP, KINDS, Kind
 _HEAD: Final = """\
 # The metallb.io resources, for Kubernetes 1.25 and later. Where MetalLB's CRDs are installed, `vipring migrate` replaces them.
 # Deleting a CRD deletes all its objects.
-# Generated: python -m cluster.config.resources.crds > manifests/crds.yaml
+# Written by `make generate` from cluster/config/resources/.
 """
 Schema = dict[str, Any]
 

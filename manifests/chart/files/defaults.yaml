@@ -1,4 +1,4 @@
-# values.yaml without its comments. Templates read this copy, because Helm hides values.yaml from them.
+# Written by `make generate` from values.yaml, which Helm hides from the templates.
 image:
   repository: registry.invalid/vipring
   tag: ""

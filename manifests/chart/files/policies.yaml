@@ -1,4 +1,4 @@
-# A copy of the policies of manifests/reporter.yaml.
+# Written by `make generate` from manifests/reporter.yaml.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.othersystems import SYSTEMS
-from tests.unit.commands import ROOT_COMMAND
+from tools.generate.commands import ROOT_COMMAND
 
 ROOT = Path(__file__).parents[3]
 BUNDLE = "tests/released/bundle-f52e6ceb.json.gz"

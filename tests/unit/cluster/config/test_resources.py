@@ -167,9 +167,7 @@ def test_what_has_no_effect_is_named(objects, words):
     assert remark.startswith(words)
 
 
-def test_the_crds_are_those_of_the_structs():
-    same = (ROOT / "manifests" / "crds.yaml").read_text() == crds.text()
-    assert same, "run: python -m cluster.config.resources.crds > manifests/crds.yaml"
+def test_both_versions_of_a_peer_have_one_schema():
     old, stored = crds.crd(PEER)["spec"]["versions"]
     assert old["schema"] == stored["schema"]
 
