@@ -1,6 +1,7 @@
 """The one table of the annotations and labels that vipring reads on users' objects, and the parsers of their values.
 
-An entry makes speakers and controllers keep the annotation, and makes `vipring status` report a bad value or a misspelt key.
+Speakers and controllers keep only these annotations of a Service, and none of a Node. `vipring status` and `plan` report
+a misspelt key, and a value that the entry's parser rejects on a Service, a `metallb.io` resource or the ConfigMap.
 """
 
 from __future__ import annotations
@@ -29,6 +30,8 @@ class Key(NamedTuple):
     """The function that validates the annotation's value, if any. A value that it rejects is ignored with a warning."""
     by_controller: bool
     """Whether the controller writes this annotation, in which case no check for misspellings is needed."""
+    except_on: str = ""
+    """A kind on which the value has another form. The code that reads it there reports a bad one."""
 
 
 KEYS: Final[dict[str, Key]] = {}
@@ -40,9 +43,10 @@ def declare(
     place: str = "annotation",
     parser: Parser | None = None,
     by_controller: bool = False,
+    except_on: str = "",
 ) -> str:
     """Enter a key for these kinds of object into KEYS, and return it."""
-    KEYS[key] = Key(kinds, place, parser, by_controller)
+    KEYS[key] = Key(kinds, place, parser, by_controller, except_on)
     return key
 
 
@@ -89,10 +93,12 @@ RESERVED: Final = declare("vipring.io/reserved-ips", "Service", by_controller=Tr
 """Records the addresses of a Service whose status another controller overwrites."""
 FORMER: Final = declare("vipring.io/former-ips", "Service", by_controller=True)
 """Records the addresses that a Service lost when their pool was deleted, so that it gets them back with the pool."""
-PING: Final = declare("vipring.io/ping", "IPAddressPool", "ConfigMap", parser=flag)
-"""Makes the owners of a pool's addresses answer ping (docs/ping.md)."""
-SPREAD: Final = declare("vipring.io/spread", "Service", "IPAddressPool", "ConfigMap", parser=flag)
-"""Spreads new connections over the nodes (docs/spread.md)."""
+PING: Final = declare("vipring.io/ping", "IPAddressPool", "ConfigMap", parser=flag, except_on="ConfigMap")
+"""Makes the owners of a pool's addresses answer ping (docs/ping.md). On the ConfigMap, it lists pools."""
+SPREAD: Final = declare(
+    "vipring.io/spread", "Service", "IPAddressPool", "ConfigMap", parser=flag, except_on="ConfigMap"
+)
+"""Spreads new connections over the nodes (docs/spread.md). On the ConfigMap, it lists pools."""
 SINGLE_DATAGRAMS: Final = declare("vipring.io/single-datagram-ports", "Service", parser=port_list)
 """The annotation that lists a Service's UDP ports on which each datagram is an independent request, as with DNS.
 
@@ -119,10 +125,10 @@ def ignored(error: ConfigError | str) -> str:
 
 
 def bad_values(kind: str, annotations: Mapping[str, str]) -> Iterator[str]:
-    """Yield a warning for each optional annotation of a Service or resource that has an invalid value."""
+    """Yield a warning for each annotation of an object whose value the parser of its entry rejects."""
     for key, entry in KEYS.items():
         try:
-            if entry.parser is not None and kind in entry.kinds:
+            if entry.parser is not None and kind in entry.kinds and kind != entry.except_on:
                 entry.parser(annotations, key)
         except ConfigError as error:
             yield ignored(error)

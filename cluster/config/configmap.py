@@ -12,7 +12,7 @@ from types import MappingProxyType
 from typing import Final
 
 from cluster.address import Network
-from cluster.annotations import SPREAD, ignored
+from cluster.annotations import SPREAD, bad_values, ignored
 from cluster.config.bfd import profiles_of
 from cluster.config.model import BgpAdvertisement, Config, Pool, PoolProtocol, advertised_by
 from cluster.config.nexthops import ANNOTATION, given, next_hops_of
@@ -59,21 +59,19 @@ def config_of(config_map: ConfigMap, last_good: Config | None = None) -> Config:
     config = parse_config(data.get(DATA_KEY, ""))
     remarks = list(config.remarks)
     annotations, name = config_map.metadata.annotations, config_map.metadata.name or "config"
+    bad = [f"ConfigMap {name}: {text}" for text in bad_values("ConfigMap", annotations)]
     try:
-        hops, bad = next_hops_of(annotations.get(ANNOTATION, "")), []
+        hops = next_hops_of(annotations.get(ANNOTATION, ""))
     except ConfigError as error:
         before = last_good.peers if last_good is not None else ()
         hops = list(dict.fromkeys(peer.next_hops for peer in before if peer.next_hops is not None))
-        bad = [f"ConfigMap {name}: {ignored(error)}"]
+        bad.append(f"ConfigMap {name}: {ignored(error)}")
     next_hops = given(config.peers, hops, remarks)
     peers = tuple(dataclasses.replace(peer, next_hops=next_hops.get(peer)) for peer in config.peers)
     pools, more = pinged(config.pools, annotations.get(PING, ""), name)
-    (_, _, not_pinged), (spread, _, unknown) = (
-        named_pools(
-            [pool.name for pool in pools], annotations.get(key, ""), f"annotation {key} of ConfigMap {name}"
-        )
-        for key in (PING, SPREAD)
-    )
+    names, where = [pool.name for pool in pools], f"of ConfigMap {name}"
+    _, _, not_pinged = named_pools(names, annotations.get(PING, ""), f"annotation {PING} {where}")
+    spread, _, unknown = named_pools(names, annotations.get(SPREAD, ""), f"annotation {SPREAD} {where}")
     pools = tuple(dataclasses.replace(pool, spread=True) if pool.name in spread else pool for pool in pools)
     return dataclasses.replace(
         config,

@@ -8,6 +8,7 @@ from ipaddress import ip_address
 from typing import Final
 
 from cluster.address import Address, by_number
+from cluster.annotations import bad_values
 from cluster.config.orphans import GRACE_S
 from cluster.limits import past
 from cluster.objects import LoadBalancerIngress, Service
@@ -211,6 +212,7 @@ def _notes(
             yield _left_behind(service, found)
         return
     yield from (f"it has {past(limit)}" for limit in decider.past_limits(key))
+    yield from bad_values("Service", service.metadata.annotations if service is not None else {})
     yield from spread_notes(decider, key)
     if kept := decider.kept(key):
         yield (

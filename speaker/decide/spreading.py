@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from cluster.address import Address
-from cluster.annotations import SPREAD, flag
-from cluster.errors import ConfigError
 from cluster.limits import MAX_PORTS, Limit
 from cluster.text import few
 from election.spread import SpreadRule, shares, weights
@@ -33,13 +31,7 @@ def planned_shares(
 
 def spread_notes(decider: DecisionState, key: str) -> Iterator[str]:
     """Yield messages on why a Service's requested spreading is limited or ignored, apart from relay failures."""
-    if (service := decider.services.get(key)) is None:
-        return
-    try:
-        flag(service.metadata.annotations, SPREAD)
-    except ConfigError as error:
-        yield f"{error}; the annotation is ignored"
-    if not decider.asks_for_spreading(key):
+    if (service := decider.services.get(key)) is None or not decider.asks_for_spreading(key):
         return
     if others := sorted({port.protocol for port in service.spec.ports} - RELAYED_PORTS):
         yield f"its {few(others)} ports are not spread: only TCP and UDP are"

@@ -171,6 +171,8 @@ class _Reader:
         """Parse each object of a kind, and record its error or warnings. Returns the valid ones by name, oldest first."""
         found = {}
         for name, resource in self._oldest_first(kind).items():
+            bad = bad_values(kind.name, resource.metadata.annotations)
+            self.ignored += [Finding(kind, name, text) for text in bad]
             try:
                 found[name] = read(resource)
             except ConfigError as error:
@@ -196,8 +198,6 @@ class _Reader:
         pools, count = {}, 0
         last = {name: each.pool for name, each in self._last.routed.items()}
         for name, each in self._each(POOL, lambda one: pool_of(one, last.get(one.metadata.name))).items():
-            annotations = self._resources[POOL][name].metadata.annotations
-            self.ignored += [Finding(POOL, name, text) for text in bad_values(POOL.name, annotations)]
             self.host_bits += [Finding(POOL, name, text) for text in each.host_bits]
             if count + len(each.pool.networks) > MAX_PREFIXES:
                 text = f"spec.addresses: all pools together must make at most {MAX_PREFIXES} CIDRs"
