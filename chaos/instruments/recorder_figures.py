@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Final
@@ -21,7 +21,7 @@ class RecorderStart(msgspec.Struct, frozen=True, tag="recorder", array_like=True
 
 
 ASKED_S: Final = 0.05
-"""A first announcement is due this long after the last probe: the speaker's wait of 20 ms, plus a margin."""
+"""A first announcement is due this long after the last probe: the speaker's wait of 30 ms, plus a margin."""
 
 
 class Frame(msgspec.Struct, frozen=True, tag="f", array_like=True):
@@ -158,12 +158,16 @@ def strays(
 
 
 def out_of_turn(
-    record: FrameRecord, vips: Collection[str], *, since: float, until: float = float("inf")
+    record: FrameRecord, vips: Collection[str], *, since: float, until: float = float("inf"), batch: int = 0
 ) -> int:
     """Count the repeated announcements that a node sent while its first announcement of another VIP was due.
 
     Only announcements of `vips` between `since` and `until` count. A first one is due `ASKED_S` after the node's
-    last probe for that VIP, or after the last reply or offer that it got.
+    last probe for that VIP, or after the last reply or offer that it got. The first announcement after a new probe is no
+    repeat, because a node that has stalled claims its addresses again.
+
+    A node takes up to `batch` frames from its queue, and then sends them. If it loses the CPU in between, they leave
+    after further announcements have become due. So that many repeats may pass a due announcement without counting.
     """
     said: list[Frame] = []
     asked: dict[tuple[str, str], float] = {}
@@ -174,14 +178,20 @@ def out_of_turn(
         elif frame.kind in ("reply", "offer"):
             asked[frame.to, frame.sender] = frame.at
         elif frame.kind == "announcement" and frame.sender in vips and since <= frame.at <= until:
+            at = asked.pop((frame.mac, frame.sender), None)
+            if frame.sender not in due.setdefault(frame.mac, {}):
+                due[frame.mac][frame.sender] = float("-inf") if at is None else at + ASKED_S
+            elif at is not None:
+                continue
             said.append(frame)
-            at = asked.get((frame.mac, frame.sender), float("-inf")) + ASKED_S
-            due.setdefault(frame.mac, {}).setdefault(frame.sender, at)
     count = 0
+    passed: Counter[tuple[str, str]] = Counter()
     for frame in said:
         waiting = due[frame.mac]
-        count += frame.sender not in waiting and any(at <= frame.at for at in waiting.values())
-        waiting.pop(frame.sender, None)
+        if waiting.pop(frame.sender, None) is None:
+            overdue = [(frame.mac, vip) for vip, at in waiting.items() if at <= frame.at]
+            passed.update(overdue)
+            count += any(passed[each] > batch for each in overdue)
     return count
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 
 import anyio
 
@@ -23,6 +24,10 @@ _ASKED = 3
 One is not enough, because a responder discards the requests that were queued during a stall.
 """
 _PACE = 200
+_BATCH = 64
+"""The most announcements that a speaker may send without looking for more urgent ones."""
+_PACED_BATCH = 2
+"""The same at `_PACE`. With so few, and with announcements that have to wait, a wrong order cannot go unnoticed."""
 
 
 async def _asked_for_all(stage: Stage, node: str) -> float:
@@ -56,10 +61,11 @@ async def _until_removed(stage: Stage, node: str) -> float:
     return fault
 
 
-def turns(evidence: Evidence) -> Mapping[str, float]:
+def turns(evidence: Evidence, batch: int = 0) -> Mapping[str, float]:
     """Compute the order and rate of the new owners' announcements, separately for each IP family.
 
-    `out_of_turn` counts the repeats that were sent while another address awaited its first announcement.
+    `out_of_turn` counts the repeats that were sent while another address awaited its first announcement,
+    beyond one `batch` of frames.
     `frames_in_a_second` is the highest rate of any node.
     """
     if evidence.frames is None:
@@ -69,7 +75,8 @@ def turns(evidence: Evidence) -> Mapping[str, float]:
     since, until, frames = evidence.fault, evidence.end, evidence.frames
     return {
         "out_of_turn": sum(
-            recorder_figures.out_of_turn(frames, vips, since=since, until=until) for vips in families
+            recorder_figures.out_of_turn(frames, vips, since=since, until=until, batch=batch)
+            for vips in families
         ),
         "frames_in_a_second": max(
             recorder_figures.most_in_a_second(frames, vips, since=since) for vips in families
@@ -121,7 +128,7 @@ SCENARIOS = (
         fault=_asked_for_all,
         services=200,
         one_owner=True,
-        look=turns,
+        look=partial(turns, batch=_BATCH),
         promise={**_SEVERAL, "out_of_turn": 0},
     ),
     replace(
@@ -132,9 +139,9 @@ SCENARIOS = (
         fault=_asked_for_all,
         services=200,
         one_owner=True,
-        look=turns,
+        look=partial(turns, batch=_PACED_BATCH),
         # The 5 % allow for jitter, since a delayed frame is recorded closer to the following ones.
-        promise={**_SEVERAL, "frames_in_a_second": 1.05 * _PACE},
+        promise={**_SEVERAL, "out_of_turn": 0, "frames_in_a_second": 1.05 * _PACE},
     ),
     replace(
         OFF,

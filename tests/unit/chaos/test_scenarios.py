@@ -280,11 +280,12 @@ def test_a_deaf_client_hears_no_announcement_of_any_family_and_asks_anew(
 
 
 def test_order_and_rate_are_promised_where_they_are_looked_for() -> None:
-    for name, promised in (
-        ("power-off-200", {"out_of_turn"}),
-        ("power-off-200-paced", {"frames_in_a_second"}),
+    late = tapped(*[(0.5, "announcement", "n1", VIP)] * 66, (0.6, "announcement", "n1", OTHER))
+    for name, promised, out_of_turn in (
+        ("power-off-200", {"out_of_turn"}, 1),
+        ("power-off-200-paced", {"out_of_turn", "frames_in_a_second"}, 63),
     ):
-        assert SCENARIOS[name].look is turns
+        assert SCENARIOS[name].look(evidence(late))["out_of_turn"] == out_of_turn
         assert promised <= SCENARIOS[name].promise.keys()
 
 
