@@ -34,6 +34,8 @@ STAGES = ("alone", "heavy", "system", "check")
 SYSTEM_FOLDERS = ("chart", "contract", "lab", "interop", "kube", "kernels")
 """Every test in these folders has the marker `system`."""
 MAIN = (
+    "tests/unit/reporter/test_main.py",
+    "tests/unit/speaker/relay/test_shell.py",
     "tests/lab/test_relay_rules.py",
     "tests/lab/test_responder.py",
     "tests/lab/test_ping.py",
