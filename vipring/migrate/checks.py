@@ -7,10 +7,14 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Final
 
+import msgspec
+
 from cluster.config.resources.kinds import CONFIGURING
 from cluster.text import few, shown
 from vipring.kube.objects import REVISION, Ref, Store, Tree, at, of_kind
 from vipring.kube.pods import RunningPod
+from vipring.kube.scheduling import OF_KUBERNETES, PlacedNode
+from vipring.migrate.architectures import placement_of
 from vipring.migrate.metallb import SAVED, MetalLB
 from vipring.migrate.steps import Observed
 from vipring.migrate.workloads import Workload, is_ready, node_of, speaker_in
@@ -79,20 +83,10 @@ def of_taints(node: Tree, speaker: Workload) -> Iterator[str]:
 
     Kubernetes' own taints are ignored, because every DaemonSet tolerates them.
     """
-    for taint in at(node, "spec").get("taints", ()):
-        tolerated = any(
-            each.get("key", "") in ("", taint["key"])
-            and each.get("effect", "") in ("", taint["effect"])
-            and (each.get("operator") == "Exists" or each.get("value", "") == taint.get("value", ""))
-            for each in speaker.pod.get("tolerations", ())
-        )
-        if (
-            taint["effect"] == "NoSchedule"
-            and not tolerated
-            and not taint["key"].startswith("node.kubernetes.io/")
-        ):
-            name = node["metadata"]["name"]
-            yield f"the taint {taint['key']} would leave {name} without a speaker: tolerate it, or say --skip-node {name}"
+    placement, name = placement_of("speaker", speaker.pod), node["metadata"]["name"]
+    for taint in placement.obstacles(msgspec.convert(node, PlacedNode)):
+        if taint.effect == "NoSchedule" and not taint.key.startswith(OF_KUBERNETES):
+            yield f"the taint {taint.key} would leave {name} without a speaker: tolerate it, or say --skip-node {name}"
 
 
 def of_configuration(planned: PlanResult) -> Iterator[str]:

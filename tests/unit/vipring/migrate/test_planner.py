@@ -338,6 +338,8 @@ def test_a_taint_that_came_after_the_speaker_is_tolerated_or_its_node_skipped():
     move = planner.forward(paper.objects, SPACE, SHIPPED, skipped=["n2"])
     assert not move.refusals
     assert [each.pods.node for each in move.actions if isinstance(each, Ready)] == ["", "n1", "n3"]
+    paper.speaker.pod["tolerations"] = [{"key": "gpu", "operator": "Exists", "effect": "NoExecute"}]
+    assert "--skip-node n2" in paper.forward().refusals[0]
     paper.speaker.pod["tolerations"] = [{"key": "gpu", "operator": "Exists"}]
     assert not paper.forward().refusals
 
