@@ -11,29 +11,22 @@ from msgspec.structs import replace
 
 from cluster.objects import EndpointPort
 from reporter import obstacles as rules
-from reporter.core import REPLAN_S
-from reporter.delivery import TIMEOUT_S
-from reporter.detector import FAST_S, PATIENT_S, SETTLE_S
-from reporter.obstacles import FAILURE_SHOWN_S, GRACE_S, WriteFaults
-from reporter.probes import FORGET_MISSES, ROUTINE_S, Answer, Probes
-from reporter.speakers import ASK_TIMEOUT_S
+from reporter.obstacles import GRACE_S, WriteFaults
+from reporter.probes import Answer, Probes
 from reporter.status import Obstacle
-from reporter.throttle import REPEAT_S
 from tests.seed import chosen_seed
 from tests.simulation.reporter import schedule
 from tests.simulation.reporter.cases import obstacles
 from tests.simulation.reporter.world import World
 
-NOTICED_S = ROUTINE_S + FORGET_MISSES + GRACE_S + 10
+# docs/reference/reporter.md promises these times, in "How soon it acts".
+NOTICED_S = 95
 """After this long, a reporter has noticed a new condition."""
-FIRST_WRITE_S = PATIENT_S + ASK_TIMEOUT_S + SETTLE_S
-"""After this long, the first write for a dead node is sent, even if the ring was cut before.
-
-Such a node is probed rarely, and late evidence must settle. Of two nodes, its speaker also calls the survivor dead.
-That spares the Pods until a request to that speaker has timed out.
-"""
-REPORTED_S = FIRST_WRITE_S + 2 * (TIMEOUT_S + FAST_S) + REPEAT_S[0] + REPLAN_S
-"""After this long, a death is reported, or the writes have failed twice."""
+REPORTED_S = 20
+"""After this long, a death is reported, unless an obstacle prevents that."""
+FAILURE_NAMED_S = 23
+"""This long after a death, writes that keep failing are an obstacle."""
+FAILURE_SHOWN_S = 600
 
 
 def pods_of(world, node):
@@ -125,8 +118,9 @@ def play(seed):
     named = names(replica, victim)
     schedule.power_cut(world, victim)
     world.clock.run(REPORTED_S)
-    named |= names(replica, victim) and any(condition in SEEN_AFTER_THE_DEATH for condition, _ in chosen)
     reported = not any(pod.ready for pod in world.kubernetes.pods_on(victim))
+    world.clock.run(FAILURE_NAMED_S - REPORTED_S)
+    named |= names(replica, victim) and any(condition in SEEN_AFTER_THE_DEATH for condition, _ in chosen)
     conditions = ", ".join(f"{condition.__name__} {node}" for condition, node in chosen)
     return reported, named, f"VIPRING_SEED={seed}: {victim} of {len(world.machines)} dies after {conditions}"
 
