@@ -41,13 +41,21 @@ class Object(msgspec.Struct, frozen=True, rename=_rename, omit_defaults=True, gc
     """
 
 
-class ObjectMeta(Object, frozen=True):
-    """metadata of any object. `resource_version` is opaque: compare for equality only."""
+class Identity(Object, frozen=True):
+    """The metadata that a watch needs from each object. `resource_version` is opaque: compare for equality only."""
 
     name: str = ""
     namespace: str = ""
     uid: str = ""
     resource_version: str = ""
+
+    @property
+    def key(self) -> str:
+        """`namespace/name`, or the bare name of an object without a namespace."""
+        return f"{self.namespace}/{self.name}" if self.namespace else self.name
+
+
+class ObjectMeta(Identity, frozen=True):
     generation: int = 0
     labels: dict[str, str] = {}
     annotations: dict[str, str] = {}
@@ -55,19 +63,19 @@ class ObjectMeta(Object, frozen=True):
     creation_timestamp: str | None = None
     finalizers: tuple[str, ...] = ()
 
-    @property
-    def key(self) -> str:
-        """`namespace/name`, or the bare name of an object without a namespace."""
-        return f"{self.namespace}/{self.name}" if self.namespace else self.name
-
     def has_annotations(self, wanted: Mapping[str, str | None]) -> bool:
         """Whether these annotations have these values; None stands for one that is absent."""
         return all(self.annotations.get(key) == value for key, value in wanted.items())
 
 
-class ServicePort(Object, frozen=True):
-    """One entry of Service.spec.ports."""
+class OwnerReference(Object, frozen=True):
+    api_version: str = ""
+    kind: str = ""
+    name: str = ""
+    controller: bool = False
 
+
+class ServicePort(Object, frozen=True):
     port: int = 0
     protocol: str = "TCP"
     name: str = ""
@@ -75,8 +83,6 @@ class ServicePort(Object, frozen=True):
 
 
 class ServiceSpec(Object, frozen=True):
-    """Service.spec."""
-
     type: str = "ClusterIP"
     cluster_ip: str = ""
     cluster_ips: list[str] = []
@@ -93,27 +99,19 @@ class ServiceSpec(Object, frozen=True):
 
 
 class LoadBalancerIngress(Object, frozen=True):
-    """One entry of Service.status.loadBalancer.ingress."""
-
     ip: str = ""
     hostname: str = ""
 
 
 class LoadBalancerStatus(Object, frozen=True):
-    """Service.status.loadBalancer."""
-
     ingress: list[LoadBalancerIngress] = []
 
 
 class ServiceStatus(Object, frozen=True):
-    """Service.status."""
-
     load_balancer: LoadBalancerStatus = LoadBalancerStatus()
 
 
 class Service(Object, frozen=True):
-    """A v1 Service."""
-
     metadata: ObjectMeta = ObjectMeta()
     spec: ServiceSpec = ServiceSpec()
     status: ServiceStatus = ServiceStatus()
@@ -136,8 +134,6 @@ class EndpointConditions(Object, frozen=True):
 
 
 class Endpoint(Object, frozen=True):
-    """One entry of EndpointSlice.endpoints."""
-
     addresses: list[str] = []
     conditions: EndpointConditions = EndpointConditions()
     node_name: str | None = None
@@ -209,28 +205,20 @@ def host_ip_of(addresses: Sequence[NodeAddress]) -> str:
 
 
 class NodeInfo(Object, frozen=True):
-    """Node.status.nodeInfo."""
-
     boot_id: str = ""
 
 
 class NodeStatus(Object, frozen=True):
-    """Node.status."""
-
     conditions: list[NodeCondition] = []
     addresses: list[NodeAddress] = []
     node_info: NodeInfo = NodeInfo()
 
 
 class NodeSpec(Object, frozen=True):
-    """Node.spec."""
-
     unschedulable: bool = False
 
 
 class Node(Object, frozen=True):
-    """A v1 Node."""
-
     metadata: ObjectMeta = ObjectMeta()
     spec: NodeSpec = NodeSpec()
     status: NodeStatus = NodeStatus()
@@ -264,8 +252,6 @@ class ConfigMap(Object, frozen=True):
 
 
 class PodStatus(Object, frozen=True):
-    """Pod.status."""
-
     phase: str = ""
     pod_ip: str = ""
     host_ip: str = ""
@@ -311,15 +297,11 @@ class Container(Object, frozen=True):
 
 
 class PodSpec(Object, frozen=True):
-    """Pod.spec."""
-
     node_name: str = ""
     containers: list[Container] = []
 
 
 class Pod(Object, frozen=True):
-    """A v1 Pod."""
-
     metadata: ObjectMeta = ObjectMeta()
     spec: PodSpec = PodSpec()
     status: PodStatus = PodStatus()

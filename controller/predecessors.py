@@ -9,20 +9,15 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.flags import is_on
-from cluster.objects import Object, PodSpec, PodStatus
+from cluster.objects import Object, OwnerReference, PodSpec, PodStatus
 
 OF_DEPLOYMENTS: Final = "pod-template-hash"
 """A label selector for the Pods of all Deployments. It leaves out the speakers, which may be thousands."""
 
 
-class _Owner(Object, frozen=True):
-    kind: str = ""
-    name: str = ""
-
-
 class _Metadata(Object, frozen=True):
     name: str = ""
-    owner_references: tuple[_Owner, ...] = ()
+    owner_references: tuple[OwnerReference, ...] = ()
 
 
 class OwnedPod(Object, frozen=True):

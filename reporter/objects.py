@@ -11,7 +11,7 @@ from typing import Final, Self
 
 from cluster.address import is_special
 from cluster.markedpods import MAX_PORTS
-from cluster.objects import Object
+from cluster.objects import Identity, Object
 from reporter import wire
 from reporter.marks import RETURNED, Mark
 from reporter.status import Spared
@@ -35,23 +35,13 @@ STICKY_COOKIE: Final = "traefik.ingress.kubernetes.io/service.sticky.cookie"
 """Traefik's annotation of a Service. Its options, such as `.name`, turn the cookie on by themselves."""
 
 
-class Meta(Object, frozen=True):
-    """The identity of any object."""
-
-    name: str = ""
-    namespace: str = ""
-    uid: str = ""
-    resource_version: str = ""
+class Meta(Identity, frozen=True):
+    """The cached metadata of any object."""
 
     @classmethod
     def of(cls, meta: wire.Meta) -> Self:
         """Reduce decoded metadata by dropping its labels and owner references."""
         return cls(meta.name, meta.namespace, meta.uid, meta.resource_version)
-
-    @property
-    def key(self) -> str:
-        """`namespace/name`, or the bare name of an object without a namespace."""
-        return f"{self.namespace}/{self.name}" if self.namespace else self.name
 
 
 class Node(Object, frozen=True):

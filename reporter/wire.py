@@ -9,7 +9,17 @@ from typing import Final
 
 import msgspec
 
-from cluster.objects import SERVICE_NAME, EndpointConditions, EndpointPort, NodeAddress, Object, host_ip_of
+from cluster.objects import (
+    SERVICE_NAME,
+    EndpointConditions,
+    EndpointPort,
+    Identity,
+    NodeAddress,
+    NodeInfo,
+    Object,
+    OwnerReference,
+    host_ip_of,
+)
 from reporter.marks import DEAD, LABEL, Mark
 
 
@@ -21,23 +31,9 @@ class Labels(Object, frozen=True):
     revision: str = msgspec.field(default="", name="pod-template-hash")
 
 
-class Owner(Object, frozen=True):
-    """One entry of metadata.ownerReferences."""
-
-    api_version: str = ""
-    kind: str = ""
-    controller: bool = False
-
-
-class Meta(Object, frozen=True):
-    """metadata of any object."""
-
-    name: str = ""
-    namespace: str = ""
-    uid: str = ""
-    resource_version: str = ""
+class Meta(Identity, frozen=True):
     labels: Labels = Labels()
-    owner_references: tuple[Owner, ...] = ()
+    owner_references: tuple[OwnerReference, ...] = ()
 
 
 class Condition(Object, frozen=True):
@@ -54,15 +50,7 @@ _ABSENT: Final = Condition()
 
 
 class PodIp(Object, frozen=True):
-    """One entry of Pod.status.podIPs."""
-
     ip: str = ""
-
-
-class NodeInfo(Object, frozen=True):
-    """Node.status.nodeInfo."""
-
-    boot_id: str = msgspec.field(default="", name="bootID")
 
 
 class Status(Object, frozen=True):
@@ -79,8 +67,6 @@ class Status(Object, frozen=True):
 
 
 class Node(Object, frozen=True):
-    """A v1 Node."""
-
     metadata: Meta = Meta()
     status: Status = Status()
 
@@ -110,8 +96,6 @@ class Volume(Object, frozen=True):
 
 
 class Mount(Object, frozen=True):
-    """One entry of Container.volumeMounts."""
-
     name: str = ""
     read_only: bool = False
 
@@ -124,21 +108,15 @@ class ContainerPort(Object, frozen=True):
 
 
 class Container(Object, frozen=True):
-    """One entry of Pod.spec.containers or initContainers."""
-
     volume_mounts: tuple[Mount, ...] = ()
     ports: tuple[ContainerPort, ...] = ()
 
 
 class ReadinessGate(Object, frozen=True):
-    """One entry of Pod.spec.readinessGates."""
-
     condition_type: str = ""
 
 
 class PodSpec(Object, frozen=True):
-    """Pod.spec."""
-
     node_name: str = ""
     host_network: bool = False
     volumes: tuple[Volume, ...] = ()
@@ -148,8 +126,6 @@ class PodSpec(Object, frozen=True):
 
 
 class Pod(Object, frozen=True):
-    """A v1 Pod."""
-
     metadata: Meta = Meta()
     spec: PodSpec = PodSpec()
     status: Status = Status()
@@ -167,14 +143,10 @@ class Pod(Object, frozen=True):
 
 
 class Target(Object, frozen=True):
-    """Endpoint.targetRef."""
-
     uid: str = ""
 
 
 class Endpoint(Object, frozen=True):
-    """One entry of EndpointSlice.endpoints."""
-
     conditions: EndpointConditions = EndpointConditions()
     target_ref: Target = Target()
 
@@ -185,8 +157,6 @@ class Endpoint(Object, frozen=True):
 
 
 class Slice(Object, frozen=True):
-    """A discovery.k8s.io/v1 EndpointSlice."""
-
     metadata: Meta = Meta()
     address_type: str = "IPv4"
     endpoints: tuple[Endpoint, ...] | None = None
@@ -194,27 +164,19 @@ class Slice(Object, frozen=True):
 
 
 class ServiceSpec(Object, frozen=True):
-    """Service.spec."""
-
     publish_not_ready_addresses: bool = False
     session_affinity: str = "None"
 
 
 class ServiceMeta(Meta, frozen=True):
-    """Service.metadata."""
-
     annotations: dict[str, str] | None = None
 
 
 class Service(Object, frozen=True):
-    """A v1 Service."""
-
     metadata: ServiceMeta = ServiceMeta()
     spec: ServiceSpec = ServiceSpec()
 
 
 class ConfigMap(Object, frozen=True):
-    """A v1 ConfigMap."""
-
     metadata: Meta = Meta()
     data: dict[str, str] | None = None

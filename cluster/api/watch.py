@@ -30,7 +30,6 @@ from cluster.api.wire import (
     MAX_OBJECT_BYTES,
     MAX_PAGES,
     WATCH_EVENT,
-    Identity,
     Page,
     Read,
     Skipped,
@@ -44,6 +43,7 @@ from cluster.api.wire import (
     read_or_skip,
 )
 from cluster.errors import ApiError, BadResponseError, ClusterError
+from cluster.objects import Identity
 
 T = TypeVar("T", bound=Watchable)
 

@@ -12,7 +12,7 @@ from typing import Generic, Protocol, TypeAlias, TypeVar
 import msgspec
 
 from cluster.errors import BadResponseError
-from cluster.objects import Object, ObjectMeta
+from cluster.objects import Identity, Object, ObjectMeta
 
 
 class KubeObject(Protocol):
@@ -22,22 +22,6 @@ class KubeObject(Protocol):
     def metadata(self) -> ObjectMeta:
         """metadata of the object."""
         ...
-
-
-class Identity(Protocol):
-    """The metadata fields that a watch needs from each object."""
-
-    @property
-    def key(self) -> str:
-        """The object's `namespace/name`."""
-
-    @property
-    def uid(self) -> str:
-        """The object's UID, which changes when it is recreated under the same name."""
-
-    @property
-    def resource_version(self) -> str:
-        """The object's resourceVersion, which changes with each write."""
 
 
 class Watchable(Protocol):
@@ -103,15 +87,8 @@ class _List(msgspec.Struct, frozen=True):
     items: list[msgspec.Raw] | None = None
 
 
-class _Name(Object, frozen=True):
-    name: str = ""
-    namespace: str = ""
-    uid: str = ""
-    resource_version: str = ""
-
-
 class _Named(msgspec.Struct, frozen=True):
-    metadata: _Name = _Name()
+    metadata: Identity = Identity()
 
 
 class Status(Object, frozen=True):
@@ -224,13 +201,12 @@ _NAMED = msgspec.json.Decoder(_Named)
 WATCH_EVENT = msgspec.json.Decoder(WatchEvent)
 
 
-def metadata_of(raw: msgspec.Raw) -> ObjectMeta | None:
+def metadata_of(raw: msgspec.Raw) -> Identity | None:
     """Decode only an object's name, namespace, UID and resourceVersion. Returns None if even that fails."""
     try:
-        found = _at_any_depth(_NAMED.decode, raw).metadata
+        return _at_any_depth(_NAMED.decode, raw).metadata
     except _UNDECODABLE:
         return None
-    return ObjectMeta(found.name, found.namespace, found.uid, found.resource_version)
 
 
 def name_of(raw: msgspec.Raw) -> str:

@@ -12,6 +12,7 @@ from cluster.objects import (
     LoadBalancerIngress,
     Object,
     ObjectMeta,
+    OwnerReference,
     Service,
     ServiceSpec,
 )
@@ -20,6 +21,7 @@ from vipring.kube.scheduling import Placement
 
 
 class _Reference(Object, frozen=True):
+    kind: str = ""
     namespace: str = ""
     name: str = ""
 
@@ -64,14 +66,8 @@ class PodSlice(EndpointSlice, frozen=True):
     endpoints: list[_PodEndpoint] | None = None  # type: ignore[assignment]  # safe override: frozen
 
 
-class _Owner(Object, frozen=True):
-    kind: str = ""
-    name: str = ""
-    controller: bool = False
-
-
 class _OwnedMeta(ObjectMeta, frozen=True):
-    owner_references: tuple[_Owner, ...] = ()
+    owner_references: tuple[OwnerReference, ...] = ()
 
 
 class _Probe(Object, frozen=True):
@@ -117,25 +113,17 @@ class _Template(Object, frozen=True):
 
 class _RollingUpdate(Object, frozen=True):
     max_unavailable: int | str = 1
-
-
-class _UpdateStrategy(Object, frozen=True):
-    type: str = "RollingUpdate"
-    rolling_update: _RollingUpdate | None = None
-
-
-class _Surge(Object, frozen=True):
     max_surge: int | str = "25%"
 
 
 class _Strategy(Object, frozen=True):
     type: str = "RollingUpdate"
-    rolling_update: _Surge | None = None
+    rolling_update: _RollingUpdate | None = None
 
 
 class _WorkloadSpec(Object, frozen=True):
     replicas: int = 1
-    update_strategy: _UpdateStrategy = _UpdateStrategy()
+    update_strategy: _Strategy = _Strategy()
     template: _Template = _Template()
     strategy: _Strategy = _Strategy()
     selector: dict[str, object] | None = None
@@ -157,7 +145,7 @@ class Workload(Object, frozen=True):
 
 
 class _AutoscalerSpec(Object, frozen=True):
-    scale_target_ref: _Owner = _Owner()
+    scale_target_ref: OwnerReference = OwnerReference()
 
 
 class Autoscaler(Object, frozen=True):
@@ -197,23 +185,19 @@ class Ingress(Object, frozen=True):
     status: _ModedStatus = _ModedStatus()
 
 
-class _KindReference(_Reference, frozen=True):
-    kind: str = ""
-
-
 class _Filter(Object, frozen=True):
     type: str = ""
-    extension_ref: _KindReference = _KindReference()
+    extension_ref: _Reference = _Reference()
 
 
 class _RouteRule(Object, frozen=True):
-    backend_refs: tuple[_KindReference, ...] = ()
+    backend_refs: tuple[_Reference, ...] = ()
     filters: tuple[_Filter, ...] = ()
 
 
 class _RouteSpec(Object, frozen=True):
     hostnames: tuple[str, ...] = ()
-    parent_refs: tuple[_KindReference, ...] = ()
+    parent_refs: tuple[_Reference, ...] = ()
     rules: tuple[_RouteRule, ...] = ()
 
 

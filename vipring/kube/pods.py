@@ -27,20 +27,14 @@ _RELEASE: Final = ("app.kubernetes.io/name", "app.kubernetes.io/instance")
 
 
 class Resources(Object, frozen=True):
-    """Container.resources."""
-
     limits: dict[str, str | float] = {}
 
 
 class LimitedContainer(Container, frozen=True):
-    """A container with its limits."""
-
     resources: Resources = Resources()
 
 
 class RunningSpec(PodSpec, frozen=True):
-    """Pod.spec with the Pod's affinity and limits."""
-
     containers: list[LimitedContainer] = []  # type: ignore[assignment]  # safe override: frozen
     affinity: Affinity = Affinity()
 
@@ -61,8 +55,6 @@ class ContainerState(Object, frozen=True):
 
 
 class ContainerStatus(Object, frozen=True):
-    """One entry of Pod.status.containerStatuses."""
-
     name: str = ""
     restart_count: int = 0
     state: ContainerState | None = None
@@ -75,8 +67,6 @@ class ContainerStatus(Object, frozen=True):
 
 
 class RunningStatus(PodStatus, frozen=True):
-    """Pod.status with conditions and containers."""
-
     conditions: list[PodCondition] | None = None
     container_statuses: list[ContainerStatus] | None = None
 

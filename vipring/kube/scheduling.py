@@ -35,8 +35,6 @@ class Requirement(Object, frozen=True):
 
 
 class NodeTerm(Object, frozen=True):
-    """One entry of nodeSelectorTerms."""
-
     match_expressions: tuple[Requirement, ...] = ()
     match_fields: tuple[Requirement, ...] = ()
 
@@ -48,28 +46,20 @@ class RequiredNodes(Object, frozen=True):
 
 
 class NodeAffinity(Object, frozen=True):
-    """Pod.spec.affinity.nodeAffinity."""
-
     required_during_scheduling_ignored_during_execution: RequiredNodes = RequiredNodes()
 
 
 class Affinity(Object, frozen=True):
-    """Pod.spec.affinity."""
-
     node_affinity: NodeAffinity = NodeAffinity()
 
 
 class Taint(Object, frozen=True):
-    """One entry of Node.spec.taints."""
-
     key: str = ""
     effect: str = ""
     value: str = ""
 
 
 class Toleration(Taint, frozen=True):
-    """One entry of Pod.spec.tolerations."""
-
     operator: str = "Equal"
     toleration_seconds: int | None = None
 
@@ -80,8 +70,6 @@ class Toleration(Taint, frozen=True):
 
 
 class TaintedSpec(NodeSpec, frozen=True):
-    """Node.spec with taints."""
-
     taints: list[Taint] | None = None
 
 

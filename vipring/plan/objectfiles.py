@@ -46,25 +46,21 @@ ConfigMaps get no default, because `vipring plan` can recognise the load balance
 """
 
 
-class EndpointAddress(Object, frozen=True):
-    """One address of an Endpoints subset."""
-
+class _Address(Object, frozen=True):
     ip: str = ""
     node_name: str | None = None
 
 
-class EndpointSubset(Object, frozen=True):
-    """One entry of Endpoints.subsets."""
-
-    addresses: list[EndpointAddress] | None = None
-    not_ready_addresses: list[EndpointAddress] | None = None
+class _Subset(Object, frozen=True):
+    addresses: list[_Address] | None = None
+    not_ready_addresses: list[_Address] | None = None
 
 
 class Endpoints(Object, frozen=True):
     """A v1 Endpoints object; it has the name of its Service."""
 
     metadata: ObjectMeta = ObjectMeta()
-    subsets: list[EndpointSubset] | None = None
+    subsets: list[_Subset] | None = None
 
 
 class Place(NamedTuple):

@@ -6,9 +6,9 @@ from ipaddress import ip_address
 from msgspec.structs import replace
 
 from cluster.markedpods import NAME
-from cluster.objects import EndpointConditions, EndpointPort, NodeAddress
+from cluster.objects import EndpointConditions, EndpointPort, NodeAddress, NodeInfo, OwnerReference
 from reporter import wire
-from reporter.wire import Condition, Labels, Meta, Owner, Status
+from reporter.wire import Condition, Labels, Meta, Status
 
 GRACE_S = 15.0
 """Kubernetes waits 50 s. A shorter time lets short schedules reach it."""
@@ -18,7 +18,7 @@ BOOT_S = 2.0
 RESYNC_S = 1.0
 """The EndpointSlice controller waits this long before it corrects somebody else's write."""
 
-_REPLICA_SET = (Owner("apps/v1", "ReplicaSet", controller=True),)
+_REPLICA_SET = (OwnerReference("apps/v1", "ReplicaSet", controller=True),)
 _CLAIM = wire.PodSpec(volumes=(wire.Volume("data", persistent_volume_claim=wire.Source()),))
 KINDS = {
     "plain": (True, Meta(owner_references=_REPLICA_SET), wire.PodSpec()),
@@ -31,7 +31,7 @@ KINDS = {
     ),
     "daemon": (
         False,
-        Meta(owner_references=(Owner("apps/v1", "DaemonSet", controller=True),)),
+        Meta(owner_references=(OwnerReference("apps/v1", "DaemonSet", controller=True),)),
         wire.PodSpec(),
     ),
     "claim": (False, Meta(owner_references=_REPLICA_SET), _CLAIM),
@@ -80,7 +80,7 @@ class Kubernetes:
         self.put("configmap", wire.ConfigMap(meta_of(NAME)))
         for node, address in self.node_addresses.items():
             addresses = (NodeAddress("InternalIP", address),)
-            status = Status((self._ready("True"),), addresses, node_info=wire.NodeInfo("id-1"))
+            status = Status((self._ready("True"),), addresses, node_info=NodeInfo("id-1"))
             self.put("node", wire.Node(Meta(node, uid=node), status))
             self.put("speaker", wire.Pod(Meta(node, uid=node), wire.PodSpec(node)))
 
@@ -167,7 +167,7 @@ class Kubernetes:
 
     def set_boot(self, node, boot):
         """Returns whether it is new."""
-        stored, info = self.stored["node"][node], wire.NodeInfo(boot)
+        stored, info = self.stored["node"][node], NodeInfo(boot)
         if stored.status.node_info != info:
             self.put("node", replace(stored, status=replace(stored.status, node_info=info)))
         return stored.status.node_info != info
