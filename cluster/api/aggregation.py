@@ -13,6 +13,7 @@ from typing import Any, Final, TypeAlias, TypeVar
 
 from typing_extensions import override
 
+from cluster.api.pace import Rate
 from cluster.objects import Object, ObjectMeta
 
 T = TypeVar("T")
@@ -24,7 +25,9 @@ RATE: Final = 20.0
 
 A higher value puts more load on the API server when many addresses move at once.
 """
-BURST: Final = 50.0
+BURST: Final = 50
+_OF_ALL: Final = Rate(RATE, BURST)
+_OF_OBJECT: Final = Rate(1 / 300, burst=25)
 MAX_NAMED: Final = 10
 MAX_KNOWN: Final = 1024
 # The API server deletes an Event after an hour by default, so a later repeat must create a new Event.
@@ -103,36 +106,6 @@ class Patch:
     repeat: Repeat
 
 
-class TokenBucket:
-    """A rate limiter that allows `burst` operations at once, and `rate` per second after that."""
-
-    __slots__ = ("_at", "_burst", "_rate", "_tokens")
-
-    def __init__(self, rate: float, burst: float, now: float) -> None:
-        self._rate = rate
-        self._burst = burst
-        self._tokens = burst
-        self._at = now
-
-    def take(self, now: float) -> bool:
-        """Consume one token. Returns False if none is available."""
-        if now > self._at:
-            self._tokens = min(self._burst, self._tokens + (now - self._at) * self._rate)
-            self._at = now
-        if self._tokens < 1.0:
-            return False
-        self._tokens -= 1.0
-        return True
-
-    def is_full(self, now: float) -> bool:
-        """Whether the bucket has refilled to its full burst size."""
-        return self._tokens + (now - self._at) * self._rate >= self._burst
-
-    def ready_in(self) -> float:
-        """Return the seconds until a token is available, measured from the last call of `take`."""
-        return max(0.0, (1.0 - self._tokens) / self._rate)
-
-
 @dataclass(slots=True)
 class _Pending:
     ref: ObjectReference
@@ -172,7 +145,8 @@ class _Share:
     def __init__(self) -> None:
         self.pending: OrderedDict[Key, _Pending] = OrderedDict()
         self.known: OrderedDict[Key, _Known] = OrderedDict()
-        self.objects: OrderedDict[tuple[str, str, str, str], TokenBucket] = OrderedDict()
+        self.objects: OrderedDict[tuple[str, str, str, str], float] = OrderedDict()
+        """When each object's token bucket will be full again."""
 
 
 class EventQueue:
@@ -198,7 +172,7 @@ class EventQueue:
         self._rng = rng
         self._shares: OrderedDict[str, _Share] = OrderedDict()
         """The queue of each Event reason, in round-robin order: the most recently served one is last."""
-        self._all = TokenBucket(rate=RATE, burst=BURST, now=now)
+        self._full_at = now
 
     def __len__(self) -> int:
         return sum(len(share.pending) for share in self._shares.values())
@@ -213,7 +187,7 @@ class EventQueue:
         if (waiting := share.pending.get(key)) is not None:
             waiting.count += 1
             waiting.last = wall
-        elif len(share.pending) >= self._most or not _bucket(share, key[:4], now).take(now):
+        elif len(share.pending) >= self._most or not _admits(share, key[:4], now):
             self._drop(ref, 1)
             return False
         else:
@@ -225,8 +199,9 @@ class EventQueue:
 
         The Event stays queued until `done` or `refused` is called. After `failed`, it is returned again later.
         """
-        if not len(self) or not self._all.take(now):
+        if not len(self) or (full_at := _OF_ALL.taken(self._full_at, now)) is None:
             return None
+        self._full_at = full_at
         reason, share = next((reason, share) for reason, share in self._shares.items() if share.pending)
         self._shares.move_to_end(reason)
         key, waiting = next(iter(share.pending.items()))
@@ -245,9 +220,9 @@ class EventQueue:
         self._lost.clear()
         return lost
 
-    def ready_in(self) -> float:
+    def ready_in(self, now: float) -> float:
         """Return the seconds to wait after `take` has returned None because of the rate limit."""
-        return self._all.ready_in()
+        return _OF_ALL.wait_s(self._full_at, now)
 
     def done(self, post: Create | Patch, now: float) -> None:
         """Dequeue an Event that the API server has stored, and remember its name so that repeats can patch it."""
@@ -320,14 +295,15 @@ def _settle(share: _Share, key: Key, posted: int) -> None:
         share.pending[key] = waiting
 
 
-def _bucket(share: _Share, key: tuple[str, str, str, str], now: float) -> TokenBucket:
-    bucket = share.objects.get(key)
-    if bucket is None:
-        while len(share.objects) >= MAX_KNOWN or (share.objects and _oldest(share.objects).is_full(now)):
-            share.objects.popitem(last=False)
-        bucket = share.objects[key] = TokenBucket(rate=1 / 300, burst=25, now=now)
-    share.objects.move_to_end(key)
-    return bucket
+def _admits(share: _Share, key: tuple[str, str, str, str], now: float) -> bool:
+    """Take a token from an object's bucket, and return whether there was one."""
+    objects = share.objects
+    while key not in objects and (len(objects) >= MAX_KNOWN or (objects and _oldest(objects) <= now)):
+        objects.popitem(last=False)
+    before = objects.pop(key, now)
+    after = _OF_OBJECT.taken(before, now)
+    objects[key] = before if after is None else after
+    return after is not None
 
 
 def _oldest(entries: Mapping[Any, T]) -> T:

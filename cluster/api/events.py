@@ -85,7 +85,7 @@ class EventRecorder:
             if post is not None:
                 await self._post(post)
             elif self._queue:
-                await anyio.sleep(self._queue.ready_in())
+                await anyio.sleep(self._queue.ready_in(time.monotonic()))
             else:
                 self._empty.set()
                 self._news = anyio.Event()

@@ -1,12 +1,9 @@
-"""Rate-limits a client after the API server has responded with 429. Pure: the caller passes the time.
-
-Independent retries by each caller would not reduce the load. So all requests share one minimum interval, which grows
-after each 429 and shrinks after each success. Without a 429, no request is delayed.
-"""
+"""Rate limits: a token bucket, and the pace of a client after a 429. Pure: the caller passes the time."""
 
 from __future__ import annotations
 
 import math
+from dataclasses import dataclass
 from typing import Final
 
 from cluster.api.backoff import MAX_RETRY_AFTER_S
@@ -16,8 +13,29 @@ LONGEST_S: Final = 5.0
 _CLOSER: Final = 0.8
 
 
+@dataclass(frozen=True, slots=True)
+class Rate:
+    """A token bucket: `burst` at once, and then `per_s` a second."""
+
+    per_s: float
+    burst: int
+
+    def taken(self, full_at: float, now: float) -> float | None:
+        """Take one token from a bucket that will be full at `full_at`. Returns the new `full_at`, or None if it is empty."""
+        owed_s = max(0.0, full_at - now)
+        return now + owed_s + 1 / self.per_s if owed_s * self.per_s <= self.burst - 1 + 1e-6 else None
+
+    def wait_s(self, full_at: float, now: float) -> float:
+        """Return the seconds until a bucket that will be full at `full_at` has a token."""
+        return max(0.0, full_at - now - (self.burst - 1) / self.per_s)
+
+
 class RequestThrottle:
-    """An adaptive minimum interval between the API requests of one client."""
+    """An adaptive minimum interval between the API requests of one client.
+
+    Independent retries by each caller would not reduce the load. So all requests share this interval, which grows
+    after each 429 and shrinks after each success. Without a 429, no request is delayed.
+    """
 
     def __init__(self) -> None:
         self._apart_s = 0.0

@@ -9,7 +9,8 @@ from dataclasses import dataclass
 from enum import Enum, IntEnum, auto
 from typing import Final
 
-from vipring.daemon.ratelimit import Rate, RateLimit
+from cluster.api.pace import Rate
+from vipring.daemon.ratelimit import RateLimit
 
 ALLOWED_S: Final = 60.0
 """How long a bearer token is accepted before the API server must review it again.

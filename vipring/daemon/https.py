@@ -30,12 +30,13 @@ from uvicorn.server import ServerState
 
 from cluster.api.client import ApiClient, process_access
 from cluster.api.errorlog import ErrorLogFilter
+from cluster.api.pace import Rate
 from vipring.daemon.abandoned import CancelAbandoned
 from vipring.daemon.authorizer import AuthResult
 from vipring.daemon.certificates import Certificates
 from vipring.daemon.connections import Connection, Use, address, worst
 from vipring.daemon.exceptions import leaves
-from vipring.daemon.ratelimit import Rate, RateLimit
+from vipring.daemon.ratelimit import RateLimit
 from vipring.daemon.reviews import Reviewer
 from vipring.daemon.secureflags import SecureOptions
 from vipring.daemon.server import PageCache, listen, metrics_page, server_config

@@ -16,9 +16,9 @@ from cluster.api.aggregation import (
     EventSource,
     ObjectReference,
     Patch,
-    TokenBucket,
     reference,
 )
+from cluster.api.pace import Rate
 from cluster.objects import ObjectMeta
 
 START = 5_000.0
@@ -197,8 +197,8 @@ def test_posts_are_spread_over_time() -> None:
     while q:
         post = q.take(now)
         if post is None:
-            assert 0 < q.ready_in() <= 1 / RATE
-            now += q.ready_in() + 1e-9
+            assert 0 < q.ready_in(now) <= 1 / RATE
+            now += q.ready_in(now) + 1e-9
         else:
             q.done(post, now)
             posted += 1
@@ -214,7 +214,7 @@ def test_one_event_for_each_of_3000_services_is_there_within_five_minutes() -> N
     while q:
         post = q.take(now)
         if post is None:
-            now += q.ready_in() + 1e-9
+            now += q.ready_in(now) + 1e-9
         else:
             now += 0.02
             q.done(post, now)
@@ -259,14 +259,10 @@ def test_long_texts_are_cut() -> None:
 
 
 def test_bucket_never_goes_back_in_time() -> None:
-    bucket = TokenBucket(rate=1.0, burst=2, now=10.0)
-    assert [bucket.take(10.0), bucket.take(10.0), bucket.take(9.0), bucket.take(10.5)] == [
-        True,
-        True,
-        False,
-        False,
-    ]
-    assert bucket.take(12.0)
+    rate = Rate(per_s=1.0, burst=2)
+    assert [rate.taken(10.0, 10.0), rate.taken(11.0, 10.0)] == [11.0, 12.0]
+    assert [rate.taken(12.0, now) for now in (9.0, 10.5, 12.0)] == [None, None, 13.0]
+    assert [rate.wait_s(12.0, now) for now in (10.5, 11.0, 12.0)] == [0.5, 0.0, 0.0]
 
 
 def test_what_is_kept_of_ever_new_objects_expires() -> None:
