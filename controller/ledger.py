@@ -267,7 +267,6 @@ class Ledger:
             self.releases += service in self.external_uses.users(address)
 
     def _drop(self, service: str, address: Address) -> None:
-        """Take one address away from a service."""
         assignment = self._assignments[address]
         terms = assignment.holders.pop(service)
         assignment.large = tuple(holder for holder in assignment.large if holder != service)
@@ -294,7 +293,6 @@ class Ledger:
         self.releases += 1
 
     def _states_of(self, held: Iterable[Address]) -> set[PoolState]:
-        """The pools of these held addresses."""
         return {self._assignments[address].state for address in held}
 
     def address_of(self, service: str) -> Address | None:

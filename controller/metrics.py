@@ -57,7 +57,6 @@ class ControllerCollector(Collector):
 
     @override
     def collect(self) -> Iterator[Metric]:
-        """Yield the controller's metrics for one scrape."""
         leader_state = self._leader_state()
         yield GaugeMetricFamily(
             "vipring_controller_at_work",

@@ -304,7 +304,6 @@ def _keep(
 def _regainable(
     service: Service, former: Sequence[Address], terms: Terms, allocator: Allocator
 ) -> list[Address]:
-    """Return the Service's `former` addresses that could be assigned to it again."""
     try:
         return [each for each in former if _unfit(service, each, terms, allocator) is None]
     except RequestError:

@@ -51,7 +51,6 @@ class Node(Object, frozen=True):
     ready_since: str | None
     address: str
     addresses: tuple[str, ...] = ()
-    """All IP addresses in the Node's status."""
     boot_id: str = ""
 
     @classmethod

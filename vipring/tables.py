@@ -39,9 +39,6 @@ class Table:
         self.rows.append([shown(cell, _CELL) if isinstance(cell, str) else cell for cell in cells])
 
 
-add_row: Final = Table.add_row
-
-
 def table(*headers: str) -> Table:
     """A borderless table, like kubectl's."""
     return Table([[Text(header, style="bold") for header in headers]])

@@ -63,7 +63,6 @@ class Transport(httpx2.AsyncBaseTransport):
 
     @override
     async def aclose(self) -> None:
-        """Close all connections."""
         for pool in (*self._pools.values(), *self._retired):
             await pool.aclose()
 

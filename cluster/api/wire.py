@@ -147,15 +147,6 @@ def read_or_skip(read: Read[T], raw: msgspec.Raw) -> T | Skipped | None:
         return Skipped(metadata.key if metadata else "", f"{name_of(raw)}: {one_line(str(error))}")
 
 
-def decode_page(data: bytes, item: type[T], what: str) -> Page[T]:
-    """Decode one page of a list response, with objects of the type `item`.
-
-    An object that does not decode is named in the page's `skipped`, so that it does not hide the others. If the
-    response as a whole is malformed, this raises a BadResponseError whose message begins with `what`.
-    """
-    return next(filter(None, decode_in_batches(data, msgspec.json.Decoder(item).decode, what)))
-
-
 def decode_in_batches(data: bytes, read: Read[T], what: str) -> Iterator[Page[T] | None]:
     """Decode a list page in steps. Yields None whenever the caller should let other tasks run, and the page last."""
     try:

@@ -9,9 +9,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.api.watch import MAX_LINE_BYTES, ListWatch, OpenWatch, RequestPage, Synced
-from cluster.api.wire import Page, decode_page, decode_status
+from cluster.api.wire import Page, decode_status
 from cluster.errors import BadResponseError
 from cluster.objects import Service
+from tests.unit.cluster.support import decode_page
 
 JSON = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False) | st.text(),

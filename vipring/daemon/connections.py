@@ -99,7 +99,6 @@ class _ClientLogger(_Adapter):
 
     @property
     def level(self) -> int:
-        """The level of the wrapped logger."""
         return self.logger.level
 
 

@@ -467,7 +467,6 @@ def parse_reporter(argv: Sequence[str], env: Mapping[str, str]) -> ReporterOptio
 
 
 def _name(source: Source, kind: str, field: str) -> str:
-    """The mandatory name of this process's node or pod."""
     variable = {"node": "METALLB_NODE_NAME", "pod": "METALLB_POD_NAME"}[kind]
     name, _ = source.text(f"{kind}-name", variable)
     if not name:

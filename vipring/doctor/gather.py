@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
+from cluster.api.client import ApiClient
 from cluster.config.resources.kinds import CONFIGURING
 from vipring import __version__
 from vipring.health.bundle import Bundle
@@ -18,9 +19,6 @@ from vipring.kube.censor import Censor, names_in, reduced, secrets_of
 from vipring.kube.client import listed
 from vipring.kube.objects import Ref, Tree, at
 from vipring.kube.pods import RunningPod
-
-if TYPE_CHECKING:
-    from cluster.api.client import ApiClient
 
 LOG_LINES: Final = 200_000
 """The total number of log lines in a support bundle, divided equally among the Pods' logs."""

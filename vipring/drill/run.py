@@ -246,7 +246,6 @@ async def _pulled(cluster: Cluster, aim: Target, tell: Tell) -> None:
 
 
 async def _announced(cluster: Cluster, aim: Target) -> bool:
-    """Whether the address has an owner that announces it."""
     pods = await cluster.speakers()
     others = [pod for node, pod in pods.items() if node != aim.owner]
     vip = owned(aim.service, await cluster.status(others, aim.service), aim.address)

@@ -6,11 +6,12 @@ import time
 from collections.abc import Iterable
 from itertools import count
 from statistics import median
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import anyio
 from msgspec.structs import replace
 
+from cluster.api.client import ApiClient
 from reporter.status import ReporterStatus
 from speaker.journal.entries import OFF, JournalPage
 from vipring.history.journals import Journals, Problem, Replica, Run, extended, first_run, wanted
@@ -21,9 +22,6 @@ from vipring.kube.pods import RunningPod
 from vipring.kube.pods import by_node as pods_by_node
 from vipring.kube.scale import Progress, is_large, no_progress
 from vipring.serve import JOURNAL
-
-if TYPE_CHECKING:
-    from cluster.api.client import ApiClient
 
 OBSERVERS: Final = 5
 """How many speakers are queried for their observations of other nodes.

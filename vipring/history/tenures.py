@@ -24,8 +24,6 @@ CONTESTED_S: Final = 0.35
 A new owner sends its third gratuitous ARP after 0.3 s. With a lower value, a former owner's late frame would look like
 a move back.
 """
-ANSWERED_S: Final = CONTESTED_S
-"""An alias of CONTESTED_S, kept for external importers."""
 
 _ANSWER_S: Final = 0.002
 _GAVE_WAY: Final = ("otherAnnounces", "takenOver")

@@ -6,7 +6,6 @@ from typing import Any, Final
 import yaml
 
 NAMESPACE: Final = "metallb-system"
-"""The namespace that the bundled manifests use."""
 
 
 def path(name: str) -> Path:

@@ -349,7 +349,6 @@ def _configuration_messages(
 def _add_controller_messages(
     core: Reconciler, steps: Sequence[Step], objects: Objects, errors: list[str], remarks: list[str]
 ) -> None:
-    """Append the controller's errors about Services to `errors`, and its warnings to `remarks`."""
     waiting: dict[str, str] = {}
     for step in steps:
         key = step.service.metadata.key
@@ -535,5 +534,4 @@ def _annotated(service: Service, annotations: Mapping[str, str | None]) -> Servi
 
 
 def _written(service: Service, outcome: Outcome) -> Service:
-    """The service with the status that the controller writes."""
     return msgspec.structs.replace(service, status=ServiceStatus(LoadBalancerStatus(outcome.ingress)))

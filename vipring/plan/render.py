@@ -9,7 +9,7 @@ from rich.console import Console
 
 from speaker.bgp.plan import RoutePlan
 from vipring.plan.planner import Allocation, Change, OwnerPlan, PlanResult
-from vipring.tables import FEW, add_row, conclude, print_table, say, shares_line, some, table
+from vipring.tables import FEW, conclude, print_table, say, shares_line, some, table
 
 _UNANNOUNCED: Final = {
     "noPeers": "not announced: no BGP peer gets its route",
@@ -65,7 +65,7 @@ def _changes(console: Console, changes: Sequence[Change], result: PlanResult) ->
     rows = table("CHANGE", "OF", "BEFORE", "AFTER", "REASON")
     for each in changes:
         why = _reason(result.allocations[each.of]) if each.of in result.allocations else each.reason or "-"
-        add_row(rows, each.what, each.of, some(each.before, ",") or "-", some(each.after, ",") or "-", why)
+        rows.add_row(each.what, each.of, some(each.before, ",") or "-", some(each.after, ",") or "-", why)
     if changes:
         print_table(console, rows)
     elif result.refused:
@@ -77,7 +77,7 @@ def _changes(console: Console, changes: Sequence[Change], result: PlanResult) ->
 def _shares(console: Console, shares: Mapping[str, Mapping[str, float]]) -> None:
     rows = table("SPREAD", "SHARES OF NEW CONNECTIONS")
     for address, each in shares.items():
-        add_row(rows, address, shares_line(each))
+        rows.add_row(address, shares_line(each))
     print_table(console, rows)
 
 
@@ -89,8 +89,8 @@ def _pools(console: Console, result: PlanResult) -> None:
         if len(pool.families) > 1:
             size = " + ".join(str(family.capacity) for family in pool.families.values())
             used = " + ".join(str(family.addresses) for family in pool.families.values())
-        add_row(
-            rows, pool.name, ",".join(pool.protocols) or pool.protocol or "-", automatic, size, used, ranges
+        rows.add_row(
+            pool.name, ",".join(pool.protocols) or pool.protocol or "-", automatic, size, used, ranges
         )
     print_table(console, rows)
 
@@ -98,12 +98,12 @@ def _pools(console: Console, result: PlanResult) -> None:
 def _allocations(console: Console, result: PlanResult) -> None:
     rows = table("SERVICE", "ADDRESS", "POOL", "REASON")
     for key, allocation in sorted(result.allocations.items()):
-        add_row(rows, key, ",".join(allocation.ips) or "-", allocation.pool or "-", _reason(allocation))
+        rows.add_row(key, ",".join(allocation.ips) or "-", allocation.pool or "-", _reason(allocation))
     print_table(console, rows)
     console.print()
     rows = table("ADDRESS", "OWNER", "NEXT", "EXCLUDED")
     for address, owner in result.owners.items():
-        add_row(rows, address, owner.node or "nobody", some(owner.ranking[1:], ",") or "-", _excluded(owner))
+        rows.add_row(address, owner.node or "nobody", some(owner.ranking[1:], ",") or "-", _excluded(owner))
     if result.owners or not result.routes:
         print_table(console, rows)
         if result.routes:
@@ -115,7 +115,7 @@ def _peers(console: Console, result: PlanResult) -> None:
     rows = table("PEER", "ROUTES", "FROM", "NEXT HOPS", "LOCAL PREF")
     for name, peer in (result.peers or {}).items():
         cells = (peer.nodes, [hop or "none" for hop in peer.next_hops], list(map(str, peer.localprefs)))
-        add_row(rows, name, str(peer.routes), *(some(each, ",") or "-" for each in cells))
+        rows.add_row(name, str(peer.routes), *(some(each, ",") or "-" for each in cells))
     print_table(console, rows)
 
 
@@ -131,7 +131,7 @@ def _routes(console: Console, result: PlanResult) -> None:
     for (prefix, peer), nodes in announcing.items():
         hops = dict.fromkeys(each.next_hop or "none" for each in nodes.values())
         preferences = dict.fromkeys(str(each.localpref) for each in nodes.values() if peer in internal)
-        add_row(rows, prefix, peer, *(some(list(each), ",") or "-" for each in (nodes, hops, preferences)))
+        rows.add_row(prefix, peer, *(some(list(each), ",") or "-" for each in (nodes, hops, preferences)))
     print_table(console, rows)
 
 

@@ -141,8 +141,7 @@ def show_peers(console: Console, statuses: list[SpeakerStatus], now: datetime) -
             routes = f"{peer.routes} (and {peer.untold} it cannot take)" if peer.untold else str(peer.routes)
             since = tables.age(peer.since, now)
             error = "" if peer.state == ESTABLISHED else peer.error
-            tables.add_row(
-                rows,
+            rows.add_row(
                 status.node,
                 peer.peer,
                 str(peer.peer_asn or "-"),

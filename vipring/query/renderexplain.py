@@ -11,7 +11,7 @@ from speaker.status import RouteStatus, SpeakerStatus, VipStatus
 from vipring.health.announcements import Announcement, Routing
 from vipring.health.wording.explanation import owner_lines, ranking, why, without_route
 from vipring.query.rendermembers import outsiders
-from vipring.tables import add_row, print_table, say, table
+from vipring.tables import print_table, say, table
 
 
 def explain(
@@ -51,8 +51,8 @@ def show_route(
         )
     rows = table("  PEER", "PREFIX", "NEXT HOP", "WHY NOT")
     for advertised in route.routes:
-        add_row(
-            rows, f"  {advertised.peer}", advertised.prefix, advertised.next_hop or "-", advertised.why or "-"
+        rows.add_row(
+            f"  {advertised.peer}", advertised.prefix, advertised.next_hop or "-", advertised.why or "-"
         )
     if route.routes:
         say(console, f"  {node} advertises to its peers:")
@@ -66,7 +66,7 @@ def _vip(console: Console, vip: VipStatus, status: SpeakerStatus, known: Announc
         say(console, f"  {line}")
     rows = table("  RANK", "NODE", "WHY")
     for rank, node, reason in ranking(vip):
-        add_row(rows, f"  {rank}", node, reason)
+        rows.add_row(f"  {rank}", node, reason)
     print_table(console, rows)
 
 
@@ -74,6 +74,6 @@ def excluded(console: Console, nodes: Mapping[str, str]) -> None:
     """Print a table of the nodes that do not announce an address, with their reasons."""
     rows = table("  NODE", "WHY NOT")
     for node, reason in nodes.items():
-        add_row(rows, f"  {node}", why(reason))
+        rows.add_row(f"  {node}", why(reason))
     if nodes:
         print_table(console, rows)

@@ -13,7 +13,7 @@ from gossip.wire.address import Endpoint
 from speaker.status import SpeakerStatus
 from vipring.health.wording.explanation import clock as clock  # noqa: PLC0414 - released under this name
 from vipring.query.ringhistory import Phase, Sighting, Timeline
-from vipring.tables import FEW, add_row, age, footnote, more, print_table, say, some, table
+from vipring.tables import FEW, age, footnote, more, print_table, say, some, table
 from vipring.times import NEWS_S, moment
 
 _OUTSIDERS: Final = 10
@@ -36,8 +36,7 @@ def members(console: Console, status: SpeakerStatus, now: datetime) -> None:
         "NAME", "STATE", "INCARNATION", "ADDRESS", "VERSION", "RTT", "WATCHERS", "SINCE", "LAST EVENT"
     )
     for member in status.ring.members:
-        add_row(
-            rows,
+        rows.add_row(
             f"{member.name} *" if member.is_self else member.name,
             state(member.state),
             str(member.incarnation),
@@ -89,8 +88,7 @@ def timeline(console: Console, history: Timeline) -> None:
     for name, phases in history.members.items():
         for phase in phases:
             marked = marked or bool(phase.disagreeing)
-            add_row(
-                rows,
+            rows.add_row(
                 name,
                 state(phase.state),
                 "-" if phase.incarnation is None else str(phase.incarnation),
@@ -119,7 +117,7 @@ def held(console: Console, ts: str, views: Mapping[str, Mapping[str, Sighting]])
             # Mark minority views as disagreeing. If the largest groups tie, mark all views.
             differs = len(observers) < sizes[0] or sizes[:2].count(sizes[0]) > 1
             marked = marked or differs
-            add_row(rows, name, state(word), ("! " if differs else "") + _moments(observers))
+            rows.add_row(name, state(word), ("! " if differs else "") + _moments(observers))
     print_table(console, rows)
     if marked:
         footnote(console, "! observers disagree")

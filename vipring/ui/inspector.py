@@ -4,19 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from cluster.api.client import ApiClient
 from speaker.status import SpeakerStatus
 from vipring.health.overview import AddressRow, Overview
 from vipring.health.snapshot import Snapshot
 from vipring.kube.client import Where, proxied
 from vipring.kube.fanout import Fanout, RequestFailure, side_by_side
 from vipring.ui.details import NODE, Details, nodes_to_ask, of_address, of_node
-
-if TYPE_CHECKING:
-    from cluster.api.client import ApiClient
 
 
 @dataclass(frozen=True, slots=True)

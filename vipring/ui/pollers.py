@@ -5,11 +5,12 @@ from __future__ import annotations
 import time
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import anyio
 from anyio.abc import TaskGroup
 
+from cluster.api.client import ApiClient
 from vipring.health.catalog import CATALOG
 from vipring.health.collecting.collect import Collector, collector
 from vipring.health.overview import overview
@@ -20,9 +21,6 @@ from vipring.kube.client import SourceError, Where
 from vipring.ui.board import OVERVIEW, TIMELINE, Board
 from vipring.ui.documents import HISTORY_S, aimed, existing, history
 from vipring.ui.inspector import Inspector
-
-if TYPE_CHECKING:
-    from cluster.api.client import ApiClient
 
 OVERVIEW_S: Final = 0.25
 TIMELINE_S: Final = 1.0

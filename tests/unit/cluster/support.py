@@ -6,7 +6,7 @@ import random
 
 import msgspec
 
-from cluster.api.wire import Page, decode_page
+from cluster.api.wire import Page, decode_in_batches
 from cluster.objects import Service
 from tests.seed import chosen_seed
 
@@ -39,3 +39,8 @@ def bookmark(version: int) -> bytes:
 
 def status(code: int, reason: str) -> bytes:
     return event("ERROR", {"kind": "Status", "code": code, "reason": reason, "message": "m"})
+
+
+def decode_page(data: bytes, item: type, what: str) -> Page:
+    """Decode a list page in one go, which the client does in steps."""
+    return next(filter(None, decode_in_batches(data, msgspec.json.Decoder(item).decode, what)))

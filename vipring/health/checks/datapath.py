@@ -187,7 +187,6 @@ class _Evidence:
             self.owners_in.setdefault(_network(each), set()).add(each.owner)
 
     def fault(self, failed: Connection) -> _Fault:
-        """Return the most likely location of a connection's failure."""
         node, pool, owner = failed.node, failed.pool, failed.owner
         arrives = _network(failed) in self.networks
         if failed.outcome == "noRoute":

@@ -217,7 +217,6 @@ def _usable_nodes(snapshot: Snapshot) -> set[str]:
 
 
 def _obstacles(snapshot: Snapshot, replicas: list[Reporter]) -> Iterator[Finding]:
-    """Report the replicas' failed self-checks, with one finding for each code."""
     by_code: dict[str, list[tuple[Reporter, ObstacleStatus]]] = {}
     for each in replicas:
         for obstacle in _against_marks(each.status) if each.status else ():

@@ -49,7 +49,6 @@ def needs_kube_proxy(snapshot: Snapshot) -> bool:
 
 
 def _by_arp(snapshot: Snapshot) -> list[tuple[str, ...]]:
-    """The Services of each address that is announced by ARP."""
     rows = snapshot.table.addresses if snapshot.table is not None else ()
     return [each.services for each in rows if each.elected and "." in each.address]
 

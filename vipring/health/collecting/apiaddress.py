@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from cluster.api.client import ApiClient
 from cluster.errors import ClusterError
 from cluster.objects import ConfigMap, Pod
 from vipring.kube.client import if_allowed, if_there
 from vipring.kube.objects import Ref
-
-if TYPE_CHECKING:
-    from cluster.api.client import ApiClient
 
 _SYSTEM: Final = "kube-system"
 _HOST: Final = re.compile(

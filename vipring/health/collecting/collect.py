@@ -12,12 +12,13 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import anyio
 from anyio.abc import TaskGroup
 from msgspec.structs import replace
 
+from cluster.api.client import ApiClient, without_password
 from cluster.errors import ClusterError
 from cluster.services.inventory import VIEW, Inventory
 from cluster.times import timestamp
@@ -59,9 +60,6 @@ from vipring.kube.fanout import AT_ONCE, WAIT_S, Fanout, RequestFailure
 from vipring.kube.objects import Ref
 from vipring.kube.scale import Progress, is_large, no_progress
 from vipring.kube.scheduling import PlacedNode
-
-if TYPE_CHECKING:
-    from cluster.api.client import ApiClient
 
 LATER_S: Final = 0.25
 """How long each snapshot but the first waits for responses. Slower responses are used by a later snapshot."""
@@ -548,8 +546,6 @@ def failed(why: str) -> Snapshot:
 
 def one_speaker(where: Where) -> Snapshot:
     """Take a snapshot from the speaker at `where.url` alone, without the API server. Errors go into `failure`."""
-    from cluster.api.client import without_password
-
     known = Snapshot(source=without_password(where.url or ""), namespace=where.namespace, by_url=True)
     try:
         answer = fetch_status(where, view=TABLE)

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import anyio
 from msgspec.structs import replace
 
 from cluster.address import Network
+from cluster.api.client import ApiClient
 from cluster.config.configmap import config_of
 from cluster.config.resources.kinds import GROUP, PEER, POOL, Resource
 from cluster.config.resources.pools import networks_in
@@ -25,9 +26,6 @@ from vipring.kube.client import if_allowed, if_there, listed
 from vipring.kube.fanout import AT_ONCE, side_by_side
 from vipring.kube.objects import CRD, WEBHOOKS, Ref, Tree, of_kubernetes
 from vipring.kube.pods import RunningPod
-
-if TYPE_CHECKING:
-    from cluster.api.client import ApiClient
 
 Reads = dict[str, Callable[[], Awaitable[None]]]
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
+from cluster.api.client import ApiClient
 from cluster.config.resources.kinds import BGP_ADVERTISEMENT, L2_ADVERTISEMENT, PEER, POOL, Resource
 from cluster.errors import ApiError
 from cluster.services.nearmisses import near_misses
@@ -13,9 +13,6 @@ from vipring.health.snapshot import ResourceFacts
 from vipring.kube.client import visible
 from vipring.kube.objects import Ref
 from vipring.kube.pods import RunningPod, speakers
-
-if TYPE_CHECKING:
-    from cluster.api.client import ApiClient
 
 
 async def read_resources(client: ApiClient, speaker: RunningPod) -> tuple[ResourceFacts, ...]:

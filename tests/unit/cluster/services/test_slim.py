@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from cluster.api.watch import ListWatch
-from cluster.api.wire import Page, decode_page
+from cluster.api.wire import Page
 from cluster.config.model import Reservation
 from cluster.config.selectors import LabelRequirement, Selector
 from cluster.limits import MAX_INGRESS, MAX_LABEL_TEXT, MAX_LABELS, MAX_PORTS, Limit
@@ -19,6 +19,7 @@ from controller.reconcile import Reconciler
 from controller.service import terms_of
 from speaker.decide.advertisements import matching
 from tests.seed import chosen_seed
+from tests.unit.cluster.support import decode_page
 from tests.unit.controller.builders import kept, pool, resources, service
 
 SHARE = "metallb.io/allow-shared-ip"

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import Final, TypeVar
 
 import msgspec
 
+from cluster.api.client import ApiClient
 from cluster.config.resources.kinds import CONFIGURING, Resource
 from cluster.objects import ConfigMap, Object
 from reporter import wire
@@ -30,9 +31,6 @@ from vipring.kube.client import if_allowed, if_there, listed
 from vipring.kube.objects import Ref, Tree
 from vipring.kube.pods import RunningPod
 from vipring.kube.scheduling import PlacedNode
-
-if TYPE_CHECKING:
-    from cluster.api.client import ApiClient
 
 A = TypeVar("A")
 B = TypeVar("B")

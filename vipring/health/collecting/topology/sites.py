@@ -102,7 +102,6 @@ class _Names:
         return [key for key in (*keys, self._cluster_ips.get(host, "")) if key in self._services]
 
     def is_unknown(self, key: str) -> bool:
-        """Whether the Service is absent, or an ExternalName."""
         return key not in self._services or self._services[key].spec.type == "ExternalName"
 
     def behind(self, keys: Collection[str]) -> Iterator[str]:
