@@ -6,10 +6,9 @@ The API server limits names, UIDs, versions, times and label values. Each class'
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from ipaddress import ip_address
 from typing import Final, Self
 
-from cluster.address import is_special
+from cluster.address import is_special, parsed
 from cluster.markedpods import MAX_PORTS
 from cluster.objects import Identity, Object
 from reporter import wire
@@ -112,21 +111,12 @@ class Pod(Object, frozen=True):
 
 
 def _addresses(texts: Iterable[str]) -> tuple[str, ...]:
-    """Normalize and deduplicate IP addresses, so that they can be compared as strings."""
-    return tuple(dict.fromkeys(filter(None, map(_address, texts))))
+    """Normalize and deduplicate IP addresses, so that they can be compared as strings. Invalid ones are dropped.
 
-
-def _address(text: str) -> str:
-    """Normalize an IP address. Returns "" for an invalid or special one, such as loopback or link-local.
-
-    No Pod has a special address, and a probe to one could reach the reporter itself or a cloud's metadata service.
+    So are special ones, such as loopback or link-local. No Pod has one, and a probe to one could reach the reporter
+    itself or a cloud's metadata service.
     """
-    try:
-        address = ip_address(text)
-    except ValueError:
-        return ""
-    address = getattr(address, "ipv4_mapped", None) or address
-    return "" if "%" in text or is_special(address) else str(address)
+    return tuple(dict.fromkeys(str(each) for each in map(parsed, texts) if each and not is_special(each)))
 
 
 def _ports(numbers: Iterable[int | None]) -> tuple[int, ...]:

@@ -8,38 +8,28 @@ import sys
 from collections.abc import Mapping
 from enum import StrEnum
 from pathlib import Path
-from typing import Annotated, Final, NoReturn
+from typing import Annotated, Final
 
 import typer
 from typing_extensions import override
 
 from cluster.text import quoted
 from vipring import __version__, manual
-from vipring.doctor.command import EXAMPLES as DOCTOR_EXAMPLES
-from vipring.doctor.command import doctor
-from vipring.drill.command import EXAMPLES, drill
-from vipring.forecast.command import EXAMPLES as FORECAST_EXAMPLES
-from vipring.forecast.command import forecast
+from vipring.doctor import command as doctor
+from vipring.drill import command as drill
+from vipring.forecast import command as forecast
 from vipring.group import Completer, Group
 from vipring.health.catalog import CATALOG
-from vipring.install.command import EXAMPLES as MANIFESTS_EXAMPLES
-from vipring.install.command import manifests
+from vipring.install import command as install
 from vipring.kube import completion as names
-from vipring.migrate.command import EXAMPLES as MIGRATE_EXAMPLES
-from vipring.migrate.command import migrate
+from vipring.migrate import command as migrate
 from vipring.migrate.hookcommand import helm_hook
 from vipring.plan.command import CONVERT_EXAMPLES, PLAN_EXAMPLES, convert, plan
 from vipring.plan.command import OrderName as OrderName  # noqa: PLC0414 - released under this name
-from vipring.query.explain import EXAMPLES as EXPLAIN_EXAMPLES
+from vipring.query import explain, members, peers
 from vipring.query.explain import ExplainDocument as ExplainDocument  # noqa: PLC0414 - released under this name
-from vipring.query.explain import explain
-from vipring.query.members import EXAMPLES as MEMBERS_EXAMPLES
 from vipring.query.members import MembersDocument as MembersDocument  # noqa: PLC0414 - released under this name
-from vipring.query.members import members
-from vipring.query.peers import EXAMPLES as PEERS_EXAMPLES
-from vipring.query.peers import peers
-from vipring.status.command import EXAMPLES as STATUS_EXAMPLES
-from vipring.status.command import status
+from vipring.status import command as status
 from vipring.terminal import (
     Context,
     Json,
@@ -53,9 +43,8 @@ from vipring.terminal import (
     needs_linux,
     print_json,
 )
-from vipring.timeline import command as timeline_command
-from vipring.ui.command import EXAMPLES as UI_EXAMPLES
-from vipring.ui.command import ui
+from vipring.timeline import command as timeline
+from vipring.ui import command as ui
 
 
 class _Root(Group):
@@ -127,19 +116,24 @@ _PODS: Final = "Pod Commands"
 _OTHER: Final = "Other Commands"
 
 for _section, _command, _line, _examples in (
-    (_DIAGNOSIS, status, "Show overall health, and list all addresses.", STATUS_EXAMPLES),
-    (_DIAGNOSIS, doctor, "Find the cause of a fault, and its node.", DOCTOR_EXAMPLES),
-    (_DIAGNOSIS, forecast, "Show what the death of a node would cost.", FORECAST_EXAMPLES),
-    (_DIAGNOSIS, explain, "Show which node announces a Service's address, and why.", EXPLAIN_EXAMPLES),
-    (_DIAGNOSIS, timeline_command.timeline, "Show when addresses moved, and why.", timeline_command.EXAMPLES),
-    (_DIAGNOSIS, members, "List the speakers that are alive, now or in the past.", MEMBERS_EXAMPLES),
-    (_DIAGNOSIS, peers, "List the BGP sessions of all nodes.", PEERS_EXAMPLES),
-    (_DIAGNOSIS, ui, "Show status and timeline as a live page in a browser.", UI_EXAMPLES),
-    (_SETUP, manifests, "Print the installation manifests for kubectl apply.", MANIFESTS_EXAMPLES),
-    (_SETUP, migrate, "Replace MetalLB with vipring, or roll back.", MIGRATE_EXAMPLES),
+    (_DIAGNOSIS, status.status, "Show overall health, and list all addresses.", status.EXAMPLES),
+    (_DIAGNOSIS, doctor.doctor, "Find the cause of a fault, and its node.", doctor.EXAMPLES),
+    (_DIAGNOSIS, forecast.forecast, "Show what the death of a node would cost.", forecast.EXAMPLES),
+    (
+        _DIAGNOSIS,
+        explain.explain,
+        "Show which node announces a Service's address, and why.",
+        explain.EXAMPLES,
+    ),
+    (_DIAGNOSIS, timeline.timeline, "Show when addresses moved, and why.", timeline.EXAMPLES),
+    (_DIAGNOSIS, members.members, "List the speakers that are alive, now or in the past.", members.EXAMPLES),
+    (_DIAGNOSIS, peers.peers, "List the BGP sessions of all nodes.", peers.EXAMPLES),
+    (_DIAGNOSIS, ui.ui, "Show status and timeline as a live page in a browser.", ui.EXAMPLES),
+    (_SETUP, install.manifests, "Print the installation manifests for kubectl apply.", install.EXAMPLES),
+    (_SETUP, migrate.migrate, "Replace MetalLB with vipring, or roll back.", migrate.EXAMPLES),
     (_SETUP, plan, "Preview addresses, owners and routes, or a change to them.", PLAN_EXAMPLES),
     (_SETUP, convert, "Convert a ConfigMap to metallb.io resources.", CONVERT_EXAMPLES),
-    (_TESTING, drill, "Crash an address's speaker, and measure the failover.", EXAMPLES),
+    (_TESTING, drill.drill, "Crash an address's speaker, and measure the failover.", drill.EXAMPLES),
 ):
     app.command(short_help=_line, epilog=_examples, rich_help_panel=_section)(_command)
 
@@ -242,22 +236,23 @@ def lab(context: typer.Context) -> None:
     raise typer.Exit(_in_the_lab("lab", "chaos.lab.__main__", context.args))
 
 
-@app.command(context_settings=PASS_THROUGH, rich_help_panel=_PODS)
-def speaker(context: typer.Context) -> None:
-    """Run the DaemonSet's process, which announces addresses."""
-    _daemon("speaker", context.args)
+def _daemon(context: typer.Context) -> None:
+    """Run the speaker, the controller or the reporter, and exit with its status."""
+    name = str(context.command.name)
+    if sys.platform == "linux":
+        from vipring.daemon import entry
+
+        raise typer.Exit(getattr(entry, name)(context.args))
+    else:  # noqa: RET506 - without it, mypy for Linux would report unreachable code
+        needs_linux(name, "it runs in the cluster's Pods: see `vipring help install.md`")
 
 
-@app.command(context_settings=PASS_THROUGH, rich_help_panel=_PODS)
-def controller(context: typer.Context) -> None:
-    """Run the Deployment's process, which allocates addresses."""
-    _daemon("controller", context.args)
-
-
-@app.command(context_settings=PASS_THROUGH, rich_help_panel=_PODS)
-def reporter(context: typer.Context) -> None:
-    """Run the optional process that marks a dead node's Pods as not ready."""
-    _daemon("reporter", context.args)
+for _name, _line in (
+    ("speaker", "Run the DaemonSet's process, which announces addresses."),
+    ("controller", "Run the Deployment's process, which allocates addresses."),
+    ("reporter", "Run the optional process that marks a dead node's Pods as not ready."),
+):
+    app.command(_name, help=_line, context_settings=PASS_THROUGH, rich_help_panel=_PODS)(_daemon)
 
 
 @app.command(
@@ -320,16 +315,6 @@ def version(as_json: Json = False) -> None:
         print_json({"version": __version__})
     else:
         typer.echo(f"vipring {__version__}")
-
-
-def _daemon(name: str, arguments: list[str]) -> NoReturn:
-    """Run the speaker, the controller or the reporter, and exit with its status."""
-    if sys.platform == "linux":
-        from vipring.daemon import entry
-
-        raise typer.Exit(getattr(entry, name)(arguments))
-    else:  # noqa: RET506 - without it, mypy for Linux would report unreachable code
-        needs_linux(name, "it runs in the cluster's Pods: see `vipring help install.md`")
 
 
 def _in_the_lab(name: str, module: str, arguments: list[str]) -> int:

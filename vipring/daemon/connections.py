@@ -16,6 +16,8 @@ from typing import TYPE_CHECKING, Final, cast
 from typing_extensions import override
 from uvicorn.protocols.http.h11_impl import H11Protocol, RequestResponseCycle
 
+from cluster.address import parsed
+
 MAX_CONNECTIONS: Final = 64
 """The limit on open HTTP connections. It bounds the memory and file descriptors of unauthenticated clients."""
 MAX_SLOW: Final = 8
@@ -73,11 +75,7 @@ def worst(uses: Sequence[Use]) -> int:
 
 def address(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
     """Parse a peer's address, unwrapping the IPv4-mapped form that dual-stack sockets report. None if it is invalid."""
-    try:
-        found = ipaddress.ip_address(host.partition("%")[0])
-    except ValueError:
-        return None
-    return getattr(found, "ipv4_mapped", None) or found
+    return parsed(host.partition("%")[0])
 
 
 def is_own(client: str, server: str) -> bool:

@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from announcer.child.handle import Child
     from announcer.layer2.process.handle import Responder
     from announcer.relay.messages import Command, Event
-    from controller.options import ControllerOptions
     from speaker.options import SpeakerOptions
     from vipring.daemon.flags import ProcessOptions
     from vipring.daemon.https import SecureMetrics
@@ -220,18 +219,13 @@ def controller(argv: Sequence[str]) -> int:
         return fail("controller", refused, EXIT_FAILED)
 
     from vipring.daemon.flags import FlagError, controller_parser, parse_controller, parse_process
+    from vipring.daemon.logs import configure
 
     try:
         options = parse_controller(argv, os.environ)
         process = parse_process(controller_parser(), argv, os.environ)
     except FlagError as error:
         return fail("controller", str(error), error.status)
-    return _controller(options, process)
-
-
-def _controller(options: ControllerOptions, process: ProcessOptions) -> int:
-    from vipring.daemon.logs import configure
-
     configure(least=process.log_level)
     from controller.main import Controller
     from vipring.daemon.server import Pages, with_build_info

@@ -68,7 +68,7 @@ class ControllerRow(msgspec.Struct, frozen=True, kw_only=True):
     version: str = ""
 
 
-class ReporterRow(msgspec.Struct, frozen=True, kw_only=True):
+class ReporterRow(ControllerRow, frozen=True, kw_only=True):
     """One replica of the reporter, which marks dead nodes' Pods as not ready, in the output of `vipring status`.
 
     `state` is ready, blocked, notReady, starting, silent (unreachable), down or absent, and `reason` explains it.
@@ -76,11 +76,6 @@ class ReporterRow(msgspec.Struct, frozen=True, kw_only=True):
     ready replica can list an obstacle too: that it would reach too few speakers if one more node died.
     """
 
-    pod: str
-    node: str
-    state: str
-    reason: str = ""
-    version: str = ""
     obstacles: tuple[str, ...] = ()
 
 

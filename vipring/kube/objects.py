@@ -123,6 +123,13 @@ def bare(tree: Tree) -> Tree:
     return copy
 
 
+def without_nulls(value: object) -> object:
+    """Drop null fields recursively, as the API server would. A Helm chart passes on the nulls in its values."""
+    if isinstance(value, dict):
+        return {key: without_nulls(each) for key, each in value.items() if each is not None}
+    return [*map(without_nulls, value)] if isinstance(value, list) else value
+
+
 def has_patch(live: object, patch: object) -> bool:
     """Whether a merge patch would leave `live` as it is."""
     if isinstance(patch, dict):

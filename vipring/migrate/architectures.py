@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from cluster.text import few, shown
-from vipring.kube.objects import Store, Tree, at, of_kind
+from vipring.kube.objects import Store, Tree, at, of_kind, without_nulls
 from vipring.kube.scheduling import OF_KUBERNETES, PlacedNode, Placement
 from vipring.migrate.errors import MigrateError
 
@@ -64,13 +64,6 @@ def _may_run(placement: Placement, node: PlacedNode) -> bool:
 def placement_of(part: str, spec: Tree) -> Placement:
     """Read the scheduling constraints in the Pod spec of the component `part`. Raises MigrateError."""
     try:
-        return msgspec.convert(_without_nulls(spec), Placement)
+        return msgspec.convert(without_nulls(spec), Placement)
     except msgspec.ValidationError as error:
         raise MigrateError(f"the {part}'s Pods are invalid: {shown(str(error), 200)}") from None
-
-
-def _without_nulls(value: object) -> object:
-    """Drop null fields recursively, as the API server would. A Helm chart passes on the nulls in its values."""
-    if isinstance(value, dict):
-        return {key: _without_nulls(each) for key, each in value.items() if each is not None}
-    return [*map(_without_nulls, value)] if isinstance(value, list) else value

@@ -30,6 +30,7 @@ from vipring.kube.objects import (
     of_kind,
     stored,
     webhooks,
+    without_nulls,
 )
 from vipring.migrate import release
 from vipring.migrate.errors import MigrateError
@@ -133,7 +134,7 @@ def read(name: str, data: bytes, namespace: str) -> Rendered:
     name, text = shown(name), ""
     try:
         text = text_of(data)
-        trees = [_without_nulls(tree) for tree in yaml.load_all(text, FileLoader)]
+        trees = [without_nulls(tree) for tree in yaml.load_all(text, FileLoader)]
     except yaml.YAMLError as error:
         line, problem = yaml_problem(error, text)
         raise MigrateError(f"{name}: {f'line {line}: ' if line else ''}{problem}") from None
@@ -177,9 +178,3 @@ def _completed(tree: Tree, namespace: str) -> Tree:
     if key := STRATEGIES.get(tree["kind"]):
         tree["spec"].setdefault(key, {}).setdefault("type", "RollingUpdate")
     return tree
-
-
-def _without_nulls(value: object) -> object:
-    if isinstance(value, dict):
-        return {key: _without_nulls(inner) for key, inner in value.items() if inner is not None}
-    return [*map(_without_nulls, value)] if isinstance(value, list) else value

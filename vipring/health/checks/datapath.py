@@ -12,11 +12,11 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from ipaddress import ip_address
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.address import parsed
 from cluster.text import few
 from speaker.status import AddressStatus
 from vipring.health.catalog import Finding, finding
@@ -65,7 +65,7 @@ def wanted_connections(snapshot: Snapshot) -> list[Connection]:
 
     The targets are always IP addresses, never host names.
     """
-    hosts = {node.name: node.address for node in snapshot.nodes if _is_address(node.address)}
+    hosts = {node.name: node.address for node in snapshot.nodes if parsed(node.address)}
     shares = shares_by_address(snapshot)
     found = []
     for row, service in _announced(snapshot):
@@ -145,18 +145,10 @@ def _announced(snapshot: Snapshot) -> Iterator[tuple[AddressStatus, ServiceFacts
     table = snapshot.table
     unserved = {each.service for each in table.unserved} if table else set()
     for row in table.addresses if table else ():
-        if _is_address(row.address) and ((row.owner and row.address not in withheld) or row.nodes):
+        if parsed(row.address) and ((row.owner and row.address not in withheld) or row.nodes):
             yield from (
                 (row, services[key]) for key in row.services if key in services and key not in unserved
             )
-
-
-def _is_address(text: str) -> bool:
-    try:
-        ip_address(text)
-    except ValueError:
-        return False
-    return True
 
 
 class _Fault(NamedTuple):
