@@ -396,7 +396,7 @@ class ReporterCore:
         return self._policy_fault == ""
 
     def undone(self, now: float) -> dict[str, list[str]]:
-        """Return the ConfigMap of marked Pods, under its kind, if another program keeps undoing the writes to it."""
+        """Return {"ConfigMap": [name]} if another program keeps undoing the writes to the list of marked Pods, else {}."""
         return self._publisher.undone(now)
 
     def reports(self) -> tuple[ReportStatus, ...]:

@@ -152,7 +152,7 @@ class Delivery:
         if status == HTTPStatus.TOO_MANY_REQUESTS:
             self._owner.write_throttled(self.write, retry_after_s, now)
         transient = status == HTTPStatus.TOO_MANY_REQUESTS or status >= HTTPStatus.INTERNAL_SERVER_ERROR
-        # The ConfigMap's writes must not delay the retry of a mark.
+        # Leave the ConfigMap's writes out of the average, so that a slow one cannot delay the retries for Pods.
         if took_s is not None and not transient and self.write.kind != "configmap":
             self._owner.response_time.add(took_s, now)
         if not (transient and self._open):

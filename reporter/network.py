@@ -70,7 +70,8 @@ class Prober:
             self._count += 1
             sock.setblocking(False)
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_ON_CLOSE)
-            # This delays the handshake's last ACK. The reset overtakes it, so the server accepts no connection.
+            # Delay the handshake's last ACK, so that the reset arrives first and the application never sees a
+            # connection.
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 0)
             sock.setsockopt(*_RECEIVE_ERRORS[sock.family], 1)
             sock.setsockopt(*TTL_OPTIONS[sock.family], PROBE_TTL)

@@ -31,7 +31,7 @@ Checking more gates could exceed the admission policy's CEL cost limit.
 ANY_PORT: Final = 9
 """The fallback probe port for a Service without TCP ports. A refused connection also proves liveness."""
 STICKY_COOKIE: Final = "traefik.ingress.kubernetes.io/service.sticky.cookie"
-"""Traefik's annotation of a Service. Its options, such as `.name`, turn the cookie on by themselves."""
+"""The Service annotation for Traefik's sticky sessions. Each of its options, such as `.name`, also turns them on."""
 
 
 class Meta(Identity, frozen=True):
@@ -86,7 +86,7 @@ class Pod(Object, frozen=True):
     unmarked: bool = False
     """Whether a reporter has made the Pod ready again, and the kubelet has not updated its status since."""
     opted_in: bool = False
-    """Whether the Pod's label asks for marks."""
+    """Whether the Pod has the label `vipring.io/mark-unready: "true"`."""
 
     @classmethod
     def of(cls, pod: wire.Pod) -> Self:
@@ -209,7 +209,7 @@ class Service(Object, frozen=True):
 
     @classmethod
     def of(cls, service: wire.Service) -> Self | None:
-        """Reduce a decoded Service. Returns None if it has neither property."""
+        """Reduce a decoded Service. Returns None if it has neither publishNotReadyAddresses nor sticky sessions."""
         publishes_unready, sticky = service.spec.publish_not_ready_addresses, _is_sticky(service)
         return (
             cls(Meta.of(service.metadata), publishes_unready, sticky) if publishes_unready or sticky else None

@@ -112,7 +112,7 @@ class Publisher:
         )
 
     def undone(self, now: float) -> dict[str, list[str]]:
-        """Return the ConfigMap's name under its kind while its corrections have the longest backoff, or else {}."""
+        """Return {"ConfigMap": [NAME]} if its writes were undone so often that their backoff is at its maximum, else {}."""
         lasts = self._overrule_s == OVERRULE_S[1] and now - self._stored_at < SETTLED_S
         return {"ConfigMap": [NAME]} if lasts else {}
 

@@ -16,10 +16,10 @@ LABELS: Final = "component=reporter"
 async def reason_to_wait(
     own_name: str, pods: Sequence[wire.Pod], status_at: Callable[[str], Awaitable[ReporterStatus | str]]
 ) -> str:
-    """Return why a reporter that reaches no speaker must stay unready, or "" if its readiness replaces nothing that works.
+    """Return why a reporter that reaches no speaker must stay unready, or "" if it would replace no working reporter.
 
-    `pods` are those with LABELS. `status_at` returns the status of the reporter at an address, or an error message.
-    A ready Pod of another revision counts as working, unless it says that it reaches too few speakers itself.
+    `pods` are those with LABELS. `status_at` returns the status of the reporter at an address, or an error message. A
+    ready Pod of another revision counts as working, unless it says that it reaches too few speakers itself.
     """
     own = next((pod for pod in pods if pod.metadata.name == own_name), None)
     if own is None:

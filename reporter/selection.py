@@ -41,7 +41,7 @@ class Selection:
 
 
 def waits_for_grace(view: ClusterView, pod: Pod) -> bool:
-    """Whether a Pod is marked only after the grace period. Its sticky sessions would not return after a mere pause."""
+    """Whether a Pod is marked only after the grace period, so that a short pause does not end its sticky sessions."""
     return pod.ready and not pod.opted_in and view.has_sticky_sessions(pod)
 
 

@@ -32,7 +32,7 @@ OVERDUE_S: Final = 0.5
 With a higher value, one dead connection delays failure detection for longer.
 """
 ASSUMED_GRACE_S: Final = 5.0
-"""The grace period of a speaker from before 0.8.0, which does not name its own."""
+"""The --connection-grace-period that is assumed for a speaker older than 0.8.0, whose /members does not report it."""
 
 
 class MemberList(msgspec.Struct, frozen=True):

@@ -119,4 +119,4 @@ class ReporterStatus(msgspec.Struct, frozen=True):
     reports: tuple[ReportStatus, ...] = ()
     oversized: tuple[Oversized, ...] = ()
     undone: dict[str, list[str]] = {}
-    """The ConfigMap of marked Pods, under its kind, while another program keeps undoing the writes to it."""
+    """Names the ConfigMap of marked Pods, as {"ConfigMap": [name]}, while another program keeps undoing the writes to it."""

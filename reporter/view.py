@@ -211,7 +211,7 @@ class ClusterView:
         return [each for each in found.values() if each.slice.service not in self._publishing]
 
     def has_sticky_sessions(self, pod: Pod) -> bool:
-        """Whether a mark would take a Pod out of a Service with sticky sessions."""
+        """Whether the Pod is an endpoint of a Service with sticky sessions."""
         return any(each.slice.service in self._sticky for each in self.memberships(pod))
 
     def ready_beside(self, piece: Slice) -> Iterator[Pod]:

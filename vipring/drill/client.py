@@ -37,7 +37,7 @@ Together with `command.MOST_OPEN`, it fits the usual limit of 1024 file descript
 _OTHER_FILES: Final = 64
 """The number of file descriptors reserved for the rest of the process."""
 _WINDOWS_SOCKETS: Final = 512
-"""The number of sockets that Python's select() takes on Windows."""
+"""The most sockets that Python's select() accepts on Windows."""
 _RESET: Final = struct.pack("ii", 1, 0)
 _READ_BYTES: Final = 65536
 

@@ -1,4 +1,4 @@
-"""The risks on a request's way into the cluster: the announcement of its address. Pure."""
+"""Works out how each node's death would interrupt the announcement of an address, by ARP or BGP. Pure."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class _Session(NamedTuple):
 
 
 class Addresses:
-    """Judges addresses. What running speakers say takes precedence over what the configuration promises."""
+    """Finds the risks of each address. The running speakers' statuses take precedence over the configuration."""
 
     def __init__(
         self, snapshot: Snapshot, topology: Topology, installation: Installation, steps: Steps
@@ -45,7 +45,7 @@ class Addresses:
         if snapshot.table is None:
             return
         rankings = candidates(snapshot)
-        # A ranking leaves out the nodes in maintenance, although they take what no other node can.
+        # A speaker's ranking omits nodes in maintenance, but they still announce an address that no other node can.
         reserves = {node for node, each in self._heard.items() if each.maintenance}
         for row in snapshot.table.addresses:
             plan = topology.announcements.get(
@@ -57,9 +57,10 @@ class Addresses:
                 yield row.address, replace(plan, candidates=ranking[:2], routing_nodes=nodes)
 
     def risks(self, address: str, follows: str, after: tuple[str, ...] = ()) -> Iterator[Risk]:
-        """`follows` is the node with all Pods under policy Local, if any. The address moves when those are replaced.
+        """Yield the risks of the announcement of `address`.
 
-        `after` are the nodes of those Pods after a step.
+        Under policy Local, `follows` is the node that runs all the Service's Pods, or "". If it dies, the address moves
+        to their replacements. `after` are the nodes that would run those Pods after a suggested step.
         """
         found = self.announced.get(address, Announcement())
         if after and not found.restricted:
@@ -71,7 +72,7 @@ class Addresses:
             yield unknown(self._installation.nodes, f"no node is known to announce {address}")
         elif follows and address not in self._configured:
             yield unknown({follows}, f"it is not known whether {address} can follow its Pod")
-        # Clients on the segment cannot use a route, and those behind the router cannot use ARP.
+        # Check layer 2 and BGP separately, because each serves other clients and cannot stand in for the other.
         for node in sorted(
             {only_node(found.candidates), only_node(routing)} - {"", "" if found.restricted else follows}
         ):

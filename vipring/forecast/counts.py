@@ -1,4 +1,4 @@
-"""Counts the rows that each node's death takes down, and orders the steps by what they gain. Pure."""
+"""Counts the sites and Services (rows) that each node's death takes down, and ranks the suggested steps. Pure."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from vipring.forecast.paths import Key, Paths
 
 
 class Count(msgspec.Struct, frozen=True):
-    """How many rows can be down for over 10 s, and for how many others that is unknown."""
+    """The number of sites and Services that can be down for over 10 s, and of others whose outage is unknown."""
 
     down: int
     unknown: int
 
 
 class Death(msgspec.Struct, frozen=True):
-    """What one node's death takes down. `after_step` is with vipring and the first step, if that gains anything."""
+    """The counts for one node's death. `after_step` assumes vipring and the best step, or is None if no step helps."""
 
     node: str
     today: Count
@@ -30,9 +30,9 @@ class Death(msgspec.Struct, frozen=True):
 
 
 def ranked_steps(today: Paths, vipring: Paths, nodes: AbstractSet[str]) -> dict[Step, Step]:
-    """Map each step to itself with its gain, for the deaths of `nodes`. The largest gain comes first.
+    """Map each suggested step to a copy with its `gain` for the deaths of `nodes`, the largest gain first.
 
-    Of equal steps, the one for the worst outage comes first, and then the one for the most rows.
+    With equal gains, the step against the longest outage comes first, and then the one that concerns the most rows.
     """
     risks = (each for paths in {today, vipring} for row in paths.risks.values() for each in row)
     uses = Counter((each.step, RANK[each.outage]) for each in risks if each.step and each.nodes & nodes)
@@ -54,7 +54,7 @@ def ranked_steps(today: Paths, vipring: Paths, nodes: AbstractSet[str]) -> dict[
 
 
 def deaths(today: Paths, vipring: Paths, step: Step | None, nodes: AbstractSet[str]) -> list[Death]:
-    """The counts for each of `nodes`, the worst first."""
+    """Count what the death of each of `nodes` takes down, with the most harmful death first."""
     now = _counts(today.risks, nodes)
     later = {} if vipring is today else _counts(vipring.risks, nodes)
     after = _counts(vipring.risks | vipring.after(step), nodes) if step else {}

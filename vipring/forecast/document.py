@@ -28,9 +28,9 @@ class ForecastError(Exception):
 
 
 class Case(msgspec.Struct, frozen=True):
-    """The worst death for one row. `at_least` is the worst class that is known, which differs if `outage` is unknown.
+    """The most harmful node death for one site or Service. `through` and `volume` are copied from its `Risk`.
 
-    `through` and `volume` are those of its `Risk`.
+    `at_least` is the longest outage that is certain. It equals `outage`, unless that is unknown.
     """
 
     outage: Outage
@@ -43,7 +43,10 @@ class Case(msgspec.Struct, frozen=True):
 
 
 class Row(msgspec.Struct, frozen=True):
-    """`kind` is service, site or dns. `step` counts from 1 in `Forecast.steps`. `with_vipring` is set beside MetalLB."""
+    """The forecast for one Service, website or cluster DNS. `kind` is service, site or dns.
+
+    `step` is the 1-based number of its remedy in `Forecast.steps`. `with_vipring` is set only while MetalLB runs.
+    """
 
     kind: str
     name: str
@@ -53,9 +56,9 @@ class Row(msgspec.Struct, frozen=True):
 
 
 class Forecast(msgspec.Struct, frozen=True, kw_only=True):
-    """Rows and deaths come worst first, and steps by their gain. `nodes` are the living ones, and `node` is --node.
+    """The output of `vipring forecast --json`. Rows and deaths are sorted worst first, and steps by their gain.
 
-    `warnings` name the sites that may be missing or are unknown.
+    `nodes` are the living nodes, and `node` is --node. `warnings` name the sites that may be missing or are unknown.
     """
 
     taken: str
@@ -72,9 +75,9 @@ class Forecast(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def forecast(snapshot: Snapshot, node: str | None = None, flags: Sequence[str] = ()) -> Forecast:
-    """Forecast the death of `node`, or else of the worst node for each row. Raises ForecastError.
+    """Forecast the death of `node`, or else of the worst node for each site and Service. Raises ForecastError.
 
-    The steps' commands get the `flags`, which select the cluster.
+    `flags` are the user's --kubeconfig and --context, which are added to the suggested commands.
     """
     if failure := snapshot.failure or snapshot.unread.get("services"):
         raise ForecastError(failure)
@@ -121,9 +124,9 @@ def forecast(snapshot: Snapshot, node: str | None = None, flags: Sequence[str] =
 
 
 def exceeding(found: Forecast, limit_s: float) -> tuple[list[str], list[str]]:
-    """Return the names of the rows whose class allows a longer outage, and those of the unknown rows.
+    """Return the names of the rows whose outage can exceed `limit_s`, and of those whose outage is unknown.
 
-    A route that cannot be followed has a warning instead.
+    A site that is unknown only because the forecast cannot follow its route is omitted, and just gets a warning.
     """
     return (
         [each.name for each in found.rows if LIMITS_S[each.today.at_least] > limit_s],
@@ -136,7 +139,10 @@ def exceeding(found: Forecast, limit_s: float) -> tuple[list[str], list[str]]:
 
 
 def _of_older_bundle(snapshot: Snapshot) -> Topology:
-    """Such a bundle names up to two nodes of each Service. With two, any node may have a Pod."""
+    """Estimate the topology for a bundle from before 0.8.0, which has none.
+
+    It lists at most two nodes with endpoints for each Service. If it lists two, assume that every node has one.
+    """
     everywhere = [each.name for each in snapshot.nodes]
     backends = {
         key: Backend(
@@ -154,7 +160,7 @@ def _of_older_bundle(snapshot: Snapshot) -> Topology:
 
 
 def _without_dead(topology: Topology, dead: set[str]) -> Topology:
-    """Kubernetes lists a dead node's endpoints for a while, but they cannot stand in for others."""
+    """Remove the endpoints and API servers on dead nodes, which Kubernetes keeps listing for a while."""
     backends = {
         key: replace(each, endpoints=tuple(one for one in each.endpoints if one.node not in dead))
         for key, each in topology.backends.items()
@@ -187,7 +193,7 @@ def _case(risks: Sequence[Risk]) -> Case:
 
 
 def _urgency(row: Row) -> tuple[int, bool]:
-    """Unknown rows come before the short outages, but do not push the long ones off the screen."""
+    """The sort key of a row. An unknown outage ranks above outages of up to 30 s, but below the longer ones."""
     if row.today.outage is Outage.UNKNOWN:
         return max(RANK[row.today.at_least], RANK[Outage.NINETY_S]), False
     return RANK[row.today.outage], True

@@ -1,4 +1,4 @@
-"""What the load balancer can do after a death: the running one, or vipring as the manual installs it. Pure."""
+"""Describes the failover features of the running load balancer, or of vipring if it replaced MetalLB. Pure."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from vipring.health.topology import Topology
 REPORTER_SINCE: Final = 30
 """The first minor version of Kubernetes on which the reporter can be installed."""
 TAKEOVER_S: Final = 1.0
-"""What a forecast allows for the step from a verdict to working traffic."""
+"""The assumed time from the detection of a node's death until traffic flows again."""
 _SMALL_RING: Final = 10
 """Above this many members, memberlist's suspicion timeout grows."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Installation:
-    """All sets are of living nodes. None means that it is unknown."""
+    """The failover features of one load balancer. Its sets hold only living nodes, and None means unknown."""
 
     kind: Literal["vipring", "metallb", "planned"]
     nodes: AbstractSet[str]
@@ -40,7 +40,7 @@ class Installation:
 
 
 def running(snapshot: Snapshot, topology: Topology) -> Installation:
-    """What the cluster has now. It counts as MetalLB until the last speaker is replaced."""
+    """Describe the running load balancer. During a migration, it counts as MetalLB until the last speaker is replaced."""
     pods = {each.node: each.pod for each in snapshot.speakers if each.pod and each.pod.scheduled}
     nodes = {*pods, *(each.name for each in snapshot.nodes)} - down_nodes(snapshot)
     speakers = {node for node, pod in pods.items() if pod.ready} & nodes
@@ -67,7 +67,7 @@ def running(snapshot: Snapshot, topology: Topology) -> Installation:
 
 
 def planned(today: Installation, topology: Topology) -> Installation:
-    """What the documented installation would have in the place of MetalLB."""
+    """Describe the vipring that would replace MetalLB, if it were installed with the reporter as the manual recommends."""
     relay, minor, speakers = topology.netfilter_proxy, topology.kubernetes_minor, today.speakers
     has_reporter = (minor or 0) >= REPORTER_SINCE
     return Installation(
@@ -84,19 +84,19 @@ def planned(today: Installation, topology: Topology) -> Installation:
 
 
 def vital_nodes(topology: Topology) -> set[str]:
-    """The nodes without which no API server works. Two members of etcd have no quorum without either."""
+    """Return the nodes whose death stops all API servers. With two servers, etcd loses its quorum if either dies."""
     return set(filter(None, topology.api_servers)) if len(topology.api_servers) <= 2 else set()
 
 
 def _avoiding(speakers: AbstractSet[str]) -> AbstractSet[str]:
-    """A relay needs a second survivor to pass a connection to."""
+    """Return the nodes that could steer connections away from dead Pods. That takes at least two surviving speakers."""
     return speakers if len(speakers) > 2 else set()
 
 
 def _detection(members: int, silence_s: float | None, *, ring: bool) -> Outage:
     if not ring:
         return Outage.UNKNOWN
-    # The heartbeats of two nodes decide only if their gateway answers, and no status shows that.
+    # With two nodes, heartbeats detect a death only if the gateway answers. That is unknown, so assume the slow timers.
     if silence_s is None or members <= 2:
         return Outage.TEN_S if members <= _SMALL_RING else Outage.THIRTY_S
     return within(silence_s + TAKEOVER_S)

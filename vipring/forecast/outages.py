@@ -37,22 +37,22 @@ LIMITS_S: Final = {
     Outage.UNTIL_REPAIR: math.inf,
 }
 DOWN_S: Final = 10
-"""A row counts as down if its outage can last longer."""
+"""A site or Service counts as down if its outage can last longer than this."""
 NOT_FOLLOWED: Final = "notFollowed"
-"""The cause of a site that is unknown because of its route, such as for a plugin."""
+"""The cause code for a site whose route the forecast cannot follow, for example through a plugin of Traefik."""
 
 
 def within(seconds: float) -> Outage:
-    """Return the best class that covers this time."""
+    """Return the shortest class of outage whose limit is at least `seconds`."""
     return next(each for each, limit in LIMITS_S.items() if seconds <= limit)
 
 
 class Step(msgspec.Struct, frozen=True):
-    """A change that shortens an outage. `command` is a line for a shell, or empty.
+    """A change that the forecast suggests to shorten an outage. `command` is a line for a shell, or empty.
 
-    `workload` is the one that it changes, and `nodes` are where the forecast assumes its Pods afterwards.
-    `gain` is how many fewer pairs of a row and a dead node are down with vipring, if only this step is made.
-    `worse_today` is whether more are down as long as the cluster stays as it is otherwise.
+    `workload` is the one that it changes, and `nodes` are where the forecast assumes its Pods afterwards. `gain` is the
+    number of outages that this step alone prevents with vipring, summed over the deaths of all nodes. `worse_today`
+    means that the step would add outages with the load balancer that runs now.
     """
 
     id: str
@@ -73,18 +73,18 @@ class Risk(NamedTuple):
     because: str
     step: Step | None = None
     at_least: Outage = Outage.NONE
-    """The best class that an unknown outage can have."""
+    """If `outage` is unknown, the shortest class that it can have."""
     through: str = ""
-    """The ingress controller or the login service whose risk a site shares."""
+    """The Service of the ingress controller or login service through which this risk affects a site, if any."""
     volume: bool = False
     """Whether a volume keeps the only Pod on its node."""
 
     @property
     def known(self) -> Outage:
-        """Its class, as far as that is known."""
+        """The class of the outage, or its lower bound if the class is unknown."""
         return self.at_least if self.outage is Outage.UNKNOWN else self.outage
 
 
 def unknown(nodes: AbstractSet[str], because: str, at_least: Outage = Outage.NONE) -> Risk:
-    """A risk that cannot be judged."""
+    """Return a risk whose outage has an unknown length, for the reason `because`."""
     return Risk(Outage.UNKNOWN, nodes, "unknown", because, at_least=at_least)

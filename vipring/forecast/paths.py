@@ -18,11 +18,14 @@ from vipring.health.snapshot import ServiceFacts, Snapshot
 from vipring.health.topology import Announcement, Backend, Site, Topology
 
 Key = tuple[str, str]
-"""A row's kind and name."""
+"""Identifies a row of the forecast by its kind (service, site or dns) and its name."""
 
 
 class Paths:
-    """`risks` are by row. `left_out` names what serves nothing now, or belongs to another load balancer."""
+    """Collects in `risks` the risks of each site and Service, for one load balancer.
+
+    `left_out` names those that have no ready endpoint or address, or belong to another load balancer.
+    """
 
     def __init__(
         self, snapshot: Snapshot, topology: Topology, installation: Installation, steps: Steps
@@ -91,7 +94,7 @@ class Paths:
     def _judged(self, rows: Iterable[Key], topology: Topology, have: Installation) -> dict[Key, list[Risk]]:
         pods = Pods(topology, have, self._steps)
         found: dict[Key, list[Risk]] = {}
-        # Services sort before the sites that lie behind them.
+        # Sorting puts the Services first, so that each site can reuse the risks of its ingress controller's Service.
         for kind, name in sorted(rows):
             if kind == "service":
                 risks = self._service(self._services[name], topology.backends.get(name), pods)
@@ -144,14 +147,14 @@ class Paths:
         for key in site.entrances:
             row = "service", key
             yield from _through(key, judged[row] if row in judged else self.risks.get(row, []))
-            # Without its control plane, a proxy keeps the endpoints that it has.
+            # If the proxy's control plane dies together with a backend, the proxy keeps sending to that dead Pod.
             for control in self._controls(key):
                 if (last := pods.last_pods(control)) and any(last.nodes <= each.nodes for each in behind):
                     yield from _through(control, [last])
 
 
 def _only_warning(risk: Risk) -> Risk:
-    """An unknown outage with this cause does not change the exit status."""
+    """Give an unknown outage the cause NOT_FOLLOWED, so that it causes a warning but no exit status of 2."""
     return risk._replace(cause=NOT_FOLLOWED) if risk.cause == "unknown" else risk
 
 
@@ -160,7 +163,7 @@ def _through(key: str, risks: Iterable[Risk]) -> Iterator[Risk]:
 
 
 def _changed(backend: Backend, step: Step) -> Backend:
-    """The endpoints after a step for their workload. A toleration changes no count, so it is left out."""
+    """Return a Service's endpoints as they would be after `step`. A new toleration leaves them unchanged."""
     own = [each for each in backend.endpoints if each.owner == step.workload]
     if step.id == "optIn":
         own = [replace(each, spared="") for each in own]

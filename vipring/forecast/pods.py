@@ -1,4 +1,4 @@
-"""The risks on a request's way to the Pods of a Service. Pure."""
+"""Works out how each node's death would affect the requests to a Service's Pods. Pure."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ from vipring.health.topology import Backend, Endpoint, Topology
 _NOTICED_S: Final = 70
 """Kubernetes notices a death after 50 s, or later if the leading controller manager died too."""
 _START_S: Final = 10
-"""What a forecast allows for the start of a Pod, besides the initial delay of its probes."""
+"""The assumed start time of a Pod, in addition to the initial delay of its probes."""
 _APPLIED_S: Final = 5
-"""What it allows for the marks to reach etcd, kube-proxy and the ingress controller."""
+"""The assumed time until kube-proxy and the ingress controller learn that the reporter has marked a Pod."""
 _MEMBERLIST_S: Final = 10
-"""What it allows for a verdict without heartbeats."""
+"""The assumed time in which memberlist detects a death if heartbeats are off."""
 _WATCHED_AT_ONCE: Final = 32
-"""With more nodes without a speaker, a relay probes each less often."""
+"""If more nodes than this have no speaker, the relay probes each of them less often, and notices a death later."""
 _SPARED: Final[dict[str, str]] = {
     Spared.OPTED_OUT: "has opted out",
     Spared.NO_REPLICA_SET: "belongs to no Deployment",
@@ -34,7 +34,7 @@ _SPARED: Final[dict[str, str]] = {
 
 
 class Pods:
-    """Judges the endpoints of Services."""
+    """Finds the risks that come from the placement of a Service's Pods."""
 
     def __init__(self, topology: Topology, installation: Installation, steps: Steps) -> None:
         self._topology, self._installation, self._steps = topology, installation, steps
@@ -43,9 +43,10 @@ class Pods:
     def risks(
         self, key: str, *, inside: bool, avoided: bool | None = False, local: bool = False
     ) -> Iterator[Risk]:
-        """`inside`: the client is a Pod. `avoided`: the relay steers around dead Pods, which None leaves open.
+        """Yield the risks for requests to the Service `key`. With `inside`, they come from a Pod, such as a proxy.
 
-        `local`: it does so by choosing nodes, because the policy is Local.
+        `avoided` is whether the relay steers requests away from dead Pods, or None if that is unknown. With `local`, it
+        does so by choosing another node, because the Service's policy is Local.
         """
         if (backend := self._topology.backends.get(key)) is None:
             yield unknown(self._installation.nodes, f"the endpoints of {key} are not known")
@@ -59,13 +60,13 @@ class Pods:
                 if avoided is None:
                     yield unknown({each.node}, "it is not known whether the relay works")
                     continue
-                # The relay lets kube-proxy pick again only a few times, so most picks must be living Pods.
+                # The relay retries kube-proxy's random choice only a few times, so half of the Pods must survive.
                 suited = not each.unnamed and (local or 2 * counts[each.node] <= len(part.endpoints))
                 detour = self._detour(each.node) if avoided and suited and not backend.zoned else None
                 yield detour or self._removal(backend, each, inside=inside)
 
     def last_pods(self, key: str) -> Risk | None:
-        """The risk of a Service whose Pods for some port all share one node. The first replacement ends it."""
+        """Return the risk if all Pods for one of the Service's ports share a node. It lasts until one is replaced."""
         parts = _by_port(self._topology.backends.get(key, Backend()))
         return next(filter(None, map(self._last_pods, parts)), None)
 
@@ -153,7 +154,7 @@ class Pods:
         wait_s = self._topology.grace_s if inside or pod.waits_for_grace else 0
         silence_s = self._topology.silence_s
         wait_s = max(wait_s, _MEMBERLIST_S if silence_s is None else silence_s)
-        # A dial that waits is refused only with its next SYN, and those gaps double.
+        # A pending connect is refused only when it resends its SYN. Those gaps double, so allow twice the wait.
         marked = within(wait_s + max(wait_s, _APPLIED_S))
         outage = max(marked, have.detection, key=RANK.__getitem__)
         if pod.waits_for_grace:
@@ -164,7 +165,7 @@ class Pods:
 
 
 def _by_port(backend: Backend) -> Iterator[Backend]:
-    """Yield the Service, and then the part of it that serves each port which some endpoints lack."""
+    """Yield all endpoints, and then for each port that only some endpoints serve, just those endpoints."""
     yield backend
     for port in sorted({port for each in backend.endpoints for port in each.lacks}):
         yield replace(backend, endpoints=tuple(each for each in backend.endpoints if port not in each.lacks))

@@ -16,13 +16,13 @@ from vipring.tables import print_table, say, table
 
 _COLUMNS: Final = 80
 _LINES: Final = 29
-"""The size of the first screen. One more line is left for the prompt."""
+"""The most lines of the output without --all. One more line of the terminal is left for the prompt."""
 _SIZES: Final = ((6, 3, 5, 5), (6, 2, 5, 5), (6, 2, 4, 3), (4, 1, 4, 3), (3, 1, 2, 1), (1, 1, 0, 0))
-"""How many nodes, steps, causes and notes it shows. The first of these that fits is used."""
+"""Limits for the numbers of nodes, steps, causes and notes in the output. The first that fits _LINES is used."""
 _TEXT: Final = 1000
 _NAME: Final = 23
 _Line = tuple[str, str]
-"""A text and its style."""
+"""A line of output, and the name of its style for rich."""
 _HAS: Final = {
     "volume": "one Pod with a volume, which vipring cannot help",
     "singleNode": "one Pod, or all Pods on one node",
@@ -36,7 +36,7 @@ _HAS: Final = {
     "notReported": "Pods on a node that the reporter cannot report",
     "noResets": "connections that hang without the resets",
 }
-"""What the rows with each cause have in common."""
+"""For each cause, the words that complete a summary such as "3 have ..."."""
 WORDS: Final = {
     Outage.NONE: "none",
     Outage.TWO_S: "up to 2 s",
@@ -50,7 +50,7 @@ WORDS: Final = {
 
 
 def show(console: Console, found: Forecast, *, everything: bool) -> None:
-    """Print the first screen, or else all nodes, steps, rows and notes."""
+    """Print a summary that fits one screen, or with `everything` (--all) all nodes, steps, rows and notes."""
     sizes = [(None, None, None, None)] if everything else _SIZES
     screens = [
         [*_summary(found, nodes, steps, causes), *_notes(found, notes)]
@@ -100,7 +100,7 @@ def _deaths(found: Forecast, most: int | None) -> Iterator[_Line]:
     total = sum(not row.name.startswith("(all ") for row in found.rows)
     yield f"{title:{left}}  SITES AND SERVICES DOWN FOR OVER {DOWN_S} S, OF {total}", "bold"
     for node, cells in rows:
-        # The names of nodes usually differ at the end of their first label.
+        # Shorten a long name by dropping its domain, and then its start. Node names usually differ at the end.
         label = node if len(node) <= left else node.partition(".")[0]
         label = label if len(label) <= left else f"...{label[3 - left :]}"
         line = "  ".join([f"{label:{left}}", *(f"{each:{width}}" for each in cells)])
@@ -123,7 +123,7 @@ def _steps(found: Forecast, most: int | None) -> Iterator[_Line]:
 
 
 def _causes(found: Forecast, most: int | None) -> Iterator[_Line]:
-    """Fold the rows that are down with vipring, by the cause of their worst case."""
+    """Summarise the sites and Services that are down even with vipring, with one sentence for each cause."""
     groups: dict[tuple[str, str], list[str]] = {}
     for row in found.rows:
         case = row.with_vipring or row.today

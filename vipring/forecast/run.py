@@ -24,7 +24,7 @@ _LINE: Final = 1000
 
 
 def from_bundle(path: Path, node: str | None) -> Forecast:
-    """Exits with 2 if no forecast can be made."""
+    """Make the forecast from a saved support bundle. Exits with 2 if that fails."""
     try:
         snapshot = bundle.read_snapshot(path)
         with bundle.evaluating(path):
@@ -38,7 +38,7 @@ def from_bundle(path: Path, node: str | None) -> Forecast:
 
 
 def from_cluster(where: Where, namespace: str | None, node: str | None) -> Forecast:
-    """Exits with 2 if no forecast can be made."""
+    """Make the forecast from a live cluster. Exits with 2 if that fails."""
     try:
         where = locate(where, namespace, assume=tell)
         with progress_line() as progress:

@@ -1,4 +1,4 @@
-"""The changes that shorten an outage, and the objects that each suits. Pure."""
+"""Builds the steps that the forecast suggests, and decides which step suits which workload. Pure."""
 
 from __future__ import annotations
 
@@ -26,13 +26,13 @@ API_SERVERS: Final = Step(
 )
 _TIMERS: Final = {"holdTime": "9s", "keepaliveTime": "1s", "connectTime": "2s"}
 _METALLB_TIMERS: Final = {"holdTime": "9s", "keepaliveTime": None}
-"""MetalLB's native mode refuses any keepaliveTime, and its other modes one above the hold time."""
+"""The patch removes keepaliveTime: MetalLB's native mode refuses it, and its other modes refuse one above holdTime."""
 _CHARTS: Final = {
     "traefik": ("deployment.replicas", "autoscaling.minReplicas"),
     "ingress-nginx": ("controller.replicaCount", "controller.autoscaling.minReplicas"),
     "gateway-helm": ("deployment.replicas", "hpa.minReplicas"),
 }
-"""The charts of the ingress controllers in the manual, with their values for replicas without and with an autoscaler."""
+"""For each ingress controller's chart, the Helm value that sets its replicas: without an autoscaler, and with one."""
 _PAGES: Final = {
     "Traefik": "traefik",
     "ingress-nginx": "ingress-nginx",
@@ -52,19 +52,16 @@ _TOLERATIONS: Final = [
 
 
 class Steps:
-    """Makes the steps for one cluster, whose `installation` is vipring's. `flags` are the --kubeconfig and --context that select it."""
+    """Builds the suggested steps. `installation` describes vipring. `flags` are --kubeconfig and --context."""
 
     def __init__(
         self, snapshot: Snapshot, topology: Topology, installation: Installation, flags: Sequence[str]
     ) -> None:
-        self._snapshot, self._topology, self._installation, self._flags = (
-            snapshot,
-            topology,
-            installation,
-            flags,
-        )
+        self._snapshot, self._topology = snapshot, topology
+        self._installation, self._flags = installation, flags
         self._vital = vital_nodes(topology)
-        # Of several Services at a site's address, some may be no ingress controller.
+        # Count a Service as an ingress controller only if it is a site's sole entrance. Others may just share the
+        # address.
         entrances = {site.entrances[0] for site in topology.sites if len(site.entrances) == 1}
         direct = {each.key for each in snapshot.services} - entrances - set(topology.dns)
         self._with_sessions = {
@@ -73,10 +70,14 @@ class Steps:
             if backend.sticky or (key in direct and not backend.ingress)
             for pod in backend.endpoints
         }
-        """The workloads that may keep sessions. A LoadBalancer can carry any protocol, such as MQTT or FTP."""
+        """The workloads that may keep client sessions: the sticky ones, and those with a LoadBalancer of their own."""
 
     def single_node(self, pod: Endpoint) -> Step | None:
-        """The step for Pods that share a node. Each step runs two Pods at once, or restarts one, which many do not bear."""
+        """Suggest a step for a workload whose Pods all share a node.
+
+        Each such step restarts the Pod or runs two at once, so None is returned for a workload that might not survive
+        that.
+        """
         owner = self._topology.owners[pod.owner]
         if (
             not (owner.editable or owner.ingress == ENVOY)
@@ -89,7 +90,8 @@ class Steps:
             return None
         nodes = [each for each in (pod.node, *owner.other_nodes) if each in self._installation.nodes]
         free = [each for each in nodes if each not in self._vital]
-        # With one such node, no other would be left for a replica or a replacement.
+        # Advise avoiding the control plane only if two other nodes remain, so that a replica or replacement has a
+        # place.
         apart = bool(self._vital) and len(free) > 1
         step = self._for_single(pod, owner, free if apart else nodes)
         if step and apart:
@@ -163,7 +165,11 @@ class Steps:
         return replace(step, nodes=after)
 
     def opt_in(self, backend: Backend, pod: Endpoint) -> Step | None:
-        """An ingress controller's DaemonSet bears marks, as do replicas that share a claim. A database might fail over."""
+        """Suggest the label that lets the reporter mark a Pod which it spares by default, or return None if that is unsafe.
+
+        It is safe for an ingress controller's DaemonSet, and usually for replicas on several nodes that share a volume
+        claim.
+        """
         owner = self._topology.owners[pod.owner]
         proxy = backend.ingress and owner.kind == "DaemonSet" and pod.spared == Spared.NO_REPLICA_SET
         sharing = (
@@ -184,7 +190,7 @@ class Steps:
 
     @cached_property
     def reporter(self) -> Step:
-        """Turn the reporter on. Helm does not record where a chart came from."""
+        """The step that turns the reporter on. The user must set $CHART, as Helm does not record a chart's source."""
         price = (
             "It may write to all Pods, and a long pause of a node then resets connections (docs/website.md)."
         )
@@ -213,16 +219,16 @@ class Steps:
 
     @cached_property
     def repair(self) -> Step:
-        """Find what hinders the reporter."""
+        """The step that runs `vipring doctor`, to find out why the installed reporter cannot work."""
         command = shlex.join(["vipring", "doctor", "-n", self._snapshot.namespace, *self._flags])
         return Step("repairReporter", "Follow the remedy for ReporterCannotWork.", command)
 
     def bfd(self, address: str) -> Step:
-        """The speakers offer BFD, so the router has to act."""
+        """Suggest enabling BFD on a router with which the speakers' BFD sessions do not come up."""
         return Step("bfd", f"Enable BFD for all nodes on the router {address} (docs/bfd.md).")
 
     def hold_time(self, address: str, router: Router) -> Step:
-        """Unlike BFD, a short hold time needs no change on most routers."""
+        """Suggest BFD or a short hold time for a router. Unlike BFD, the hold time needs no change on most routers."""
         text = (
             f"Use BFD with the router {address}, or else a hold time of 9s. The edit can drop routes briefly. "
             "First check that the router allows it, and give BIRD `error wait time 1, 5` (docs/bgp.md#a-short-hold-time). "
@@ -239,7 +245,7 @@ class Steps:
         )
 
     def _patch(self, code: str, name: str, text: str, what: str, *words: str) -> Step:
-        """A tool that manages the workload would undo a patch, so the step then says `what` to add, and where."""
+        """Build a step with a `kubectl patch`. If a tool such as Helm might undo it, just say `what` to add, and where."""
         owner = self._topology.owners[name]
         source = "its EnvoyProxy" if owner.ingress == ENVOY else owner.source
         if source or owner.autoscaler is None or owner.autoscaler:

@@ -284,7 +284,7 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, di
 
     def lossy_nodes(self) -> set[str]:
         """Return the nodes that leave their addresses to others because of packet loss."""
-        # Such a node's own speaker may not have answered. The table has all members.
+        # Also read the members in `table`, which is complete, because a lossy node's own speaker may not have answered.
         statuses = filter(None, (*self.heard().values(), self.table))
         return {member.name for each in statuses for member in each.ring.members if member.yields_for_loss}
 

@@ -1,4 +1,4 @@
-"""The extra snapshot data for `vipring forecast`: what a request passes on its way. Every field has a default."""
+"""The extra snapshot data for `vipring forecast`: addresses, routes, Services and Pods. Every field has a default."""
 
 from __future__ import annotations
 
@@ -9,37 +9,37 @@ import msgspec
 from speaker.options import DEFAULT_GRACE_S
 
 SITE_KINDS: Final = ("Ingresses", "HTTPRoutes")
-"""The keys in `Topology.unread` that leave sites unseen."""
+"""The kinds that define websites. If `Topology.unread` has one of them, sites may be missing from the forecast."""
 TRAEFIK_KINDS: Final = ("IngressRoutes", "TraefikServices", "Middlewares")
 """The keys in `Topology.unread` for Traefik's own kinds."""
 
 
 class Owner(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The workload of some Pods, such as a Deployment. A Pod without one stands for itself."""
+    """The workload of some Pods, such as a Deployment. A Pod without a controller counts as its own workload."""
 
     kind: str = ""
     namespace: str = ""
     name: str = ""
     replicas: int = 0
     editable: bool = False
-    """Whether it is known that no operator owns the workload, and would undo a change."""
+    """True if no operator owns the workload, so that a user's change to it would not be undone."""
     exclusive: bool = False
-    """Whether its Pod must not run twice: it has a strategy without surge, storage such as NFS, or Traefik's ACME."""
+    """Whether two of its Pods must not run at once, judging by its update strategy, its storage or Traefik's ACME."""
     has_tolerations: bool = False
     sets_eviction: bool = False
     """Whether one of its template's tolerations covers an unreachable node."""
     has_spread_constraints: bool = False
     selector: dict[str, Any] = {}
     ingress: str = ""
-    """The name of a well-known ingress controller."""
+    """The product's name, if the workload is a well-known ingress controller."""
     source: str = ""
-    """Where a change lasts, such as "the values of the release shop". It is empty if no tool manages the workload."""
+    """Where the user must edit the workload, such as "the values of the release shop". Empty if no tool manages it."""
     chart: str = ""
-    """The name of the chart whose values `source` names."""
+    """The name of the Helm chart, if `source` refers to Helm values."""
     autoscaler: str | None = None
-    """The kind and the name of what sets its replicas. Null if that is not known."""
+    """The kind and name of the workload's autoscaler. Empty if it has none, and null if that is unknown."""
     other_nodes: tuple[str, ...] = ()
-    """A few other nodes that admit its Pods."""
+    """A few other nodes on which its Pods could be scheduled."""
     host_ports: bool = False
     local_data: bool = False
     """Whether each Pod seems to keep data in an emptyDir."""
@@ -47,31 +47,31 @@ class Owner(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Endpoint(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A ready endpoint. `node` is empty outside the cluster. Without an `owner`, nothing else is known."""
+    """A Service's ready endpoint. `node` is empty outside the cluster. `owner` is empty if its Pod is unknown."""
 
     node: str = ""
     owner: str = ""
-    """The key in `Topology.owners`."""
+    """The Pod's workload, as a key in `Topology.owners`."""
     spared: str = ""
     """Why the reporter would not mark the Pod: a `Spared` code, or `oversized`."""
     waits_for_grace: bool = False
     volume: bool = False
     eviction_s: int | None = None
-    """For how long the Pod tolerates an unreachable node. Null is for ever."""
+    """How long the Pod stays on an unreachable node before it is evicted. Null means for ever."""
     pinned: bool = False
-    """Whether no other node admits a replacement."""
+    """Whether a replacement of the Pod could be scheduled on no other node."""
     delay_s: int = 0
     """The initial delay of its startup and readiness probes."""
     unnamed: bool = False
-    """Whether its EndpointSlice lacks the node's name, by which the relay knows a dead node's endpoints."""
+    """Whether the endpoint has no nodeName, without which the relay cannot tell that it is on a dead node."""
     lacks: tuple[str, ...] = ()
     """The names of the Service's ports that only other endpoints serve."""
     assumed: bool = False
-    """Whether it exists only after a step."""
+    """Whether the endpoint does not exist yet, but would after a suggested step."""
 
 
 class Backend(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The endpoints of a Service. With `zoned`, they have topology hints. `ingress` names a well-known controller."""
+    """The endpoints of a Service. With `zoned`, they have topology hints. `ingress` is copied from their `Owner`."""
 
     endpoints: tuple[Endpoint, ...] = ()
     publishes_unready: bool = False
@@ -79,49 +79,49 @@ class Backend(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     zoned: bool = False
     ingress: str = ""
     configured_by: tuple[str, ...] = ()
-    """The Services of the control plane from which these proxies get their endpoints."""
+    """If these Pods are Envoy proxies, the Services of Envoy Gateway, from which they get their configuration."""
 
 
 class Site(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A host name, with the keys of the LoadBalancers before it and of the Services behind it."""
+    """A website's host name. `entrances` are its ingress controller's LoadBalancers, and `backends` its own Services."""
 
     name: str = ""
     entrances: tuple[str, ...] = ()
     backends: tuple[str, ...] = ()
     logins: tuple[str, ...] = ()
-    """The Services that the ingress controller asks before it passes a request on."""
+    """The authentication Services that the ingress controller asks before it forwards a request."""
     unfollowed: tuple[str, ...] = ()
-    """What else a request passes, such as a plugin."""
+    """Descriptions of the parts of its route that the forecast cannot follow, such as a plugin."""
     of_traefik: bool = False
-    """Whether only IngressRoutes name it."""
+    """Whether the host name occurs only in Traefik's IngressRoutes, and in no Ingress or HTTPRoute."""
 
 
 class Announcement(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """How the election announces an address. `candidates` are its owner on layer 2, and a node that could follow."""
+    """Which nodes would announce an address. `candidates` are its owner on layer 2, and one node that could take over."""
 
     candidates: tuple[str, ...] = ()
     routing_nodes: tuple[str, ...] = ()
     routers: tuple[str, ...] = ()
     floating: bool = False
-    """Whether its routes use the floating next hops of the routers that have some."""
+    """Whether its BGP routes use floating next hops, towards the routers for which those are configured."""
     spread: bool = False
     restricted: bool = False
     """Whether its advertisements select only some nodes, so that it may be unable to follow a Pod."""
 
 
 class Router(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A configured peer. `name` is empty in a ConfigMap, and `bfd_s` is BFD's detection time."""
+    """A configured BGP peer. `name` is empty if it comes from a ConfigMap, and `bfd_s` is BFD's detection time."""
 
     name: str = ""
     hold_time_s: int = 0
     metallb_hold_time_s: int = 0
     bfd_s: float | None = None
     source: str = ""
-    """As in `Owner`."""
+    """Where the user must edit the BGPPeer, in the same words as `Owner.source`."""
 
 
 class Topology(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """`backends` are by Service, `announcements` by address, and `routers` by address and port.
+    """What the forecast knows about a cluster. `backends` are keyed by Service, and `routers` by address and port.
 
     A key is missing if its data is unknown. `unread` maps each kind of object that could not be read to the error.
     """
@@ -133,10 +133,10 @@ class Topology(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     announcements: dict[str, Announcement] = {}
     routers: dict[str, Router] = {}
     api_servers: tuple[str, ...] = ()
-    """The node of each API server. It is empty for one outside the cluster."""
+    """The node of each API server, or "" for a server outside the cluster."""
     kubernetes_minor: int | None = None
     netfilter_proxy: bool | None = None
-    """Whether kube-proxy runs in iptables or nftables mode. It is read only beside MetalLB."""
+    """Whether kube-proxy runs in iptables or nftables mode, as the relay requires. It is read only while MetalLB runs."""
     ring: bool = True
     """Whether the speakers run memberlist with its timers for a LAN."""
     silence_s: float | None = 0.0
@@ -145,7 +145,7 @@ class Topology(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     release: tuple[str, str] | None = None
     """The name of vipring's Helm release, and the version of its chart."""
     follows_logins: bool = False
-    """False in a bundle of 0.8.0, which also lacks IngressRoutes."""
+    """Whether login services and IngressRoutes were read. It is false in a support bundle of 0.8.0."""
     other_routes: tuple[str, ...] = ()
     """The kinds of routes that the cluster has or may have, and that the forecast does not follow."""
     unread: dict[str, str] = {}

@@ -142,7 +142,8 @@ def tenures(
             if late_s is None or late_s > 0:
                 # The speaker that logged this gratuitous ARP had not elected the sender as owner. A speaker that still
                 # owns the address defends it with its own gratuitous ARP, so in that case record a move back.
-                # One that withdrew right after a late election was only slow to record the move.
+                # If it elected the sender late and then withdrew at once, it was merely slow, and no move back is
+                # recorded.
                 holds_s = SAME_S + (late_s or 0.0)
                 _reclaim(found, step.source.run.node, at + _ANSWER_S, step.source, holds_s=holds_s)
         elif kind == 0:

@@ -27,7 +27,7 @@ T = TypeVar("T")
 FORMAT: Final = "vipring-bundle"
 VERSION: Final = 1
 EXAMPLE: Final = Path("example")
-"""Stands for the recorded power cut that ships with vipring, unless a file has this name."""
+"""With `--from example`, the bundle of a power cut that ships with vipring is read, unless a file has this name."""
 MOST_BYTES: Final = 192 * 2**20
 """The maximum size of a support bundle after decompression."""
 MOST_MEMORY: Final = 380 * 2**20

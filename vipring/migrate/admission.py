@@ -15,16 +15,16 @@ from vipring.migrate.workloads import Workload
 KINDS: Final = ("LimitRange", "ResourceQuota")
 _ENFORCE: Final = "pod-security.kubernetes.io/enforce"
 _OR_VALUES: Final = ", or set the values in docs/helm.md#limitranges-and-quotas"
-# The API server gives all of its rejections one code, so only these words tell them apart.
+# The API server gives these rejections the same status code, so only these words in its message tell the causes apart.
 _QUOTA_IS_FULL: Final = "exceeded quota: "
 # Kyverno's rule `podSecurity` also says "violates PodSecurity", but the namespace's label does not help against it.
 _POD_SECURITY: Final = "is forbidden: violates PodSecurity"
 
 
 def check_resources(move: Move, cluster: Store, *, of_chart: bool) -> None:
-    """Add to `move` what the LimitRanges and ResourceQuotas have against its rollouts. Raises MigrateError.
+    """Add refusals and notes to `move` if LimitRanges or ResourceQuotas would reject its Pods. Raises MigrateError.
 
-    `vipring migrate` takes the rollouts in their order. Helm begins all at once, so any order may come about.
+    `vipring migrate` runs the rollouts one after another. Helm starts all at once, so every order is checked for it.
     """
     cluster = {ref: tree for ref, tree in cluster.items() if ref not in move.ending}
     or_values = _OR_VALUES * of_chart
@@ -69,10 +69,10 @@ def sample(workload: Workload) -> Tree:
 
 
 def check_dry_run(move: Move, cluster: Store, rollout: Rollout, new: str, old: str) -> None:
-    """Add to `move` what follows from the errors for a `sample` of the new workload and of the old one ("" for none).
+    """Judge the dry runs of a new and an old Pod, whose errors are `new` and `old` ("" for none), and update `move`.
 
-    A full quota says nothing, since the old Pods still run. If both Pods are rejected, the cause may be that a user
-    creates them, and not Kubernetes.
+    A full quota is ignored, because the old Pods still use it. If the old Pod is rejected too, that is only noted: the
+    policy may reject Pods that a user creates, but admit those of a DaemonSet or Deployment.
     """
     if not new or _QUOTA_IS_FULL in new:
         return

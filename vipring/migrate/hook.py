@@ -170,7 +170,7 @@ def prepare(
 
 
 def _ending(cluster: Store, chart: Chart) -> set[Ref]:
-    """Return the hook's own Pods, and those of the disabled components and of the release's frr-k8s."""
+    """Return the Pods that end without a successor: the hook's own, those of disabled components, and those of frr-k8s."""
     disabled = {"speaker", "controller", "reporter"} - chart.workloads.keys()
     names = {f"{chart.fullname}-{part}" for part in disabled}
     speaker = chart.live(cluster, "DaemonSet")

@@ -22,7 +22,7 @@ def defaulted(cluster: Store, pod: Tree) -> Tree:
 
 
 def violations(cluster: Store, part: str, pod: Tree) -> Iterator[str]:
-    """Yield each reason to reject the `defaulted` Pod of the component `part`, with its remedy."""
+    """Yield each way in which the Pod violates a LimitRange, with its remedy. `pod` must come from `defaulted`."""
     subjects = [
         ("Container", f"container {each.get('name')}", of_container(each)) for each in containers(pod)
     ]

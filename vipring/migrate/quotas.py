@@ -18,7 +18,7 @@ _MANDATORY: Final = {"requests.cpu", "requests.memory", "limits.cpu", "limits.me
 
 
 class _Change(NamedTuple):
-    """What a rollout adds to a quota's usage. `peak` is None if its new Pods use none of it."""
+    """What a rollout adds to a quota's usage: at its `peak`, and at its end. `peak` is None if the new Pods use none."""
 
     peak: Fraction | None
     final: Fraction
@@ -32,7 +32,7 @@ def unspecified(quota: Tree, key: str, pod: Tree) -> list[str]:
 
 
 def needs(cluster: Store, quota: Tree, key: str, rollouts: Sequence[Rollout]) -> Iterator[Fraction]:
-    """Yield the least value of the quota's `key` for each order of the rollouts, beginning with the given order."""
+    """For each order of the rollouts, yield the smallest quota for `key` that lets them finish. The given order is first."""
     used = _used(quota, key, of_kind(cluster, "Pod").values())
     for order in permutations([_change(cluster, quota, key, each) for each in rollouts]):
         starts = accumulate((each.final for each in order), initial=used)
@@ -43,7 +43,7 @@ def needs(cluster: Store, quota: Tree, key: str, rollouts: Sequence[Rollout]) ->
 
 
 def _change(cluster: Store, quota: Tree, key: str, rollout: Rollout) -> _Change:
-    """Follow a rollout Pod by Pod. It needs no room for its whole surge, because Kubernetes retries a rejected Pod."""
+    """Simulate a rollout Pod by Pod. The whole maxSurge need not fit the quota, as Kubernetes retries a rejected Pod."""
     new = _used(quota, key, [{"spec": defaulted(cluster, rollout.wanted.pod)}])
     old = sorted(filter(None, (_used(quota, key, each.values()) for each in rollout.old)))
     remaining = list(accumulate(old, initial=Fraction()))
@@ -68,7 +68,7 @@ def _long(key: str) -> str:
 
 
 def _in_scope(quota: Tree, pod: Tree) -> bool:
-    """Return whether the quota counts a Pod with this spec. No Pod is in a scope that is unknown here."""
+    """Return whether the quota's scopes cover a Pod with this spec. A scope that this code does not know covers no Pod."""
     scopes = {
         "Terminating" if pod.get("activeDeadlineSeconds") else "NotTerminating": "",
         "NotBestEffort" if any(map(of_pod(pod).get, _MANDATORY)) else "BestEffort": "",

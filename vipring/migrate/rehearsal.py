@@ -1,4 +1,4 @@
-"""Asks the API server for what admission.py needs. Changes nothing, and raises ClusterError."""
+"""Reads the limits and makes the dry runs that admission.py judges. Changes nothing, and raises ClusterError."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from vipring.migrate.workloads import Workload
 
 
 async def of_migration(client: ApiClient, namespace: str, cluster: Store, move: Move) -> None:
-    """Add to `move` the reasons why Kubernetes would reject its Pods. A missing right gives only a note."""
+    """Add to `move` the reasons why Kubernetes would reject its Pods. A check that RBAC forbids is skipped with a note."""
     before = len(move.refusals)
     limits = await _limits(client, namespace, move, "your kubeconfig may not list them")
     admission.check_resources(move, cluster | limits, of_chart=False)
-    # After a refusal, a dry run would only repeat it.
+    # Skip the dry runs if the limits have already caused a refusal, because they would only repeat it.
     for rollout in move.creating if len(move.refusals) == before else ():
         new = await _rejection(client, rollout.wanted)
         old = new and await _rejection(client, Workload(cluster[rollout.wanted.ref]))
@@ -30,7 +30,7 @@ async def of_migration(client: ApiClient, namespace: str, cluster: Store, move: 
 async def of_chart(
     client: ApiClient, namespace: str, cluster: Store, move: Move, looked_up: list[Tree] | None
 ) -> None:
-    """Do the same for the hook, which may create no Pod. `looked_up` is `Chart.limits`."""
+    """Like `of_migration`, but without dry runs, as the Helm hook may not create Pods. `looked_up` is `Chart.limits`."""
     before = len(move.refusals)
     if looked_up is None:
         limits = await _limits(client, namespace, move, "set hook.readLimits=true if the namespace has any")

@@ -1,4 +1,4 @@
-"""Which Pods an installation, upgrade or migration creates, and which end for them. Pure."""
+"""Works out which Pods an installation, upgrade or migration creates, and which old Pods they replace. Pure."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class Rollout(NamedTuple):
 
 
 def of_migration(cluster: Store, wanted: Iterable[Workload], frr: Iterable[Tree]) -> list[Rollout]:
-    """Return the rollouts that `vipring migrate` has yet to finish. Pods of the DaemonSets `frr` end with the speakers."""
+    """Return the rollouts that `vipring migrate` has yet to finish. `frr` are frr-k8s's DaemonSets, which it removes too."""
     found = []
     for each in wanted:
         pods, live = each.pods(cluster), Workload(cluster[each.ref])

@@ -493,7 +493,7 @@ def _owners(decider: Decider) -> dict[str, OwnerPlan]:
     owners = {}
     for address in decider.addresses():
         ranking = decider.ranking(address)
-        # In a plan, only a lossy node gives up prefixes.
+        # In a plan, SEGMENT_LOST can only come from `_yield_for_loss`, so show packet loss as the reason.
         excluded: dict[str, str] = {
             node: Reason.PACKET_LOSS if reason is Reason.SEGMENT_LOST else reason
             for node, reason in ranking.excluded.items()

@@ -75,7 +75,7 @@ def _print(
     start, end = window.bounds(journals.wall)
     if start > end:
         moment = datetime.fromtimestamp(0, UTC) + timedelta(seconds=end)
-        # Windows has no local time before 1970.
+        # Keep UTC if the conversion fails, as it does on Windows for times before 1970.
         with suppress(OSError):
             moment = moment.astimezone()
         fail(f"the period starts after its end, {moment:%Y-%m-%d %H:%M:%S %Z}", 2)

@@ -42,7 +42,8 @@ def listen(port: int | None) -> socket.socket:
     try:
         return socket.create_server((HOST, PORT if port is None else port))
     except OSError:
-        # Windows refuses a port that it has reserved with another error than a busy one.
+        # Fall back after any error, not just EADDRINUSE, because Windows gives another one for a port that it has
+        # reserved.
         if port is not None:
             raise
     return socket.create_server((HOST, 0))

@@ -16,7 +16,7 @@ from vipring.health.snapshot import Snapshot
 
 
 class ApiAddressRow(msgspec.Struct, frozen=True, kw_only=True):
-    """The API servers' address, which is empty while its Service has none.
+    """The API servers' address in `vipring status`. `address` is empty while its Service has none.
 
     `owners` announce it: one node on layer 2, and the first few by BGP. `servers` are in its EndpointSlice.
     """
@@ -28,7 +28,7 @@ class ApiAddressRow(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def api_address_row(snapshot: Snapshot, rows: Iterable[AddressRow] = ()) -> ApiAddressRow | None:
-    """Return None if the leading controller keeps no such address, or did not answer. The owners come from `rows`."""
+    """Describe the API servers' address, with its owners from `rows`. None if the leader manages none, or did not answer."""
     leader = snapshot.leader()
     if leader is None or (kept := leader.api_servers) is None:
         return None

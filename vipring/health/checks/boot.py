@@ -15,7 +15,7 @@ from vipring.health.snapshot import Snapshot
 from vipring.health.wording.words import grouped, of_nodes
 
 REBOOTS: Final = 3
-"""So many recent reboots are reported. An upgrade of a node may take two."""
+"""A node is reported after this many recent reboots. A normal upgrade of a node may take two."""
 _AWAITED: Final = {
     KUBE_PROXY: ("kube-proxy", "kube-proxy's Pod"),
     SERVICE_PROXY: ("its node's service proxy", "the Pod of kube-proxy or of its replacement"),

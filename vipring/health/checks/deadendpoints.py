@@ -137,7 +137,7 @@ def _dead_nodes(snapshot: Snapshot) -> set[str]:
     """Return the nodes whose speakers are down, except those with evidence that the node itself still runs."""
     down = {node for node, each in conditions(snapshot).items() if each.state == "down"}
     certain = lost_nodes(snapshot) | {each.node for each in _open_reports(snapshot, down)}
-    # It is no sign of life that the reporter has not declared a node dead: it skips nodes that it has never reached.
+    # Use the relays' pings here. The reporter's silence proves nothing, as it skips nodes that it has never reached.
     pinged = kernel_answers(snapshot, down)
     # An unready speaker Pod on a Ready Node shows that the kubelet is alive, since only it can have set that state.
     unready = {each.node for each in snapshot.speakers if each.pod and not each.pod.ready}

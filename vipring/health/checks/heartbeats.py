@@ -14,7 +14,7 @@ from vipring.health.snapshot import Snapshot
 from vipring.health.wording.words import of_nodes
 
 LONG_ROUND_TRIP_MS: Final = 80.0
-"""Near the default heartbeat interval. A ping whose reply misses that interval looks as if a firewall had dropped it."""
+"""Round trips from this length on are reported. Near the heartbeat interval, a late ping reply looks like a lost one."""
 
 
 def packet_loss(snapshot: Snapshot) -> tuple[list[str], float]:
@@ -51,9 +51,9 @@ def check_packet_loss(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _by_gateway(snapshot: Snapshot, suspects: Sequence[str]) -> tuple[list[str], str]:
-    """Return the nodes at fault, and the evidence if none of `suspects` is among them.
+    """Use the pings to the gateway to find the nodes whose links are at fault. If they clear all `suspects`, also say why.
 
-    A node that loses heartbeats to all others may have the only good link. The gateway's replies tell.
+    A node that loses heartbeats to all others is not always at fault: it may have the only good link.
     """
     heard = snapshot.heard()
     clean = {node for node, each in heard.items() if each.ring.gateway == PathQuality.CLEAN}

@@ -159,7 +159,7 @@ def check_reporters(snapshot: Snapshot) -> Iterator[Finding]:
         cause = f"no replica is left: {known[next(iter(known))].reason}"
         yield _cannot_work([*known], cause, remedy, _severity(snapshot))
     elif len(occupied) == 1 and has_room and having("ready", "blocked", "silent") == [*known]:
-        # The only API server dies with its node, so a replica elsewhere could not report that node either.
+        # Do not advise moving a replica off the only control-plane node. Without its API server, none could mark Pods.
         if occupied == {each.name for each in snapshot.nodes if each.control_plane}:
             return
         yield _cannot_work(

@@ -21,7 +21,7 @@ The failures may be those of different nodes. A move back to a recovered node do
 
 
 def only_node(nodes: Iterable[str]) -> str:
-    """Return the node whose death would take all of these endpoints or announcers along, or ""."""
+    """Return the node if all entries of `nodes` name the same one, so that its death would stop them all. Otherwise ""."""
     distinct = set(nodes)
     return distinct.pop() if len(distinct) == 1 else ""
 

@@ -241,7 +241,7 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
     def log_hint(among: list[str], *, crashed: bool = True) -> str:
         return pod_commands(snapshot.namespace, speakers[among[0]].pod, crashed=crashed)
 
-    # A few pings also pass a link whose loss silences the speaker.
+    # Do not call a node with a lossy link frozen. There too, some pings get through although the speaker seems dead.
     lossy, _ = packet_loss(snapshot)
     pinged = kernel_answers(snapshot, set(nodes("down")).difference(lossy))
     frozen = [node for node in nodes("down") if pinged.get(node) and snapshot.missed().get(node) != "left"]

@@ -18,7 +18,7 @@ _REMEDIES: Final = {
 
 
 def check_undone_writes(snapshot: Snapshot) -> Iterator[Finding]:
-    """Report each kind of object whose corrections back off. `check_environment` covers a Service's status."""
+    """Report each kind of object in which vipring's writes keep being undone. `check_environment` covers Services."""
     writers = [(node, each.undone) for node, each in snapshot.heard().items()]
     writers += [("", each.status.undone) for each in snapshot.reporters if each.status]
     if (leader := snapshot.leader()) is not None:

@@ -16,14 +16,14 @@ _SYSTEM: Final = "kube-system"
 _HOST: Final = re.compile(
     r"""\b(?:controlPlaneEndpoint:\s*|server:\s*)["']?(?:https://)?(\[[^]]+\]|[^\s:"']+)"""
 )
-"""The host in kubeadm's ClusterConfiguration, or in a kubeconfig."""
+"""Matches the API server's host in kubeadm's ClusterConfiguration, or in a kubeconfig."""
 
 
 async def api_hosts(client: ApiClient, control_plane: Collection[str]) -> dict[str, str]:
-    """Return the API server's host in each setting that these nodes need to start, by object. Raises ClusterError."""
+    """Map each ConfigMap and Pod that the `control_plane` nodes need at boot to its API server host. Raises ClusterError."""
     hosts = {}
     for name in ("kubeadm-config", "kube-proxy"):
-        # A viewer may read only the second, to which kubeadm copies the address.
+        # A read-only user may be denied kubeadm-config. kubeadm copies the same address to kube-proxy's ConfigMap.
         found = await if_allowed(if_there(client.get(Ref("ConfigMap", _SYSTEM, name).path, ConfigMap)))
         if found and (match := _HOST.search("\n".join((found.data or {}).values()))):
             hosts[f"ConfigMap {_SYSTEM}/{name}"] = match[1].strip("[]")

@@ -32,7 +32,7 @@ _PRODUCTS: Final = {
 """For each load balancer product, a regular expression that matches its container images."""
 ENVOY_GATEWAY: Final = "Envoy Gateway"
 ENVOY: Final = "Envoy"
-"""The proxies that Envoy Gateway configures."""
+"""The product name for the proxy Pods that Envoy Gateway creates and configures."""
 _NAME: Final = "app.kubernetes.io/name"
 _INGRESS_CONTROLLERS: Final = (
     ("Traefik", {_NAME: "traefik"}),

@@ -1,4 +1,4 @@
-"""Runs the speakers' own election on the listed objects, which also works beside MetalLB. Pure."""
+"""Predicts which nodes announce each address. It runs the speakers' election itself, so it works with MetalLB too. Pure."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ from vipring.health.collecting.topology.owners import source_of
 from vipring.health.topology import Announcement, Router
 
 _FRR_HOLD_S: Final = 180
-"""MetalLB's FRR modes leave a BGPPeer without timers to FRR's default."""
+"""FRR's default hold time, which MetalLB's FRR modes use for a BGPPeer that sets no timers."""
 
 
 def announcers(listed: Listed) -> tuple[dict[str, Announcement], dict[str, Router]]:
-    """Return the announcements and the routers. There are none if an input is missing or invalid."""
+    """Return the announcements by address, and the routers. Both are empty if an input is missing or invalid."""
     speaker = next(filter(None, map(speaker_of, listed.speakers)), Container())
     lb_class = speaker.flags.get("lb-class") or ""
     config = _config(listed, lb_class)
@@ -49,7 +49,7 @@ def announcers(listed: Listed) -> tuple[dict[str, Announcement], dict[str, Route
     sources = {
         each.metadata.name: source_of(each.metadata)[0] for kind, each in listed.resources if kind is PEER
     }
-    # Of several peers for one router, the slowest comes last and counts.
+    # If several BGPPeers name one router, keep the one with the slowest failure detection, by sorting it last.
     peers = sorted(config.peers, key=lambda each: (_bfd_s(each) or math.inf, each.hold_time_s or math.inf))
     return announcements, {
         key_of(each): _router(each, sources.get(each.name, ""), left_to_frr=each.name in left_to_frr)
@@ -61,7 +61,7 @@ def _config(listed: Listed, lb_class: str) -> Config | None:
     sources = Sources(lb_class)
     sources.set_config_map(listed.config_map)
     for kind, each in listed.resources:
-        # No Secret was read, and a password does not change a failover.
+        # Drop the reference to the password: Secrets are not read, and a password does not affect a failover.
         spec = {key: value for key, value in each.spec.items() if key != "passwordSecret"}
         sources.set_resource(kind, each.metadata.name, replace(each, spec=spec))
     for service, _ in listed.services:

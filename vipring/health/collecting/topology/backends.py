@@ -1,4 +1,4 @@
-"""Finds the Pods behind Services, and asks the reporter's own rules about each. Pure."""
+"""Finds the Pods behind Services, and applies the reporter's rules to see whether it would mark each. Pure."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from vipring.kube.apitypes import PodSlice
 from vipring.kube.scheduling import Placement
 
 _OTHER_NODES: Final = 4
-"""Enough for two more replicas, if two of the nodes must stay free for the control plane."""
+"""How many alternative nodes are recorded for a Pod: two for new replicas, and two that the control plane may need."""
 
 
 class Backends:
@@ -127,7 +127,7 @@ class Backends:
 
 
 def _has_volume(pod: objects.Pod, reported: wire.Pod) -> bool:
-    """The label that opts a Pod in or out hides its volumes, so the reporter is asked without it."""
+    """Whether the reporter's rules see a volume. They skip that test for a Pod with the opt-in label, so it is removed."""
     if reported.metadata.labels.choice:
         pod = objects.Pod.of(replace(reported, metadata=wire.Meta()))
     return pod.exempt is Spared.VOLUME

@@ -26,7 +26,7 @@ from vipring.kube.scheduling import PlacedNode
 
 @dataclass(slots=True)
 class Listed:
-    """Each field is a kind of object. A pair has an object as the commands decode it, and as the reporter does."""
+    """The listed objects by kind. Pods, Services and slices are pairs, decoded as the commands' and the reporter's types."""
 
     speakers: list[RunningPod] = field(default_factory=list)
     nodes: list[PlacedNode] = field(default_factory=list)

@@ -21,7 +21,7 @@ _UNREACHABLE: Final = Taint(f"{OF_KUBERNETES}unreachable", "NoExecute")
 _WITHOUT_DATA: Final = frozenset(
     {"configMap", "downwardAPI", "emptyDir", "hostPath", "image", "projected", "secret"}
 )
-"""The volumes that two Pods can have. The reporter's rule covers a host path that is writable."""
+"""The volume types that do not keep a second Pod from running. `Endpoint.volume` covers a writable hostPath."""
 _SCRATCH: Final = re.compile(r"/\.?(tmp|temp|run|cache|logs?|shm)(/|$)")
 """The directories in which a program keeps nothing that another replica would miss."""
 
@@ -37,7 +37,7 @@ class Owners:
         self._autoscalers: dict[tuple[str, str], str] = {}
         for each in listed.autoscalers or ():
             meta, target = each.metadata, each.spec.scale_target_ref
-            # KEDA's ScaledObject owns its autoscaler.
+            # Name the autoscaler's owner if it has one, such as KEDA's ScaledObject, because the user must edit that.
             names = (f"{one.kind} {one.name}" for one in meta.owner_references)
             key = target.kind, f"{meta.namespace}/{target.name}"
             self._autoscalers[key] = next(names, f"HorizontalPodAutoscaler {meta.name}")
@@ -83,7 +83,7 @@ class Owners:
 
 
 def source_of(meta: ObjectMeta) -> tuple[str, str]:
-    """Return `Owner.source` and `Owner.chart` for an object. The tool that drives another comes first."""
+    """Return `Owner.source` and `Owner.chart` for an object. Flux and Argo CD take precedence, because they run Helm."""
     labels, notes = meta.labels, meta.annotations
     chart = re.sub(r"-v?\d+\.\d.*", "", labels.get("helm.sh/chart", ""))
     part = "values" if chart or labels.get("app.kubernetes.io/managed-by") == "Helm" else "manifests"
@@ -103,7 +103,7 @@ def source_of(meta: ObjectMeta) -> tuple[str, str]:
 
 
 def eviction(pod: Placement) -> Toleration | None:
-    """The toleration for an unreachable node. Kubernetes heeds the first that matches."""
+    """Return the Pod's toleration of an unreachable node, if any. Kubernetes uses the first that matches."""
     return next((each for each in pod.tolerations or () if each.tolerates(_UNREACHABLE)), None)
 
 

@@ -55,7 +55,10 @@ class _Group(Object, frozen=True):
 
 
 async def _paths(client: ApiClient, group: str, kind: str) -> list[str]:
-    """Where a kind may be listed. Anybody may read the discovery, but a list is forbidden even for an absent kind."""
+    """Return a kind's list path for each served version of its API group.
+
+    API discovery needs no permission. A list without permission would get a 403 even if the CRD is not installed.
+    """
     found = await if_there(client.get(f"/apis/{group}", _Group))
     versions = (each.get("version") for each in (found.preferred_version, *found.versions)) if found else ()
     return [f"/apis/{group}/{each}/{kind.lower()}" for each in dict.fromkeys(versions) if each]
@@ -64,7 +67,7 @@ async def _paths(client: ApiClient, group: str, kind: str) -> list[str]:
 async def _read_custom(
     client: ApiClient, into: list[A], groups: Sequence[str], kind: str, model: type[A]
 ) -> None:
-    """A group may lack the kind, as with Linkerd, which has HTTPRoutes but no Gateways."""
+    """List a custom kind in each of `groups`. A missing kind is no error: Linkerd installs HTTPRoutes but no Gateways."""
     for group in groups:
         for path in await _paths(client, group, kind):
             if found := await if_there(client.list(path, model, limit=_PAGE)):
@@ -78,19 +81,20 @@ async def _find_other_routes(client: ApiClient, into: set[str]) -> None:
             for kind in kinds:
                 asked = client.list_page(template.replace("{}", kind.lower()), Object, limit=1)
                 page = await if_allowed(if_there(asked))
-                # Without the right to look, only a product whose routes are all of one kind is likely to have some.
+                # If listing is forbidden, assume that such routes exist only if they are the product's sole kind of
+                # route.
                 if page.items if page else len(kinds) == 1:
                     into.add(kind)
 
 
 async def _read_autoscalers(client: ApiClient, found: Listed) -> None:
-    """The viewer's roles lack this right, which only decides whether a step has a command."""
+    """List the autoscalers if that is allowed. Without them, the forecast's steps merely lack their commands."""
     if answer := await if_allowed(if_there(client.list(_AUTOSCALERS, Autoscaler, limit=_PAGE))):
         found.autoscalers = answer[0]
 
 
 async def read_topology(client: ApiClient, speakers: Sequence[RunningPod]) -> Topology:
-    """Read the topology around these speakers. Errors go into its `unread`, and are not raised."""
+    """Read the topology of the installation with these speakers. Errors go into its `unread`, and are not raised."""
     found = Listed(speakers=list(speakers))
 
     async def plain(into: list[A], path: str, model: type[A]) -> None:

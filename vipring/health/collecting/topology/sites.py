@@ -15,7 +15,7 @@ from vipring.health.topology import Site
 from vipring.kube.apitypes import DetailedService
 
 _Rule = tuple[str, list[str] | None, Passed]
-"""A site's name, the addresses in the status of its Ingress or Gateways, and what it passes. An IngressRoute has no status."""
+"""One routing rule: its host, the addresses of its Ingress or Gateways (None for an IngressRoute), and its targets."""
 _WEB_PORTS: Final = ((80, "TCP"), (443, "TCP"))
 _ROUTER: Final = "traefik.ingress.kubernetes.io/router."
 _URL_HOST: Final = re.compile(r"\s*\w+://(?:[^/@]*@)?(?:\[([^\]]*)\]|([^/:?$]*(?:\$\w+)?))")
@@ -24,9 +24,10 @@ _SERVICE_NAME: Final = re.compile(r"([^.]+)\.([^.]+)(\.svc(\..*)?)?")
 
 
 def sites(listed: Listed, controllers: Mapping[str, str]) -> tuple[Site, ...]:
-    """Merge the rules by host. `controllers` has the product for each LoadBalancer of a well-known ingress controller.
+    """Merge the rules by host. `controllers` maps the LoadBalancers of known ingress controllers to their products.
 
-    Some controllers publish no address, or those of their nodes. Their sites may be behind any of `controllers`.
+    Some controllers publish no address in an Ingress, or their nodes' addresses. Such a site is assumed to depend on
+    all.
     """
     traefik, names, nodes = Traefik(listed), _Names(listed), listed.node_addresses()
     traefiks = {key for key, product in controllers.items() if product == TRAEFIK}
@@ -52,7 +53,7 @@ def sites(listed: Listed, controllers: Mapping[str, str]) -> tuple[Site, ...]:
 
 
 def _site(name: str, found: Mapping[str, tuple[set[str], Passed]], names: _Names) -> Site:
-    """A login service is named like a Service, or like a site. Only a URL's host is kept, as the rest may be secret."""
+    """Build a site, and resolve each login URL to a Service or a site. A URL's path is dropped, as it may be secret."""
     before, passed = found[name]
     entrances, logins, unfollowed = set(before), set[str](), set(passed.unfollowed)
     for url in passed.logins:
@@ -88,7 +89,7 @@ class _Names:
                 self._users.setdefault(each.ip or each.hostname, []).append(service)
 
     def entrances(self, addresses: Collection[str]) -> list[str]:
-        """The LoadBalancers at these addresses. Of several, those with a web port count."""
+        """Return the LoadBalancers at these addresses. If some of them have port 80 or 443, return only those."""
         sharing = [each for address in addresses for each in self._users.get(address, ())]
         web = [
             each for each in sharing if any((one.port, one.protocol) in _WEB_PORTS for one in each.spec.ports)
@@ -140,7 +141,7 @@ def _of_routes(listed: Listed, traefik: Traefik) -> Iterator[_Rule]:
     }
     for each in listed.routes:
         home = each.metadata.namespace
-        # The parent of a service mesh's route is a Service.
+        # Skip parents that are Services. Those routes belong to a service mesh, and define no website.
         parents = [
             (one.kind or "Gateway", one.namespace or home, one.name)
             for one in each.spec.parent_refs

@@ -24,7 +24,7 @@ _OTHER_PROXIES: Final = frozenset({"cilium", "kube-router", "antrea", "ovnkube-n
 
 
 def topology_of(listed: Listed) -> Topology:
-    """The result has no variable, argument or annotation of any object."""
+    """Build the topology. It copies no environment variable, argument or annotation, as those may hold secrets."""
     speakers = [found for pod in listed.speakers if (found := speaker_of(pod))]
     silences = [_silence_s(each) for each in speakers]
     graces = (duration(each.flags.get(GRACE_FLAG) or each.variable(GRACE_VARIABLE)) for each in speakers)
@@ -78,7 +78,7 @@ def _silence_s(speaker: Container) -> float | None:
 
 
 def _api_servers(listed: Listed) -> tuple[str, ...]:
-    """An API server may advertise an address that no Node lists. The labels of the control plane's Nodes then tell."""
+    """Return the node of each API server. If no Node has a server's address, return all control-plane Nodes."""
     if not listed.has("Nodes", "EndpointSlices"):
         return ()
     nodes = listed.node_addresses()
@@ -95,7 +95,7 @@ def _api_servers(listed: Listed) -> tuple[str, ...]:
 
 
 def _has_netfilter_proxy(listed: Listed) -> bool | None:
-    """kube-proxy is assumed, unless there is a sign of its replacement or removal."""
+    """Whether kube-proxy runs in iptables or nftables mode, or None if unclear. Without contrary evidence, it does."""
     if not listed.has("kube-proxy", "Pods") or not any(each.runs_metallb for each in listed.speakers):
         return None
     programs = {
@@ -106,10 +106,10 @@ def _has_netfilter_proxy(listed: Listed) -> bool | None:
         return False
     if "kube-proxy" in programs:
         return None if "cilium" in others else True
-    # Its ConfigMap remains after a switch to an eBPF proxy.
+    # No kube-proxy Pod runs. A ConfigMap without one is a leftover from a switch to an eBPF proxy.
     if settings or "cilium" in others:
         return False
-    # k3s and MicroK8s have it built in. Where the API server is a Pod, kube-proxy would usually be one too.
+    # k3s and MicroK8s embed kube-proxy. But if the API server runs as a Pod, a kube-proxy Pod would be expected too.
     return None if others or "kube-apiserver" in programs else True
 
 

@@ -23,12 +23,12 @@ _HOSTS: Final = re.compile(r"(?<!!)\bHost(?:Header|Regexp)?\(((?:\s*[`\"][^`\"]*
 _QUOTED: Final = re.compile(r"[`\"]([^`\"]*)[`\"]")
 _IMAGE: Final = re.compile(r"(^|/)traefik([:@]|$)")
 _ENTRY_POINT: Final = re.compile(r"(?:traefik_)?entrypoints[._]([^.]+)[._]http[._]middlewares", re.IGNORECASE)
-"""The name of a flag or a variable."""
+"""Matches the name of Traefik's flag or environment variable that sets an entry point's middlewares."""
 
 
 @dataclass(slots=True)
 class Passed:
-    """What a route's requests pass: the keys of Services, the URLs of login services, and what cannot be followed."""
+    """What a route's requests depend on: Services by key, login services by URL, and parts that cannot be followed."""
 
     backends: set[str] = field(default_factory=set)
     logins: set[str] = field(default_factory=set)
@@ -39,7 +39,7 @@ class Passed:
 
 
 class Traefik:
-    """Traefik's objects, by the names that it gives them."""
+    """Follows the references between Traefik's IngressRoutes, Middlewares and TraefikServices."""
 
     def __init__(self, listed: Listed) -> None:
         self._routes = listed.traefik.get("IngressRoutes", ())
@@ -75,7 +75,7 @@ class Traefik:
                     yield host, passed
 
     def enter(self, passed: Passed) -> None:
-        """Add the middlewares that Traefik's settings give to the route's entry points. A route without any uses all."""
+        """Add the middlewares that Traefik's flags attach to the route's entry points. A route that names none uses all."""
         wanted = {each.strip().lower() for each in passed.entry_points} - {""}
         for point, names in self._of_entry_points:
             if point in wanted or not wanted:
@@ -111,7 +111,7 @@ class Traefik:
     def _visit(
         self, passed: Passed, kind: str, home: str, reference: Tree
     ) -> Iterator[tuple[str, str, Tree]]:
-        """Yield the namespace of the object, with each key and value of its spec."""
+        """Look up a referenced Traefik object, unless it was visited before. Yield (namespace, key, value) for its spec."""
         written = str(reference.get("name"))
         name, _, provider = written.partition("@")
         key = _qualified("" if provider else str(reference.get("namespace") or home), name)
@@ -127,14 +127,14 @@ class Traefik:
 
 
 def runs_traefik(workload: Workload) -> bool:
-    """Manifests that were written without the chart lack its labels, so the image counts too."""
+    """Whether a workload runs Traefik. Its image counts too, because hand-written manifests lack the chart's labels."""
     template = workload.spec.template
     images = (_IMAGE.search(each.image) for each in template.spec.containers)
     return ingress_product(template.metadata.labels) == TRAEFIK or any(images)
 
 
 def _qualified(namespace: str, name: str) -> str:
-    """Traefik joins the words of both with dashes."""
+    """Return Traefik's internal name for an object: the words of its namespace and name, joined by dashes."""
     return "-".join(re.findall(r"[^\W_]+", f"{namespace} {name}"))
 
 
