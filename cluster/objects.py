@@ -3,6 +3,7 @@
 Field names are the API's own (camelCase on the wire, snake_case here). Unknown fields are dropped at
 decoding, so that a watch of 10,000 objects holds only what is used. Every Struct is immutable.
 """
+# ruff: noqa: D101  (a class that is named after a Kubernetes type needs no docstring)
 
 from __future__ import annotations
 

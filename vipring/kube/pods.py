@@ -1,4 +1,5 @@
 """Finds the Pods of speakers, controllers and reporters by their labels, and models their status."""
+# ruff: noqa: D101  (a class that is named after a Kubernetes type needs no docstring)
 
 from __future__ import annotations
 

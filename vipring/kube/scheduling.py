@@ -1,4 +1,5 @@
 """Which Nodes get a Pod of a DaemonSet. Pure."""
+# ruff: noqa: D101  (a class that is named after a Kubernetes type needs no docstring)
 
 from __future__ import annotations
 
