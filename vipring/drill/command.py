@@ -8,6 +8,9 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
+from vipring.drill.errors import DrillError
+from vipring.kube.client import SourceError, Where
+from vipring.kube.installation import locate_service
 from vipring.terminal import (
     Context,
     EitherNamespace,
@@ -27,7 +30,6 @@ if TYPE_CHECKING:
     from vipring.drill.run import DrillOptions, Played
     from vipring.drill.target import Target
     from vipring.drill.website import Website
-    from vipring.kube.client import Where
 
 EXAMPLES = examples(
     "vipring drill default/nginx",
@@ -129,8 +131,6 @@ def drill(
     """
     from vipring.drill.run import DrillOptions
     from vipring.kube import lab
-    from vipring.kube.client import SourceError, Where
-    from vipring.kube.installation import locate_service
 
     service_key(service)
     if url is not None and udp_question is not None:
@@ -167,7 +167,6 @@ def drill(
 
 
 def _website(url: str | None, cacert: Path | None, *, insecure: bool) -> Website | None:
-    from vipring.drill.errors import DrillError
     from vipring.drill.website import website
 
     if url is None:
@@ -182,7 +181,6 @@ def _website(url: str | None, cacert: Path | None, *, insecure: bool) -> Website
 
 def _drill(where: Where, key: str, how: DrillOptions, *, yes: bool, needs_tcp: bool) -> tuple[Target, Played]:
     from vipring.drill.cluster import Cluster
-    from vipring.drill.errors import DrillError
     from vipring.drill.report import before
     from vipring.drill.run import play, prepare
 

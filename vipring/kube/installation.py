@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
+from cluster.api.client import ApiClient
 from cluster.text import few
 from vipring.kube.client import SourceError, Where, fetch_status, if_allowed
 from vipring.kube.pods import speaker_namespaces
 from vipring.manifests import NAMESPACE
-
-if TYPE_CHECKING:
-    from cluster.api.client import ApiClient
 
 _SERVICE_KINDS: Final = ("svc", "service", "services")
 

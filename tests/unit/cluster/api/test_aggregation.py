@@ -197,7 +197,7 @@ def test_posts_are_spread_over_time() -> None:
     while q:
         post = q.take(now)
         if post is None:
-            assert 0 < q.ready_in(now) <= 1 / RATE
+            assert 0 < q.ready_in(now) <= 1 / RATE + 1e-9
             now += q.ready_in(now) + 1e-9
         else:
             q.done(post, now)

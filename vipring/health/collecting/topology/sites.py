@@ -26,8 +26,7 @@ _SERVICE_NAME: Final = re.compile(r"([^.]+)\.([^.]+)(\.svc(\..*)?)?")
 def sites(listed: Listed, controllers: Mapping[str, str]) -> tuple[Site, ...]:
     """Merge the rules by host. `controllers` maps the LoadBalancers of known ingress controllers to their products.
 
-    Some controllers publish no address in an Ingress, or their nodes' addresses. Such a site is assumed to depend on
-    all.
+    An Ingress with no address, or with those of nodes, may be behind any of `controllers`, so it depends on them all.
     """
     traefik, names, nodes = Traefik(listed), _Names(listed), listed.node_addresses()
     traefiks = {key for key, product in controllers.items() if product == TRAEFIK}
