@@ -266,7 +266,7 @@ soak: setup kube-programs  ## random, overlapping faults on real processes, with
 fuzz: setup  ## mutated bytes against every decoder and a living member (ARGS="--seconds 600 --seed 1")
 	$(BIN)/python -m tests.fuzz $(ARGS)
 
-mutate: $(STAMP)  ## plant small bugs in the cores, and list those that no test notices (ARGS="controller/lease.py", ARGS="--sample 300 --seed 1"; ARGS=--help)
+mutate: $(STAMP)  ## plant small bugs in the code that decides, and list those that no test notices (ARGS="controller/lease.py", ARGS="--sample 300 --seed 1"; ARGS=--help)
 	env -u PYTHONDONTWRITEBYTECODE $(BIN)/python -m tests.mutation $(ARGS)
 
 generate: $(STAMP)  ## rewrite the files that repeat something: the CRDs, the chart's schema and files/, and docs/cli.md

@@ -1,1 +1,1 @@
-"""Mutation testing of the pure cores: `make mutate` (docs/internals/testing.md#mutation-tests)."""
+"""Mutation testing of the code that decides: `make mutate` (docs/internals/testing.md#mutation-tests)."""

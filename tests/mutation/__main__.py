@@ -1,4 +1,4 @@
-"""Plants one small bug after another in the pure cores, and lists those that no test notices.
+"""Plants one small bug after another in the code that decides, and lists those that no test notices.
 
 examples:
   make mutate ARGS="controller/lease.py"
@@ -121,7 +121,7 @@ def main():
         print("there is no mutant to run")
         return 0
     tests = options.tests or matching(pattern for core in cores.values() for pattern in CORES[core].tests)
-    markers = "not system and not alone and not slow" + ("" if options.heavy else " and not heavy")
+    markers = "not alone and not slow" + ("" if options.heavy else " and not heavy")
     os.environ["VIPRING_HYPOTHESIS"] = "mutate"
     runner = Runner(mutants, Results(cores, len(mutants), options.out).add, options.budget)
     return pytest.main(["-qq", "--capture=no", "-m", markers, *tests], plugins=[runner])

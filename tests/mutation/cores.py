@@ -62,6 +62,43 @@ CORES = {
         _within("reporter", "addresses core detector planner probes publisher reports selection speakers"),
         ["tests/unit/reporter", "tests/simulation/reporter"],
     ),
+    "config": Core(
+        ["cluster/config/**/*.py"],
+        [
+            "tests/unit/cluster/config",
+            "tests/unit/cluster/test_*.py",
+            "tests/unit/vipring/plan",
+            *_within("tests/unit/controller", "test_grace test_resources test_rounds test_service_rules"),
+            *_within("tests/property", "test_config test_labelindex"),
+        ],
+    ),
+    "api": Core(["cluster/api/*.py"], ["tests/unit/cluster/api", "tests/property/test_watch.py"]),
+    "decide": Core(
+        ["speaker/decide/*.py"],
+        [
+            *(
+                f"tests/unit/speaker/{name}"
+                for name in ("decide", "bgp", "test_*.py", "relay/test_spread*.py")
+            ),
+            "tests/unit/vipring/plan",
+        ],
+    ),
+    "checks": Core(
+        _within("vipring/health", "checks/* findings wording/*"),
+        ["tests/unit/vipring/health", "tests/unit/vipring/doctor", "tests/unit/vipring/query"],
+    ),
+    "forecast": Core(
+        _within("vipring/forecast", "addresses counts document installation outages paths pods render steps"),
+        ["tests/unit/vipring/forecast"],
+    ),
+    "migration": Core(
+        _within(
+            "vipring/migrate",
+            "admission announcements architectures checks draft frrk8s hook limitranges metallb planner pruning "
+            "quantities quotas release rendered rollouts routers script steps values workloads",
+        ),
+        ["tests/unit/vipring/migrate"],
+    ),
 }
 
 

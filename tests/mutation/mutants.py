@@ -28,7 +28,7 @@ class Function(NamedTuple):
 
     path: str
     owner: str
-    node: ast.FunctionDef
+    node: ast.FunctionDef | ast.AsyncFunctionDef
 
     @property
     def name(self):
@@ -61,7 +61,7 @@ def _functions(path):
         owner, body = (top.name, top.body) if isinstance(top, ast.ClassDef) else ("", [top])
         for node in body:
             # An Enum's __new__ runs only during the import.
-            if isinstance(node, ast.FunctionDef) and node.name != "__new__":
+            if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and node.name != "__new__":
                 yield Function(path, owner, node)
 
 

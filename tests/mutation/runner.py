@@ -15,6 +15,20 @@ from tests.mutation import patching
 
 MEMORY_BYTES = 3 << 30
 BLOCKED_S = 900
+BLOCKED_ON_LOOP_S = 15
+API_CLIENT = "tests/unit/cluster/api/"
+
+
+def _on_loop(item):
+    return "anyio_backend" in item.fixturenames
+
+
+def _is_steady(item):
+    """Tests with sockets or an event loop can fail on a busy machine, which would count as a kill.
+
+    Those of the API client are kept, because they use only loopback and have generous time limits.
+    """
+    return item.nodeid.startswith(API_CLIENT) or not (_on_loop(item) or item.get_closest_marker("system"))
 
 
 class Runner:
@@ -34,8 +48,7 @@ class Runner:
     def pytest_runtestloop(self, session):
         if session.testsfailed:
             raise session.Interrupted("the tests could not be collected")
-        # Tests on an event loop can fail on a busy machine, which would count as a kill.
-        self._items = [item for item in session.items if "anyio_backend" not in item.fixturenames]
+        self._items = [item for item in session.items if _is_steady(item)]
         self._caches = patching.caches(self._mutants)
         self._find_triggers()
         for _, group in itertools.groupby(self._mutants, lambda mutant: mutant.function):
@@ -134,8 +147,8 @@ class Runner:
                 cached.cache_clear()
             # These signals end an endless loop, and an endless wait.
             signal.setitimer(signal.ITIMER_PROF, 2 + 5 * self._seconds.get(test, 60))
-            signal.alarm(BLOCKED_S)
             item, began = self._items[test], time.process_time()
+            signal.alarm(BLOCKED_ON_LOOP_S if _on_loop(item) else BLOCKED_S)
             item.ihook.pytest_runtest_protocol(item=item, nextitem=self._items[following])
             writer.send((test, time.process_time() - began, hits))
             if hits:
