@@ -17,7 +17,7 @@ from hypothesis import HealthCheck, Phase, settings
 
 from chaos.lab.kubernetes.programs import ON_PATH
 
-pytest_plugins = ["tests.selection", "tests.guard", "tests.privatehome"]
+pytest_plugins = ["tests.selection", "tests.guard", "tests.privatehome", "tests.recorded"]
 # pytest explains a failed assert only in test files, and in the support modules named here.
 pytest.register_assert_rewrite(
     "tests.chart.rendered",

@@ -9,6 +9,7 @@ import pytest
 from cluster.config.configmap import MAX_PREFIXES, parse_config
 from cluster.config.document import MAX_KEY, MAX_NODES, MAX_TEXT_BYTES
 from cluster.errors import ConfigError
+from tests.recorded import record
 
 PEER = "peers:\n- {my-asn: 64512, peer-asn: 64513, peer-address: 198.18.0.1, %s}\n"
 POOL = "address-pools:\n- {name: a, protocol: layer2, addresses: [198.18.1.0/24], %s}\n"
@@ -202,6 +203,7 @@ def test_refusal_names_field_and_allowed_values(text: str, words: str, path: str
     with pytest.raises(ConfigError) as caught:
         parse_config(text)
     message = str(caught.value)
+    record(message)
     for part in (words, path, allowed):
         assert part in message
     assert "\n" not in message

@@ -22,6 +22,7 @@ from cluster.config.model import (
 from cluster.config.reading import Refusal
 from cluster.config.resources import crds
 from cluster.config.resources.kinds import CONFIGURING, PEER
+from tests.recorded import record
 from tests.resources import RACK, RIGHT, WRONG, bgp, config, l2, peer, pool, sources
 
 ROOT = Path(__file__).resolve().parents[4]
@@ -35,6 +36,7 @@ def test_each_error_names_object_field_and_rule_and_is_in_the_manual(case):
     assert isinstance(found, Refusal)
     assert found.error.startswith(f"{last['kind']} {last['metadata']['name']}: {case.field}: ")
     assert case.words in found.error
+    record(found.error)
     assert "hunter2" not in found.error
     assert re.sub(r"(at (?:least|most)) \d+", r"\1 N", case.words) in PAGE.read_text()
 

@@ -10,11 +10,10 @@ from msgspec.structs import replace
 from cluster.objects import EndpointSlice, Pod
 from speaker.status import RelayStatus
 from tests.clusters import snapshot
+from tests.unit.vipring.health.snapshots import diagnosis, findings
 from vipring import manifests
-from vipring.doctor.diagnosis import diagnosis
 from vipring.health.checks.environment import BALANCERS
 from vipring.health.collecting import facts
-from vipring.health.findings import findings
 from vipring.health.inspection import Inspection, KubeProxy, Webhook
 from vipring.health.snapshot import Snapshot
 from vipring.history.model import Move, Timeline

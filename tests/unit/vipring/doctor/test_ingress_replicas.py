@@ -5,8 +5,8 @@ import pytest
 from msgspec.structs import replace
 
 from tests.clusters import snapshot
+from tests.unit.vipring.health.snapshots import findings
 from vipring.health.collecting import facts
-from vipring.health.findings import findings
 from vipring.health.inspection import Inspection
 from vipring.health.snapshot import ServiceFacts
 from vipring.kube.apitypes import Workload

@@ -4,8 +4,7 @@ from announcer.relay.messages import Available, Reason, Unavailable
 from speaker.relay.availability import Availability
 from speaker.status import RelayStatus
 from tests.clusters import snapshot
-from tests.unit.vipring.health.snapshots import says
-from vipring.doctor.diagnosis import diagnosis
+from tests.unit.vipring.health.snapshots import diagnosis, says
 from vipring.health.wording.relaylines import relay_lines
 
 

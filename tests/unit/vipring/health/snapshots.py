@@ -6,11 +6,25 @@ from msgspec.structs import replace
 
 from speaker.status import ServiceDiagnosis, SpeakerStatus
 from tests.clusters import Cluster, snapshot
-from vipring.health.findings import findings
+from tests.recorded import recording
+from vipring import __version__
+from vipring.doctor import diagnosis as doctor
+from vipring.health import findings as checks
 from vipring.health.snapshot import ServiceFacts, Snapshot
 
 ago = Cluster().ago
 ALL = ("n1", "n2", "n3")
+
+
+def described(found):
+    for each in found:
+        where = " ".join((*each.nodes, *each.services[:9]))
+        cause = each.cause.replace(__version__, "THIS VERSION")
+        yield f"{each.severity} {each.id} {each.object} [{where}]: {cause} -> {each.remedy}"
+
+
+findings = recording(checks.findings, described)
+diagnosis = recording(doctor.diagnosis, lambda found: described(found.findings))
 
 
 def told(known: Snapshot) -> list[tuple[str, ...]]:

@@ -3,8 +3,7 @@
 from msgspec.structs import replace
 
 from tests.clusters import Cluster, snapshot
-from tests.unit.vipring.health.snapshots import ago
-from vipring.health.findings import findings
+from tests.unit.vipring.health.snapshots import ago, findings
 from vipring.health.snapshot import Controller
 
 

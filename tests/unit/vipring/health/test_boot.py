@@ -13,7 +13,7 @@ from speaker.status import (
     WaitStatus,
 )
 from tests.clusters import Cluster
-from vipring.health.findings import findings
+from tests.unit.vipring.health.snapshots import findings
 
 
 @pytest.mark.parametrize(

@@ -13,10 +13,10 @@ from cluster.services.inventory import MOST, Inventory, inventory_in_batches
 from cluster.services.slim import slim_service
 from tests.clusters import Cluster, snapshot
 from tests.unit.vipring.fakeapi import FakePod, fake_api
+from tests.unit.vipring.health.snapshots import findings
 from vipring.health.collecting import comparison
 from vipring.health.collecting.collect import collect
 from vipring.health.collecting.objects import service_facts
-from vipring.health.findings import findings
 from vipring.health.overview import overview
 from vipring.health.snapshot import INVENTORY, Snapshot
 from vipring.health.subjects import about_services

@@ -6,10 +6,9 @@ from msgspec.structs import replace
 
 from speaker.status import SpreadStatus
 from tests.clusters import snapshot
-from vipring.doctor.diagnosis import diagnosis
+from tests.unit.vipring.health.snapshots import diagnosis, findings
 from vipring.health.checks.datapath import MOST_TRIES, NODE_TRIES, THOROUGH, wanted_connections
 from vipring.health.collecting.objects import service_facts
-from vipring.health.findings import findings
 from vipring.health.inspection import Inspection
 from vipring.health.snapshot import EndpointFacts, PortFacts, ServiceFacts
 from vipring.kube.apitypes import DetailedService

@@ -25,11 +25,20 @@ from speaker.status import (
     SpeakerStatus,
 )
 from tests.clusters import NOW, Cluster, snapshot
-from tests.unit.vipring.health.snapshots import ALL, ago, each_of, leader_says, says, speaker, told, unserved
+from tests.unit.vipring.health.snapshots import (
+    ALL,
+    ago,
+    each_of,
+    findings,
+    leader_says,
+    says,
+    speaker,
+    told,
+    unserved,
+)
 from vipring.health.catalog import CATALOG
 from vipring.health.collecting.answers import as_brief, as_table, current_pods, table_source
 from vipring.health.collecting.objects import pod_facts, service_facts
-from vipring.health.findings import findings
 from vipring.health.overview import _summary, overview
 from vipring.health.snapshot import Controller, DaemonSetFacts, Snapshot, Speaker
 from vipring.kube.apitypes import DetailedService

@@ -5,8 +5,8 @@ from msgspec.structs import replace
 
 from speaker.status import ApiStatus, ClaimStatus
 from tests.clusters import Cluster
+from tests.unit.vipring.health.snapshots import findings
 from vipring.health.checks.addresses import address_rows
-from vipring.health.findings import findings
 
 
 def pending(successor_says, *, young=False):

@@ -6,10 +6,9 @@ from msgspec.structs import replace
 from announcer.relay.messages import OTHER_PROXIES, Reason
 from speaker.status import BlockedStatus, ClaimStatus, Gap, RelayPartStatus, RelayStatus, UnprotectedStatus
 from tests.clusters import Cluster
-from tests.unit.vipring.health.snapshots import each_of, says, told
+from tests.unit.vipring.health.snapshots import each_of, findings, says, told
 from vipring.health.announcements import announcement
 from vipring.health.checks.environment import STRICT_ARP
-from vipring.health.findings import findings
 from vipring.health.inspection import Inspection, KubeProxy
 from vipring.health.wording.explanation import _announcement
 

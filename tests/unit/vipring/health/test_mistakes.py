@@ -18,12 +18,11 @@ from speaker.status import (
 )
 from tests.clusters import ROUTER, snapshot
 from tests.unit.vipring.fakeapi import PODS, fake_api
-from tests.unit.vipring.health.snapshots import ALL, ago, each_of, leader_says, says, told, unserved
+from tests.unit.vipring.health.snapshots import ALL, ago, each_of, findings, leader_says, says, told, unserved
 from vipring.health.checks.mistakes import check_namespaces, check_near_misses, check_taints
 from vipring.health.collecting.collect import collect
 from vipring.health.collecting.objects import node_facts, service_facts
 from vipring.health.collecting.resources import mistaken
-from vipring.health.findings import findings
 from vipring.health.overview import overview
 from vipring.health.snapshot import NodeFacts, ResourceFacts, ServiceFacts
 from vipring.kube.apitypes import DetailedService, Workload

@@ -5,8 +5,7 @@ from msgspec.structs import replace
 
 from speaker.status import ApiStatus, Unready
 from tests.clusters import snapshot
-from tests.unit.vipring.health.snapshots import ALL, ago, each_of, says, speaker, told
-from vipring.health.findings import findings
+from tests.unit.vipring.health.snapshots import ALL, ago, each_of, findings, says, speaker, told
 
 OLD, NEW = "198.18.0.13", "198.18.0.99"
 

@@ -8,8 +8,7 @@ from msgspec.structs import replace
 from speaker.ring.unreachable import Reachability
 from speaker.status import ClaimStatus, MemberStatus, OutsiderStatus
 from tests.clusters import Cluster
-from tests.unit.vipring.health.snapshots import says
-from vipring.health.findings import findings
+from tests.unit.vipring.health.snapshots import findings, says
 
 
 def problem(what):

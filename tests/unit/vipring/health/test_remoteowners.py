@@ -12,10 +12,10 @@ from typer.testing import CliRunner
 from chaos import install
 from speaker.status import SegmentStatus
 from tests.clusters import Cluster
+from tests.unit.vipring.health.snapshots import findings
 from vipring.cli import app
 from vipring.health.checks.datapath import wanted_connections
 from vipring.health.checks.remoteowners import LISTED
-from vipring.health.findings import findings
 from vipring.health.inspection import Inspection
 
 SUBNET = "198.19.0.0/17"

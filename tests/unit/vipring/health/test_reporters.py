@@ -8,9 +8,19 @@ from reporter.status import Obstacle, ObstacleStatus, Oversized
 from speaker.status import RelayNeighbourStatus, RelayPartStatus, RelayStatus, UnprotectedStatus
 from tests.clusters import snapshot
 from tests.unit.pages import DOCS
-from tests.unit.vipring.health.snapshots import ALL, BOTH, WELL, ago, each_of, replica, says, speaker, told
+from tests.unit.vipring.health.snapshots import (
+    ALL,
+    BOTH,
+    WELL,
+    ago,
+    each_of,
+    findings,
+    replica,
+    says,
+    speaker,
+    told,
+)
 from vipring.health.collecting.objects import endpoint_facts, node_facts, pod_facts, service_facts
-from vipring.health.findings import findings
 from vipring.health.inspection import Inspection, KubeProxy
 from vipring.health.overview import overview
 from vipring.health.snapshot import EndpointFacts, Snapshot
@@ -39,7 +49,7 @@ def test_working_reporters_are_no_finding_and_survive_json():
 
 def test_each_obstacle_has_its_own_remedy_and_a_row_in_the_manual():
     remedies = set()
-    for code in {*Obstacle, "ofALaterVersion"} - {Obstacle.CANNOT_PUBLISH}:
+    for code in sorted({*Obstacle, "ofALaterVersion"} - {Obstacle.CANNOT_PUBLISH}):
         known = blocked(WELL, *BOTH, code=code)
         (found,) = findings(known)
         assert (found.id, found.severity) == ("ReporterCannotWork", "warning")

@@ -7,10 +7,9 @@ from announcer.relay.messages import IPVS_MODE, Available, Reason, ResetLimit, U
 from speaker.relay.availability import VERSIONS, Availability
 from speaker.status import BudgetReason, ClientListStatus, RelayPartStatus, RelayStatus, Unready
 from tests.clusters import snapshot
-from tests.unit.vipring.health.snapshots import ALL, WELL, says, told
+from tests.unit.vipring.health.snapshots import ALL, WELL, findings, says, told
 from vipring import __version__
 from vipring.health.catalog import NO_RESETS
-from vipring.health.findings import findings
 from vipring.health.inspection import Inspection, KubeProxy
 from vipring.health.overview import overview
 from vipring.ui.details import of_node

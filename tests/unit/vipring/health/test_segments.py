@@ -8,8 +8,7 @@ from speaker.relay.diagnostics.status import of_neighbours
 from speaker.status import Gap, RelayNeighbourStatus, RelayStatus, UnprotectedStatus
 from tests.clusters import Cluster
 from tests.unit.speaker.relay.common import started
-from tests.unit.vipring.health.snapshots import each_of, says, told
-from vipring.health.findings import findings
+from tests.unit.vipring.health.snapshots import each_of, findings, says, told
 
 CLUSTER = Cluster(4, 2, routed=2)
 ROUTED, _ = CLUSTER.rows

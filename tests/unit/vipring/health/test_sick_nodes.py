@@ -5,8 +5,7 @@ from msgspec.structs import replace
 
 from speaker.status import RelayNeighbourStatus, RelayStatus
 from tests.clusters import snapshot
-from tests.unit.vipring.health.snapshots import each_of, says, speaker, told
-from vipring.health.findings import findings
+from tests.unit.vipring.health.snapshots import each_of, findings, says, speaker, told
 from vipring.health.overview import overview
 
 

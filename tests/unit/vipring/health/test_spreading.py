@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from speaker.status import RelayNeighbourStatus, RelayStatus, SpreadStatus, with_neighbours
 from tests.clusters import Cluster
-from vipring.health.findings import findings
+from tests.unit.vipring.health.snapshots import findings
 from vipring.health.overview import overview
 
 CLUSTER = Cluster(3, 2, routed=2)

@@ -2,8 +2,7 @@
 
 from msgspec.structs import replace
 
-from tests.unit.vipring.health.snapshots import WELL, replica, says, told
-from vipring.health.findings import findings
+from tests.unit.vipring.health.snapshots import WELL, findings, replica, says, told
 
 
 def test_the_speakers_conflicts_are_one_note_for_each_kind():

@@ -6,9 +6,8 @@ from msgspec.structs import replace
 
 from speaker.status import KUBE_PROXY, Unready, WaitStatus
 from tests.clusters import snapshot
-from tests.unit.vipring.health.snapshots import ago, each_of, says, speaker, told
+from tests.unit.vipring.health.snapshots import ago, each_of, findings, says, speaker, told
 from vipring.health.collecting.objects import daemon_set_facts
-from vipring.health.findings import findings
 from vipring.kube.apitypes import Workload
 
 HEALTHY = snapshot(routed=2)

@@ -1,0 +1,97 @@
+"""A pytest plugin that compares what a test passes to `record` with a file (docs/internals/testing.md#recorded-outputs).
+
+The outputs of FOLDER/test_NAME.py are in FOLDER/recorded/NAME.txt, under a heading for each test.
+A long line stands there in full only once, and is abbreviated after that.
+"""
+
+import difflib
+import functools
+import re
+import zlib
+from collections.abc import Callable, Generator, Iterable, Sequence
+from pathlib import Path
+
+import pytest
+
+_LONG = 60
+_lines: list[str] = []
+
+
+def record(*values: object) -> None:
+    """Add values to the output of the running test. They must not depend on a seed, the clock or the machine."""
+    _lines.extend(line.rstrip() for value in values for line in str(value).splitlines())
+
+
+def record_change(title: str, before: Sequence[str], after: Iterable[str]) -> None:
+    """Record only the lines that differ. Those that have gone are cut short, because another test records them."""
+    after, changes = list(after), []
+    for kind, first, last, start, end in difflib.SequenceMatcher(
+        None, before, after, autojunk=False
+    ).get_opcodes():
+        if kind != "equal":
+            gone = [f"- {line[:40]}" for line in before[first:last]] if last - first != end - start else []
+            changes += [*gone, *(f"+ {line}".rstrip() for line in after[start:end])]
+    if changes:
+        # Cases of one test often change the same lines.
+        new = [line for line in changes if line not in _lines]
+        record(f"{title} {len(changes)} changes", *new)
+
+
+def recording(function: Callable, describe: Callable) -> Callable:
+    """Wrap a function, so that each call records the lines which `describe` makes of its result."""
+
+    @functools.wraps(function)
+    def wrapped(*arguments, **keywords):
+        result = function(*arguments, **keywords)
+        # Tests often ask for the same result again, and a repetition would only lengthen the file.
+        record(*(line for line in describe(result) if line.rstrip() not in _lines))
+        return result
+
+    return wrapped
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--record", action="store_true", help="write the recorded outputs anew (without -n)")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item: pytest.Function) -> Generator[None]:
+    _lines.clear()
+    yield
+    path = item.path.parent / "recorded" / f"{item.path.stem.removeprefix('test_')}.txt"
+    outputs = _read(path)
+    if item.config.option.record and (_lines or outputs):
+        outputs[item.name] = list(_lines)
+        _write(path, {name: lines for name, lines in outputs.items() if _exists(name, item) and lines})
+    assert outputs.get(item.name, []) == _lines, (
+        f"if the output is right, run `pytest --record {item.location[0]}`"
+    )
+
+
+def _exists(name: str, sibling: pytest.Function) -> bool:
+    return hasattr(sibling.module, name.partition("[")[0])
+
+
+@functools.cache
+def _read(path: Path) -> dict[str, list[str]]:
+    parts = re.split(r"^=== (.*)\n", path.read_text("utf-8") if path.exists() else "", flags=re.MULTILINE)
+    whole = {_abbreviated(line): line for text in parts for line in text.splitlines() if len(line) > _LONG}
+    return {
+        name: [whole.get(line, line) for line in text.splitlines()]
+        for name, text in zip(parts[1::2], parts[2::2], strict=True)
+    }
+
+
+def _write(path: Path, outputs: dict[str, list[str]]) -> None:
+    path.parent.mkdir(exist_ok=True)
+    lines, seen = [], set()
+    for name in sorted(outputs):
+        lines.append(f"=== {name}")
+        for line in outputs[name]:
+            lines.append(_abbreviated(line) if line in seen and len(line) > _LONG else line)
+            seen.add(line)
+    path.write_text("".join(f"{line}\n" for line in lines), "utf-8")
+
+
+def _abbreviated(line: str) -> str:
+    return f"{line[:40]}… {zlib.crc32(line.encode()):08x}"

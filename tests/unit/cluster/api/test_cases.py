@@ -1,0 +1,435 @@
+"""The client and its tasks against a server in memory, in virtual time. Their timelines are in recorded/cases.txt."""
+
+import asyncio
+import errno
+import gzip
+import json
+import logging
+import random
+import selectors
+import socket
+import ssl
+import sys
+from contextlib import asynccontextmanager
+from types import SimpleNamespace
+
+import anyio
+import httpx2
+import pytest
+from structlog.testing import capture_logs
+
+from cluster.api.client import ApiClient, process_access
+from cluster.api.connections import Connections
+from cluster.api.credentials import Access
+from cluster.api.events import EventRecorder, ObjectReference
+from cluster.api.plugins import plugin_login
+from cluster.api.reflector import Reflector
+from cluster.api.watch import Deleted, Upserted
+from cluster.errors import ClusterError
+from cluster.objects import Service
+from tests.recorded import record
+from tests.unit.cluster.support import event, service, status
+
+PATH = "/api/v1/services"
+
+
+class VirtualLoop(asyncio.SelectorEventLoop):
+    """Its clock jumps to the next timer, whenever nothing is ready to run."""
+
+    def __init__(self):
+        self.now, selector = 0.0, selectors.SelectSelector()
+        select = selector.select
+
+        def jump(timeout):
+            self.now += timeout or 0
+            return select(0) if timeout is not None else select(None)
+
+        selector.select = jump
+        super().__init__(selector)
+
+    def time(self):
+        return self.now
+
+
+class Halves(random.Random):
+    """Every random delay is in the middle of its range."""
+
+    def random(self):
+        return 0.5
+
+
+def note(*words):
+    record(" ".join(map(str, (f"{anyio.current_time():.2f}", *words))))
+
+
+class Stream(httpx2.AsyncByteStream):
+    """A body that sends bytes, waits for a number of seconds, or raises an exception."""
+
+    def __init__(self, *parts):
+        self._parts = parts
+
+    async def __aiter__(self):
+        for part in self._parts:
+            if isinstance(part, Exception):
+                raise part
+            if isinstance(part, bytes):
+                yield part
+            else:
+                await anyio.sleep(part)
+
+
+def body(*parts, code=200, **headers):
+    parts = (json.dumps(each).encode() if isinstance(each, dict) else each for each in parts)
+    return httpx2.Response(
+        code,
+        headers={name.replace("_", "-"): value for name, value in headers.items()},
+        stream=Stream(*parts),
+    )
+
+
+def refusal(code, message="m", **headers):
+    return body({"kind": "Status", "reason": "Why", "message": message}, code=code, **headers)
+
+
+def listed(*names, more="", version=10):
+    return body(
+        {
+            "metadata": {"resourceVersion": str(version), "continue": more},
+            "items": [service(each, 1) for each in names],
+        }
+    )
+
+
+@pytest.fixture
+def play(monkeypatch):
+    """Run a function with a client. The server gives the answers in their order, after any seconds among them."""
+    for module in ("client", "events", "reflector"):
+        monkeypatch.setattr(f"cluster.api.{module}.time", SimpleNamespace(monotonic=anyio.current_time))
+
+    async def without_a_thread(function):
+        return function()
+
+    # The clock would jump while a thread runs.
+    monkeypatch.setattr("anyio.to_thread.run_sync", without_a_thread)
+
+    def run(function, *answers, **access):
+        left = list(answers)
+
+        async def answer(request):
+            shown = {
+                name: request.headers[name]
+                for name in ("content-type", "authorization")
+                if name in request.headers
+            }
+            note(
+                request.method,
+                request.url.raw_path.decode(),
+                *shown.values(),
+                *request.extensions.keys() - {"timeout"},
+            )
+            given = left.pop(0) if left else (3600, None)
+            if isinstance(given, tuple):
+                await anyio.sleep(given[0])
+                given = given[1]
+            if isinstance(given, Exception):
+                raise given
+            return given
+
+        async def main():
+            async with ApiClient(Access("http://api.invalid/", **access)) as client:
+                try:
+                    note("returns", await function(client))
+                except ClusterError as error:
+                    note(type(error).__name__, error, error.retry_after_s)
+
+        monkeypatch.setattr("cluster.api.client.Transport", lambda *_: httpx2.MockTransport(answer))
+        anyio.run(main, backend_options={"loop_factory": VirtualLoop})
+
+    return run
+
+
+@asynccontextmanager
+async def beside(*functions):
+    async with anyio.create_task_group() as tasks:
+        for each in functions:
+            tasks.start_soon(each)
+        yield
+        tasks.cancel_scope.cancel()
+
+
+def caused(error, cause):
+    error.__cause__ = cause
+    return error
+
+
+async def watch(client):
+    async with client.watch(PATH, {}) as chunks:
+        return [each async for each in chunks]
+
+
+def get(client):
+    return client.raw("GET", PATH)
+
+
+ERRORS = [
+    httpx2.ConnectTimeout(""), httpx2.ReadTimeout(""), httpx2.WriteTimeout(""), httpx2.ConnectError(""), httpx2.ProxyError("403"), httpx2.ReadError(""), httpx2.DecodingError("odd"),
+    caused(httpx2.ConnectError("failed"), OSError(errno.EPERM, "details")), caused(httpx2.ConnectError("failed"), OSError("no number")),
+    caused(httpx2.ConnectError(""), socket.gaierror(-2, "no such name")), caused(httpx2.ConnectError(""), ssl.SSLError(1, "wrong version")),
+]  # a table  # fmt: skip
+
+
+@pytest.mark.parametrize("error", ERRORS, ids=lambda error: type(error).__name__)
+def test_each_failure_of_the_connection_has_its_words(play, error):
+    play(get, error, proxy="http://user:secret@proxy.invalid", proxy_from="HTTP_PROXY", server_name="api")
+
+
+@pytest.mark.parametrize("request_", [get, watch])
+def test_answers_that_do_not_come_or_do_not_end(play, request_):
+    play(request_)
+    play(request_, body(b"a", 59, b"b", 2, b"c"))
+    play(request_, body(b"a", httpx2.ReadError("cut")))
+
+
+@pytest.mark.parametrize("after", ["7", "99999", "100000", "soon", "²".encode("latin-1")], ids=repr)
+def test_only_a_short_number_is_a_time_to_wait(play, after):
+    play(get, body(b"", code=503, Retry_After=after))
+
+
+@pytest.mark.parametrize("code", [429, 503])
+def test_only_too_many_requests_slow_the_client_down(play, code):
+    async def several(client):
+        with pytest.raises(ClusterError):
+            await get(client)
+        return [await each(client) for each in (watch, get, get, get)]
+
+    play(several, refusal(code, Retry_After="3"), *(body(b"a") for _ in range(4)))
+
+
+@pytest.mark.parametrize(("code", "renewed"), [(401, True), (401, False), (403, True), (401, None)])
+def test_a_request_is_repeated_once_with_a_new_token(play, code, renewed):
+    token = None if renewed is None else SimpleNamespace(current=lambda: "token", refresh=lambda: renewed)
+    play(get, refusal(code), refusal(code), token=token)
+
+
+LISTS = {
+    "pages": lambda: [listed("a", more="1"), listed("b")],
+    "expired twice": lambda: [listed("a", more="1"), refusal(410), listed("a", more="1"), refusal(410)],
+    "expired at once": lambda: [refusal(410)],
+    "failed later": lambda: [listed("a", more="1"), refusal(500)],
+    "endless": lambda: [listed("a", more="1") for _ in range(4)],
+    "too large": lambda: [body(b" " * 401) for _ in range(3)],
+    "just small enough": lambda: [body(b'{"metadata": {}, "items": []}'.ljust(400))],
+    "compressed and cut": lambda: [
+        body(gzip.compress(b'{"metadata": {}, "items": []}')[:-4], Content_Encoding="GZIP")
+    ],
+}
+
+
+@pytest.mark.parametrize("case", LISTS)
+def test_lists(play, case, monkeypatch):
+    monkeypatch.setattr("cluster.api.client.MAX_PAGES", 2)
+    monkeypatch.setattr("cluster.api.client.MAX_OBJECT_BYTES", 400)
+
+    async def names(client):
+        items, version = await client.list(PATH, Service, limit=16, label_selector="a=b")
+        return [each.metadata.name for each in items], version
+
+    play(names, *LISTS[case]())
+
+
+def test_a_vanished_server_is_noticed_by_keepalives(monkeypatch):
+    given = []
+    monkeypatch.setattr(
+        "cluster.api.client.Transport",
+        lambda _, options, *__: given.append(options) or httpx2.MockTransport(print),
+    )
+    for dead_peer_s in (30, 1):
+        ApiClient(Access("http://api.invalid"), dead_peer_s=dead_peer_s)
+    assert [[value for *_, value in each] for each in given] == [
+        [1, 1, 15, 5, 3, 30_000],
+        [1, 1, 1, 1, 3, 1000],
+    ]
+
+
+@pytest.mark.parametrize(
+    ("flag", "variables"), [("flag", "HOST"), (None, "HOST CONFIG"), (None, "HOST"), (None, "")]
+)
+def test_the_order_of_the_sources_of_credentials(flag, variables, monkeypatch):
+    monkeypatch.setattr("cluster.api.client.in_cluster_access", lambda _: "the Pod's account")
+    monkeypatch.setattr("cluster.api.client.kubeconfig_access", lambda *_: "a kubeconfig")
+    names = {"HOST": "KUBERNETES_SERVICE_HOST", "CONFIG": "KUBECONFIG"}
+    found = process_access(flag, {names[each]: "x" for each in variables.split()})
+    assert found == ("the Pod's account" if (flag, variables) == (None, "HOST") else "a kubeconfig")
+
+
+DEAD = httpx2.ConnectError("")
+ATTEMPTS = {
+    "the first answers": lambda: [body(b"")],
+    "a refusal counts": lambda: [DEAD, refusal(403)],
+    "late answers and errors do not": lambda: [(1, body(b"")), (1, DEAD), body(b"")],
+    "the pauses grow": lambda: [*[DEAD] * 17, body(b"")],
+}
+
+
+@pytest.mark.parametrize("case", ATTEMPTS)
+def test_staggered_connections(play, case):
+    async def work(_):
+        note("works")
+        await anyio.sleep(2)
+
+    play(
+        lambda client: Connections(client.separate, note).once(work, lambda error: note(repr(error))),
+        *ATTEMPTS[case](),
+    )
+
+
+def test_renewal_restarts_all_work_on_new_connections(play):
+    async def work(_):
+        note("works")
+        await anyio.sleep_forever()
+
+    async def renewed(client):
+        connections = Connections(client.separate, str)
+        async with beside(*[lambda: connections.run(work)] * 2):
+            await anyio.sleep(1)
+            connections.renew()
+            await anyio.sleep(1)
+
+    play(renewed, *(body(b"") for _ in range(4)))
+
+
+POSTS = {
+    "accepted": list,
+    "unauthorized, and then a server error": lambda: [refusal(401), refusal(500), body({}), DEAD],
+    "there already": lambda: [refusal(409)],
+    "conflict of a repeat": lambda: [body({}), body({}), refusal(409)],
+    "forbidden again and again": lambda: [refusal(403) for _ in range(4)],
+}
+
+
+@pytest.mark.parametrize("case", POSTS)
+def test_events(play, case):
+    async def post(client):
+        recorder = EventRecorder(client, component="speaker", rng=Halves(0))
+        async with beside(recorder.run):
+            for name in "abac":
+                recorder.event(ObjectReference("Service", name, "d", name), "Normal", "why", "text")
+                await recorder.flush(30)
+                note(
+                    "posted",
+                    recorder.posted,
+                    "pending",
+                    recorder.pending,
+                    "dropped",
+                    recorder.dropped,
+                    recorder.last_error,
+                )
+                await anyio.sleep(20)
+        recorder.give_up()
+
+    with capture_logs() as lines:
+        play(post, *POSTS[case](), *(body({}) for _ in range(4)))
+    record(*lines)
+
+
+def staying(*lines):
+    return body(*lines, 9000)
+
+
+SELECTED = {"label_selector": "a=b", "field_selector": "c=d"}
+REFLECTIONS = {
+    "a watch that ends": ({}, lambda: [listed("a"), body(event("ADDED", service("b", 11)), 5), listed(version=11), staying()]),
+    "a watch that stays silent": ({}, lambda: [listed("a"), staying(), listed(), staying()]),
+    "a second list": (SELECTED, lambda: [listed("a"), staying(5, status(410, "Expired")), listed("b", more="1"), listed("c"), staying()]),
+    "a broken watch": (SELECTED, lambda: [listed("a"), body(5, DEAD), DEAD, listed(), staying(), listed(), staying()]),
+    "a broken watch in a namespace": (SELECTED | {"path": "/api/v1/namespaces/d/services"}, lambda: [listed("a"), body(5, DEAD), listed(), staying(), listed(), staying()]),
+    "refused selectors": (SELECTED, lambda: [refusal(400), listed("a"), staying()]),
+    "refused optional selectors": (SELECTED | {"selectors_optional": True}, lambda: [refusal(500), refusal(400), refusal(400), listed("a"), staying()]),
+}  # a table  # fmt: skip
+
+
+def kind_of(change):
+    return f"{type(change).__name__} {change.obj.metadata.name if isinstance(change, Upserted | Deleted) else ''}"
+
+
+@pytest.mark.parametrize("case", REFLECTIONS)
+def test_lists_and_watches(play, case):
+    options, answers = REFLECTIONS[case]
+
+    async def before_relist():
+        note("before the second list")
+
+    async def reflect(client):
+        callbacks = {
+            "on_trouble": lambda each: note(kind_of(each)),
+            "on_watching": lambda on: note("watching", on),
+            "before_relist": before_relist,
+        }
+        reflector = Reflector(client, item=Service, rng=Halves(0), **{"path": PATH} | callbacks | options)
+        note("synced", reflector.synced, reflector.restore_suspected)
+        async with beside(lambda: reflector.run(lambda change: note(kind_of(change)))):
+            await anyio.sleep(600 if "silent" in case else 30)
+        return sorted(reflector.store), reflector.synced, reflector.restore_suspected, reflector.last_error
+
+    play(reflect, *answers())
+
+
+def test_a_part_is_listed_beside_the_watch(play):
+    async def fails():
+        raise ClusterError("no answer")
+
+    async def reflect(client):
+        async def found():
+            return (await client.list(PATH, Service))[0]
+
+        reflector = Reflector(client, PATH, Service, rng=Halves(0))
+        reflector.select("a=b")
+        async with beside(lambda: reflector.run(lambda change: note(kind_of(change)))):
+            await anyio.sleep(1)
+            with pytest.raises(ClusterError):
+                await reflector.list_part(lambda _: True, fails)
+            await reflector.list_part(lambda each: each.metadata.name < "c", found)
+            return sorted(reflector.store)
+
+    play(reflect, listed("a", "c"), staying(), listed("b", "d"))
+
+
+LOGINS = {
+    "a certificate": ({}, [], {"cert_file": "cert", "key_file": "key"}),
+    "tokens": ({}, [], {"tokens": ["Bearer a", "Bearer b", None]}),
+    "nothing": ({}, [], {}),
+    "no program": ({"command": "login", "installHint": "Install\nit."}, ["other", "[Errno 2] No such file: login"], {}),
+    "no program and no hint": ({"command": "login"}, ["[Errno 2] No such file: login"], {}),
+    "no other file": ({"command": "login"}, ["login fails", "[Errno 2] No such file: other"], {}),
+    "no file of a provider": ({}, ["[Errno 2] No such file"], {}),
+    "an exception": ({}, [], {"error": ValueError("two\nlines")}),
+}  # a table  # fmt: skip
+
+
+@pytest.mark.parametrize("case", LOGINS)
+def test_logins_by_a_plugin(case, monkeypatch):
+    plugin, logged, result = LOGINS[case]
+    tokens, handlers = iter(result.get("tokens", ())), list(logging.getLogger().handlers)
+
+    def load_kube_config(client_configuration, **_):
+        for text in logged:
+            logging.getLogger().error(text)
+        if "error" in result:
+            raise result["error"]
+        vars(client_configuration).update(result, get_api_key_with_prefix=lambda *_, **__: next(tokens, None))
+
+    client = SimpleNamespace(Configuration=lambda: SimpleNamespace(cert_file=None, key_file=None))
+    monkeypatch.setitem(
+        sys.modules,
+        "kubernetes",
+        SimpleNamespace(client=client, config=SimpleNamespace(load_kube_config=load_kube_config)),
+    )
+    try:
+        token, *files = plugin_login("config", "lab", plugin)
+        record(
+            files,
+            token and [token.current(), token.refresh(), token.current(), token.refresh(), token.current()],
+        )
+    except ClusterError as error:
+        record(error)
+    assert logging.getLogger().handlers == handlers
