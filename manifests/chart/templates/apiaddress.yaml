@@ -9,7 +9,7 @@ spec:
   {{- with $v.loadBalancerClass }}
   loadBalancerClass: {{ quote . }}
   {{- end }}
-  # Only a node with a working API server announces the address.
+  # Nodes with a working API server announce the address.
   externalTrafficPolicy: Local
   allocateLoadBalancerNodePorts: false
   ipFamilies: [{{ contains ":" . | ternary "IPv6" "IPv4" }}]
