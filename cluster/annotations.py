@@ -13,6 +13,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from cluster.address import Address
 from cluster.errors import ConfigError
+from cluster.limits import MAX_TEXT
 from cluster.objects import Service
 
 Parser: TypeAlias = Callable[[Mapping[str, str], str], object]
@@ -64,6 +65,8 @@ def port_list(annotations: Mapping[str, str], key: str) -> frozenset[int] | None
     """Parse an annotation that is "none" or a list of port numbers. None if it is absent. Raises ConfigError."""
     if key not in annotations:
         return None
+    if len(annotations[key]) > MAX_TEXT:
+        raise ConfigError(f"metadata.annotations.{key}: must have at most {MAX_TEXT} characters")
     words = [each.strip() for each in annotations[key].lower().split(",")]
     if words == ["none"]:
         return frozenset()

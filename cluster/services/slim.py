@@ -17,7 +17,15 @@ from msgspec.structs import replace
 
 from cluster.address import lenient_address
 from cluster.annotations import KEYS
-from cluster.limits import MAX_EXTERNAL_IPS, MAX_INGRESS, MAX_LABEL_TEXT, MAX_LABELS, MAX_PORTS, Limit
+from cluster.limits import (
+    MAX_EXTERNAL_IPS,
+    MAX_INGRESS,
+    MAX_LABEL_TEXT,
+    MAX_LABELS,
+    MAX_PORTS,
+    MAX_TEXT,
+    Limit,
+)
 from cluster.objects import (
     MANAGED_BY,
     SERVICE_NAME,
@@ -41,11 +49,6 @@ LOAD_BALANCERS: Final = "spec.type=LoadBalancer"
 DEPRECATED_PREFIX: Final = "metallb.universe.tf/"
 """The controller posts a deprecation warning for Service annotations with this prefix."""
 _MAX_DEPRECATED: Final = 8
-_MAX_TEXT: Final = 1024
-"""The length above which an annotation value, loadBalancerIP or selector is replaced with a digest.
-
-No valid address or pool name is this long. Sharing keys and selectors are only compared for equality.
-"""
 _MAX_FINALIZERS: Final = 3
 """How many finalizers of a terminating Service are kept, so that messages can name them."""
 _MAX_SLICE_PORTS: Final = 4
@@ -203,11 +206,11 @@ def _ports(ports: list[ServicePort]) -> list[ServicePort]:
 
 def _selector(selector: dict[str, str]) -> dict[str, str]:
     text = msgspec.json.encode(selector, order="sorted")
-    return selector if len(text) <= _MAX_TEXT else {"sha256": hashlib.sha256(text).hexdigest()}
+    return selector if len(text) <= MAX_TEXT else {"sha256": hashlib.sha256(text).hexdigest()}
 
 
 def _short(text: str) -> str:
     """Shorten an overlong text to its beginning and its SHA-256 digest, so that different texts stay different."""
-    if len(text) <= _MAX_TEXT:
+    if len(text) <= MAX_TEXT:
         return text
     return f"{text[:64]}... (sha256 {hashlib.sha256(text.encode(errors='surrogatepass')).hexdigest()})"

@@ -26,7 +26,9 @@ def test_the_annotation_adds_udp_ports_of_the_service_or_removes_all(value, expe
     assert not list(bad_values("Service", {SINGLE_DATAGRAMS: value}))
 
 
-@pytest.mark.parametrize("value", ["", "radius", "1812,", "1812,0", "1812,65536", "none,1812"])
+@pytest.mark.parametrize(
+    "value", ["", "radius", "1812,", "1812,0", "1812,65536", "none,1812", "1812," * 205 + "9"]
+)
 def test_a_bad_value_is_named_and_ignored(value):
     assert ports_with({SINGLE_DATAGRAMS: value}) == USUAL
     (line,) = bad_values("Service", {SINGLE_DATAGRAMS: value})
