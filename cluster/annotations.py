@@ -13,11 +13,15 @@ from typing import Final, NamedTuple, TypeAlias
 
 from cluster.address import Address
 from cluster.errors import ConfigError
-from cluster.limits import MAX_TEXT
 from cluster.objects import Service
 
 Parser: TypeAlias = Callable[[Mapping[str, str], str], object]
 """Reads the value of one key from an object's annotations. Raises ConfigError if it is invalid."""
+MAX_TEXT: Final = 1024
+"""The length above which an annotation value, or a Service's loadBalancerIP or selector, is replaced with a digest.
+
+No valid address or pool name is this long. Sharing keys and selectors are only compared for equality.
+"""
 _PORT: Final = re.compile(r"[1-9][0-9]{0,4}")
 
 

@@ -5,11 +5,6 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Final
 
-MAX_TEXT: Final = 1024
-"""The length above which an annotation value, loadBalancerIP or selector is replaced with a digest.
-
-No valid address or pool name is this long. Sharing keys and selectors are only compared for equality.
-"""
 MAX_LABELS: Final = 256
 MAX_LABEL_TEXT: Final = 16_384
 """The most characters in all labels of one Service.

@@ -241,7 +241,7 @@ class EventsLost:
     count: int
 
 
-MembershipEvent: TypeAlias = (
+_NodeEvent: TypeAlias = (
     MemberJoined
     | MemberSuspect
     | MemberAlive
@@ -251,8 +251,8 @@ MembershipEvent: TypeAlias = (
     | MemberDoubtful
     | Refuted
     | PeerRejected
-    | EventsLost
 )
+MembershipEvent: TypeAlias = _NodeEvent | EventsLost
 """What the application reads from `Ring.events`."""
 
 UserEvent: TypeAlias = UserMessage | RemoteState | PingPayload
@@ -267,17 +267,7 @@ Output: TypeAlias = (
     | ExchangeEnded
     | PingAnswered
     | LeaveDone
-    | MemberJoined
-    | MemberSuspect
-    | MemberAlive
-    | MemberDead
-    | MemberLeft
-    | MemberUpdated
-    | MemberDoubtful
-    | Refuted
-    | PeerRejected
-    | UserMessage
-    | RemoteState
-    | PingPayload
+    | _NodeEvent
+    | UserEvent
 )
 """Everything `SwimNode.take_outputs` may hold."""

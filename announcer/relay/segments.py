@@ -38,7 +38,7 @@ class LocalSegment(NamedTuple):
 class Listing(NamedTuple):
     """A snapshot of this node's layer 2 segments, and of the interface state from which they were derived.
 
-    `addresses` also has the addresses of interfaces that are down or otherwise left out.
+    `segments` includes the bridges of Pods. `addresses` also has those of interfaces that are down or left out.
     """
 
     segments: list[LocalSegment]
@@ -83,14 +83,6 @@ class Listing(NamedTuple):
             if matters:
                 return True
         return False
-
-
-def local_segments() -> list[LocalSegment]:
-    """The addresses on Ethernet-like interfaces that are up, without host and link-local prefixes. Raises OSError.
-
-    The bridges of Pods are among them. Use only the segments on which another Node has an address.
-    """
-    return listing().segments
 
 
 def listing() -> Listing:

@@ -16,16 +16,8 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.address import lenient_address
-from cluster.annotations import KEYS
-from cluster.limits import (
-    MAX_EXTERNAL_IPS,
-    MAX_INGRESS,
-    MAX_LABEL_TEXT,
-    MAX_LABELS,
-    MAX_PORTS,
-    MAX_TEXT,
-    Limit,
-)
+from cluster.annotations import KEYS, MAX_TEXT
+from cluster.limits import MAX_EXTERNAL_IPS, MAX_INGRESS, MAX_LABEL_TEXT, MAX_LABELS, MAX_PORTS, Limit
 from cluster.objects import (
     MANAGED_BY,
     SERVICE_NAME,

@@ -23,7 +23,7 @@ from announcer.relay.messages import (
 from announcer.relay.probes import EndpointAddress, Kind, Probe
 from announcer.relay.probesocket import MAX_OPEN_SYNS, ProbeSocket
 from announcer.relay.ruleset import ttl
-from announcer.relay.segments import local_segments
+from announcer.relay.segments import listing
 from tests.lab.support.relay.relay_hosts import (
     CLIENTS,
     PATIENCE_S,
@@ -554,7 +554,7 @@ def foreign_macs_are_never_relayed():
     )
     with a.entered():
         (a.eth0,) = {
-            each.interface for each in local_segments() if str(each.address.ip) in a.address.values()
+            each.interface for each in listing().segments if str(each.address.ip) in a.address.values()
         }
     a.commit(*a.state(b), replace=True)
     b.nft(NO_FORWARDING)
