@@ -92,7 +92,7 @@ class Reporter:
         """Return why the reporter is not ready, or None if it is.
 
         It is ready once all objects are listed, the admission policy is confirmed, and a speaker has responded.
-        It needs no speaker if it replaces no working reporter, so that a firewall does not fail an installation.
+        If a firewall blocks the speakers, it waits only while an older reporter works. So `helm install --wait` ends.
         """
         if self._unlisted:
             return f"waiting for the first list of {', '.join(self._unlisted)}"

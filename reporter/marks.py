@@ -17,7 +17,7 @@ The kubelet clears it from the Pod within 10 s.
 LABEL: Final = "vipring.io/mark-unready"
 """The label by which a Pod opts in to ("true") or out of ("false") being marked as not ready.
 
-"true" overrides the checks of the Pod's owner and volumes, and the wait for its sticky sessions.
+With "true", a Pod is marked without delay, even if it has sticky sessions, a volume claim or an unsuitable owner.
 """
 POLICY_PREFIX: Final = "vipring-reporter:"
 """The prefix of the admission policy's rejections, which distinguishes them from those of RBAC or a webhook."""

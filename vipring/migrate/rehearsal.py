@@ -30,7 +30,10 @@ async def of_migration(client: ApiClient, namespace: str, cluster: Store, move: 
 async def of_chart(
     client: ApiClient, namespace: str, cluster: Store, move: Move, looked_up: list[Tree] | None
 ) -> None:
-    """Like `of_migration`, but without dry runs, as the Helm hook may not create Pods. `looked_up` is `Chart.limits`."""
+    """Like `of_migration`, but without dry runs, as the Helm hook may not create Pods.
+
+    `looked_up` has the namespace's LimitRanges and ResourceQuotas, or is None if Helm could not read them.
+    """
     before = len(move.refusals)
     if looked_up is None:
         limits = await _limits(client, namespace, move, "set hook.readLimits=true if the namespace has any")

@@ -120,7 +120,7 @@ class NamespaceResults(NamedTuple):
 
 
 class ResultsByNamespace(NamedTuple):
-    """The probe results by namespace. `default` applies to namespaces that are not probed on any avoided node."""
+    """The probe results by namespace. `default` is for those with no probed Pod on a silent or returning node."""
 
     default: NamespaceResults = NamespaceResults()
     own: Mapping[str, NamespaceResults] = MappingProxyType({})
