@@ -133,7 +133,7 @@ import os, signal
 from announcer.layer2.process import launch
 from vipring.daemon import entry as resident
 launch.require_raw_sockets = lambda: None
-resident._{program} = lambda *_: os.kill(os.getpid(), signal.SIGTERM) or 3
+resident._speaker = resident._run = lambda *_: os.kill(os.getpid(), signal.SIGTERM) or 3
 raise SystemExit(resident.{program}(["--node-name=n1"] if "{program}" == "speaker" else []))
 """
     done = subprocess.run(
