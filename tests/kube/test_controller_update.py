@@ -318,6 +318,8 @@ def test_the_api_servers_address_outlasts_updates_and_gives_a_right_to_one_slice
         assert kubectl.json("lease/vipring-controller")["spec"]["leaseDurationSeconds"] == 10
         publish_servers(kubectl, 2)
         lists("s2")
+        conditions = {each["nodeName"]: each["conditions"] for each in kubectl.json(own)["endpoints"]}
+        assert conditions["s1"] == {"ready": False, "serving": True, "terminating": True}
         # The last server stays, even if the slice has to be created again.
         publish_servers(kubectl)
         kubectl("delete", own, "--wait=false")

@@ -49,7 +49,7 @@ def check_api_address(snapshot: Snapshot) -> Iterator[Finding]:
         yield finding(
             "ApiServerWithoutNode",
             subject,
-            f"no single Node has the address of the API server {few(strangers)}, so no node announces for that server",
+            f"no single Node has the address of the API server {few(strangers)}, so speakers cannot tell where it runs",
             "run a kubelet beside each API server, and let the server advertise that Node's address",
         )
     if users := sorted(name for name, host in seen.api_hosts.items() if parsed(host) == address):

@@ -178,8 +178,8 @@ def test_the_page_names_the_state():
     ("changed", "nodes"),
     [
         ({}, ALL),
-        ({"version": "0.10.1"}, ALL),
-        ({"version": "1.0.0"}, ALL),
+        ({"version": "0.100.1"}, ALL),
+        ({"version": "100.0.0"}, ALL),
         ({"version": "0.4.0"}, ("n1", "n3")),
         ({"version": "unknown"}, ("n1", "n3")),
         ({"relay": relay()}, ("n1", "n3")),
