@@ -25,6 +25,8 @@ def record(*values: object) -> None:
 def record_change(title: str, before: Sequence[str], after: Iterable[str]) -> None:
     """Record only the lines that differ. Those that have gone are cut short, because another test records them."""
     after, changes = list(after), []
+    if after == before:
+        return
     for kind, first, last, start, end in difflib.SequenceMatcher(
         None, before, after, autojunk=False
     ).get_opcodes():

@@ -67,6 +67,7 @@ CORES = {
         [
             "tests/unit/cluster/config",
             "tests/unit/cluster/test_*.py",
+            "tests/unit/test_generate.py",
             "tests/unit/vipring/plan",
             *_within("tests/unit/controller", "test_grace test_resources test_rounds test_service_rules"),
             *_within("tests/property", "test_config test_labelindex"),

@@ -17,6 +17,13 @@ def seeded() -> tuple[int, random.Random]:
     return seed, random.Random(seed)
 
 
+class Halves(random.Random):
+    """Every random delay is in the middle of its range."""
+
+    def random(self) -> float:
+        return 0.5
+
+
 def service(name: str, version: int, uid: str = "", **spec: str) -> dict[str, object]:
     return {
         "metadata": {"name": name, "namespace": "d", "resourceVersion": str(version), "uid": uid or name},

@@ -5,7 +5,6 @@ import errno
 import gzip
 import json
 import logging
-import random
 import selectors
 import socket
 import ssl
@@ -28,7 +27,7 @@ from cluster.api.watch import Deleted, Upserted
 from cluster.errors import ClusterError
 from cluster.objects import Service
 from tests.recorded import record
-from tests.unit.cluster.support import event, service, status
+from tests.unit.cluster.support import Halves, event, service, status
 
 PATH = "/api/v1/services"
 
@@ -49,13 +48,6 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
     def time(self):
         return self.now
-
-
-class Halves(random.Random):
-    """Every random delay is in the middle of its range."""
-
-    def random(self):
-        return 0.5
 
 
 def note(*words):
@@ -339,10 +331,11 @@ def staying(*lines):
 SELECTED = {"label_selector": "a=b", "field_selector": "c=d"}
 REFLECTIONS = {
     "a watch that ends": ({}, lambda: [listed("a"), body(event("ADDED", service("b", 11)), 5), listed(version=11), staying()]),
-    "a watch that stays silent": ({}, lambda: [listed("a"), staying(), listed(), staying()]),
+    "a watch that stays silent": ({}, lambda: [(5, listed("a")), staying(), listed(), staying()]),
     "a second list": (SELECTED, lambda: [listed("a"), staying(5, status(410, "Expired")), listed("b", more="1"), listed("c"), staying()]),
     "a broken watch": (SELECTED, lambda: [listed("a"), body(5, DEAD), DEAD, listed(), staying(), listed(), staying()]),
     "a broken watch in a namespace": (SELECTED | {"path": "/api/v1/namespaces/d/services"}, lambda: [listed("a"), body(5, DEAD), listed(), staying(), listed(), staying()]),
+    "a refused label selector": ({"label_selector": "a=b", "selectors_optional": True}, lambda: [refusal(414), listed("a"), staying()]),
     "refused selectors": (SELECTED, lambda: [refusal(400), listed("a"), staying()]),
     "refused optional selectors": (SELECTED | {"selectors_optional": True}, lambda: [refusal(500), refusal(400), refusal(400), listed("a"), staying()]),
 }  # a table  # fmt: skip
@@ -433,3 +426,83 @@ def test_logins_by_a_plugin(case, monkeypatch):
     except ClusterError as error:
         record(error)
     assert logging.getLogger().handlers == handlers
+
+
+@pytest.mark.parametrize(("request_", "read_s"), [(get, 30), (watch, None)])
+def test_only_a_watch_may_be_silent_for_long(play, request_, read_s):
+    play(request_, answer := body(b"a"))
+    assert answer.request.extensions["timeout"]["read"] == read_s
+
+
+@pytest.mark.parametrize("certificate", [None, {"subjectAltName": (("DNS", "api"),)}])
+def test_the_names_in_the_servers_certificate(play, certificate):
+    answer, tls = body(b""), certificate and SimpleNamespace(getpeercert=lambda: certificate)
+    answer.extensions["network_stream"] = SimpleNamespace(get_extra_info=lambda _: tls)
+    play(ApiClient.certified_names, answer)
+
+
+@pytest.mark.parametrize("refused", [True, False])
+def test_only_a_refused_certificate_makes_the_client_read_its_authorities_again(play, refused):
+    class Context(ssl.SSLContext):
+        def load_verify_locations(self, file):
+            note("loads", file)
+
+    cause = ssl.SSLCertVerificationError()
+    cause.verify_code, cause.verify_message = 20, "unknown issuer"
+    error = caused(httpx2.ConnectError(""), cause if refused else None)
+    play(get, error, tls=Context(ssl.PROTOCOL_TLS_CLIENT), ca_file="ca.crt")
+
+
+def test_each_recovery_wakes_only_those_that_wait(play):
+    async def recover(client):
+        async def wait():
+            while True:
+                await client.next_recovery()
+                note("wakes")
+
+        client.recovered()
+        async with beside(wait):
+            for _ in range(2):
+                await anyio.sleep(1)
+                client.recovered()
+            await anyio.sleep(1)
+
+    play(recover)
+
+
+def test_work_that_is_done_ends_the_attempts_that_hang(play):
+    play(lambda client: Connections(client.separate, str).once(get), (50, body(b"")), body(b""), body(b""))
+
+
+def test_a_flood_of_events_is_paced_and_a_failed_one_goes_last(play):
+    async def flood(client):
+        recorder = EventRecorder(client, component="speaker", rng=Halves(0))
+        for number in range(53):
+            recorder.event(
+                ObjectReference("Service", "a", "late" if number == 0 else "d", str(number)),
+                "Normal",
+                "why",
+                "text",
+            )
+        async with beside(recorder.run):
+            await recorder.flush(30)
+
+    play(flood, *(body({}) for _ in range(53)))
+    play(flood, refusal(500), *(body({}) for _ in range(53)))
+
+
+def test_a_long_list_lets_other_tasks_run(play, monkeypatch):
+    monkeypatch.setattr("cluster.api.reflector._CHANGES_PER_ITERATION", 3)
+    changes, seen = [], set()
+
+    async def count():
+        while not changes or len(changes) < 8:
+            seen.add(len(changes))
+            await anyio.lowlevel.checkpoint()
+
+    async def reflect(client):
+        async with beside(lambda: Reflector(client, PATH, Service, rng=Halves(0)).run(changes.append)):
+            await count()
+
+    play(reflect, listed(*"abcdefg"), staying())
+    assert seen == {0, 3, 6}

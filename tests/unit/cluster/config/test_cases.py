@@ -8,13 +8,15 @@ import pytest
 from cluster.annotations import FROM_POOL, NEXT_HOPS, PING
 from cluster.config.configmap import config_of, parse_config
 from cluster.config.document import MAX_KEY, MAX_TEXT_BYTES, load_document
-from cluster.config.model import Config, Pool, Reservation, Selector
+from cluster.config.model import BgpAdvertisement, Config, Pool, Reservation, Selector
 from cluster.config.nexthops import next_hops_of
 from cluster.config.prefixes import Prefix, host_bits, largest_blocks, overlaps, parse_prefixes
-from cluster.config.reading import Refusal, applicable
+from cluster.config.reading import ConfigGate, Refusal, applicable, without_room
 from cluster.config.reservations import Reservations
+from cluster.config.resources.checks import check_nulls
 from cluster.config.resources.kinds import KINDS, Resource, Secret
 from cluster.config.resources.remarks import warnings_for
+from cluster.config.resources.specs import PoolSpec
 from cluster.config.resources.statuses import state_of
 from cluster.config.sources import Sources
 from cluster.errors import ConfigError
@@ -109,6 +111,17 @@ HISTORIES = {
         put(pool(), aliases("{name: x, value: '1:1'}, {name: y, value: '1:2'}"), bgp("communities: [x, y]")),
         put(aliases("{name: x, value: '1:3'}, {name: y, value: '1:4'}, {name: z, value: none}")), put(edited(aliases(""), {"spec communities": 1})),
     ],
+    "renamed and widened pools": [
+        put(pool(addresses="198.18.1.0/25, 198.18.3.0/24"), bgp("localPref: 7")), put(bgp("localPref: x")),
+        *(at_once(delete("IPAddressPool", old), put(pool(name=new, addresses=addresses))) for old, new, addresses in (("a", "b", "198.18.1.0/26, 198.18.3.7/32"), ("b", "c", "198.18.1.0/25"))),
+    ],
+    "a pool that grows at its start": [put(pool(addresses="198.18.1.128/25"), bgp("aggregationLength: 25")), put(bgp("localPref: x")), put(pool(addresses="198.18.1.127-198.18.1.128, 198.18.2.0/23")), put(pool(addresses="198.18.0.0/22"))],
+    "a new advertisement in conflict": [put(pool(), bgp("localPref: 1"), bgp("localPref: 2", "b"), bgp("localPref: 1", "c"))],
+    "a second broken Community": [put(pool(), aliases("{name: x, value: '1:1'}"), aliases("{name: y, value: '1:2'}, {name: z, value: none}", "b"), bgp("communities: [x, y]"))],
+    "a ConfigMap that comes and goes": [at_once(flag("has_crds"), written(None)), at_once(put(pool(), l2()), using("a", NEW), written("198.18.1.0/24")), written("198.18.2.0/24"), put(pool(addresses="198.18.3.0/24")), written(None), using("b", OLD), delete("IPAddressPool")],
+    "a saved copy that is too old": [at_once(put(pool(addresses="198.18.0.0/22"), BROKEN, l2()), using("a", NEW), using("b", NEW, OLD, of="a"), saved(pool(), l2())), saved()],
+    "an advertisement for all nodes in conflict": [put(pool(), bgp("localPref: 1"), bgp(f"localPref: 2, {RACK_A}", "b")), racked("n1", "a")],
+    "a second selector in conflict": [put(pool(), peer("nodeSelectors: [{matchLabels: {rack: b}}, {matchLabels: {rack: a}}]"), peer(RACK_A, "b"), peer(name="c")), racked("n1", "a")],
     "pools that cannot be read": [put(pool(), edited(pool(name="b"), {"spec addresses": "x"}), l2("ipAddressPools: [a, b, c]"), bgp("ipAddressPools: [b]"))],
 }  # a table  # fmt: skip
 
@@ -157,7 +170,7 @@ def outcome(function, *arguments):
 
 @pytest.mark.parametrize(
     "text",
-    ["198.18.0.1-198.18.0.64/24", "198.18.0.1-198.18.0.65/24", "198.18.0.1-198.18.0.64/24, 198.19.0.1/24", "198.18.0.1/32", "198.18.0.1/33", "1.2-198.18.0.1/24", "198.18.0.1-1.2/24", "198.18.0.255-198.18.1.0/24"],
+    ["198.18.0.1-198.18.0.64/24", "198.18.0.1-198.18.0.65/24", "198.18.0.1-198.18.0.64/24, 198.19.0.1/24", "198.18.0.1-198.18.0.65/24, x", "198.18.0.1/32", "198.18.0.1/33", "1.2-198.18.0.1/24", "198.18.0.1-1.2/24", "198.18.0.255-198.18.1.0/24"],
 )  # fmt: skip
 def test_next_hops_at_their_limits(text):
     record(outcome(lambda: [(str(each.network), len(each.addresses)) for each in next_hops_of(text)]))
@@ -227,6 +240,9 @@ WRONG = {
         bgp("ipAddressPools: [a, b, c], peers: [a]"), bgp("ipAddressPools: [b]", "b"), l2("ipAddressPools: [c]"),
     ],
     "next hops of no router": [pool(), *(peer(name=name, base=base, annotations={NEXT_HOPS: "198.18.0.1-198.18.0.3/24, 198.19.0.1/24"}) for name, base in (("a", "myASN: 1, peerASN: 2, peerAddress: 198.18.0.1"), ("b", "myASN: 1, peerASN: 2, interface: eth0")))],
+    "unknown fields with null": [pool("serviceAllocation: {namespaceSelectors: [{}, {odd: null}]}"), l2("nodeSelectors: [{odd: 1}]"), peer("myASN2: 1"), peer("passwordSecret: {password: 1}", "b")],
+    "a peer in the way of a prepended path": [pool(annotations={PING: "true"}), l2(), peer(base="myASN: 1, dynamicASN: external, peerAddress: 198.18.0.1"), peer(name="b", base="myASN: 1, peerASN: 1, peerAddress: 198.18.0.2"), bgp(), bgp("asPathPrepend: 1, peers: [a]", "b")],
+    "next hops of a later peer": [pool(), peer(), *(peer(name=name, base=f"{OTHER_ROUTER}{name[1]}", annotations={NEXT_HOPS: "x"}) for name in ("b1", "b2"))],
     "names": [pool("serviceAllocation: {serviceSelectors: [{matchLabels: {" + f"{'a' * 253}/b: ''" + "}}]}"), l2("nodeSelectors: [{matchLabels: {" + f"{'a.' * 127}a/b: c" + "}}]")],
 }  # a table  # fmt: skip
 
@@ -363,3 +379,96 @@ def test_a_peer_of_a_config_map_at_its_limits(field, value):
 def test_an_advertisement_of_a_config_map_at_its_limits(field):
     text = f"address-pools: [{{name: a, protocol: bgp, addresses: [198.18.1.0/24], bgp-advertisements: [{{{field}}}]}}]"
     record(outcome(lambda: parse_config(text).pools[0].advertisements[0].localpref))
+
+
+def test_a_null_in_a_later_entry_of_a_list_is_an_unknown_field():
+    spec = {"other": 1, "serviceAllocation": {"namespaceSelectors": [{}, {"odd": None}]}}
+    record(outcome(check_nulls, spec, PoolSpec))
+
+
+@pytest.mark.parametrize(
+    ("live", "automatic"),
+    [
+        ("198.18.0.0/22, 198.19.0.0/24", True),
+        ("198.18.1.0/24", False),
+        ("198.18.1.0/25, 198.18.2.0/24", False),
+        ("198.18.1.128/25, 198.18.2.0/24", False),
+    ],
+)
+def test_a_saved_pool_gives_out_addresses_only_while_the_live_one_has_them_all(live, automatic):
+    made = Sources()
+    at_once(
+        put(pool(addresses=live), BROKEN, l2()), saved(pool(addresses="198.18.1.0/24, 198.18.2.0/24"), l2())
+    )(made)
+    assert [each.auto_assign for each in made.reading().found.rest.pools] == [automatic]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "peers: [{passwordpeer: 1}]", "peers: [{peer-passwordx: 1}]", "peers: [{password-secret: 1}]", "peers: [{my-asn: {}}]", "peers: [{my-asn: []}]", "peers: [{my-asn: 1, peer-asn: 2}]", "peers: {}",
+        "address-pools: [{name: a, protocol: layer2, priority: \u0661}]", "address-pools: [{name: a, protocol: layer2, priority: \u0661 and more}]", "zzz: 1",
+        "peers: [{my-asn: 1, peer-asn: 2, peer-address: 'fe80::1%eth0', ebgp-multihop: true, router-id: 1.2.3.4}]",
+    ],
+)  # fmt: skip
+def test_other_texts_of_a_config_map(text):
+    record(outcome(lambda: [(each.multihop, each.router_id) for each in parse_config(text).peers]))
+
+
+@pytest.mark.parametrize("name", ["", "other"])
+def test_an_invalid_annotation_names_its_config_map_and_keeps_the_last_next_hops(name):
+    text = "peers: [{my-asn: 1, peer-asn: 2, peer-address: 198.18.0.1}, {my-asn: 1, peer-asn: 2, peer-address: 198.19.0.1}]"
+    before = edited(
+        ConfigMap(data={"config": text}, binary_data={"other": ""}),
+        {"metadata name": name, "metadata annotations": {NEXT_HOPS: "198.18.0.9/24"}},
+    )
+    config = config_of(edited(before, {"metadata annotations": {NEXT_HOPS: "x"}}), config_of(before))
+    assert (config.peers, config.ignored[0].partition(":")[0]) == (
+        config_of(before).peers,
+        f"ConfigMap {name or 'config'}",
+    )
+
+
+def test_the_older_fields_of_a_pool_replace_its_advertisements():
+    layer2, routes = Pool("a", "layer2", (ip_network("198.18.1.0/24"),)), (BgpAdvertisement(24),)
+    routed = edited(layer2, {"protocol": "bgp"})
+    assert (routed.protocol, routed.advertisements) == ("bgp", (BgpAdvertisement(),))
+    assert edited(routed, {"bgp_advertisements": routes}).advertisements == routes
+    assert [layer2.allows(ip_address(each)) for each in (NEW, OLD)] == [True, False]
+    pools = (
+        layer2,
+        edited(routed, {"ping": True}),
+        Pool("b", "layer2", (ip_network("198.18.2.0/24"),), ping=True),
+    )
+    assert list(Config(pools).pinged) == [ip_network("198.18.2.0/24")]
+
+
+@pytest.mark.parametrize(
+    ("services", "named"), [(["a/b", "a/a"], 'service "a/a"'), ([], "a deleted service")]
+)
+def test_a_configuration_without_room_for_an_address_waits(services, named):
+    gate, config, refusal = ConfigGate(), Config(), without_room(ip_address(NEW), services)
+    assert (gate.take(config, lambda _: refusal, loaded=True), gate.waiting, named in refusal.error) == (
+        None,
+        config,
+        True,
+    )
+    assert (gate.take(config, lambda _: None, loaded=True), gate.waiting) == (config, None)
+
+
+def test_a_kind_is_listed_in_one_namespace_or_in_all():
+    assert [KINDS["BFDProfile"].path(each) for each in ("lb", "")] == [
+        "/apis/metallb.io/v1beta1/namespaces/lb/bfdprofiles",
+        "/apis/metallb.io/v1beta1/bfdprofiles",
+    ]
+
+
+def test_pools_that_are_set_later_see_the_known_labels():
+    kept, team = Reservations(), Reservation(namespace_selectors=(Selector((("team", "x"),)),))
+    assert kept.set_labels("default", {"team": "x"}) == set()
+    kept.set_pools([Pool(name, reservation=team) for name in "ab"])
+    assert [kept.bar(name, service("web")) for name in "ab"] == ["", ""]
+    assert [kept.set_labels(name, labels) for name, labels in (("a", {}), ("b", {"team": "x"}))] == [
+        {"a"},
+        {"b"},
+    ]

@@ -1,5 +1,6 @@
 """The decisions and the answers of a Decider after each event of short histories, compared with recorded/cases.txt."""
 
+from functools import cache
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 
 import pytest
@@ -145,6 +146,11 @@ def wait(_):
 
 LOCAL, SPREADING = {"spec external_traffic_policy": "Local"}, {"metadata annotations": {SPREAD: "true"}}
 SHARING = {"metadata annotations": {"metallb.io/allow-shared-ip": "a"}}
+DUAL = {
+    "spec ip_families": ["IPv4", "IPv6"],
+    "spec cluster_ips": ["198.19.128.1", "2001:2:0:9::1"],
+    "spec ip_family_policy": "PreferDualStack",
+}
 CORDON, MAINTAINED = {"spec unschedulable": True}, {MAINTENANCE_LABEL: "true"}
 LABELLED = (Selector((("routed", "yes"),)),)
 HEED, SPREAD_LOCAL = call("heed_cordon", True), everyone(LOCAL, SPREADING)
@@ -206,6 +212,20 @@ HISTORIES = {
     "pools": [configure({"pools 0 name": "renamed"}), configure({"pools 3": GONE}), configure({"pools": ()})],
     "ConfigMap with an unknown protocol": [call("set_config", Config(pools=(Pool("lan", networks=(ip_network("198.18.0.0/21"),)),)))],
     "terminating Pods": [SPREAD_LOCAL, all_pods("n2", ending=["n1"]), wait, wait, together(everyone(LOCAL), *(call("set_slice", piece(name, "n2", "n3", ready=False)) for name in SERVICES)), all_pods("n1", ending=["n2"])],
+    "the ring goes off": [members("n3"), together(members("n2"), call("set_members", None, "ringOff")), call("set_member", "n1", frozenset(), "joined")],
+    "other labels": [
+        together(advertise("lan", Layer2Advertisement(preferences=(Preference(9, Selector((("fast", "yes"),))),)), Layer2Advertisement((Selector((("zone", "a"),)),))), machine("n1", zone="a")),
+        together(machine("n1", fast="yes"), machine("n3", fast="yes")), together(machine("n1"), machine("n3")), machine("n3", fast="yes"),
+    ],
+    "one family": [offer("lan", DUAL, ips=[LAN]), offer("lan", DUAL), offer("lan", DUAL, {"spec load_balancer_class": "other"}, ips=[LAN]), offer("lan", {"spec type": "ClusterIP", "spec load_balancer_class": "other"}), offer("lan", ips=["x"])],
+    "Pods outside the advertisement": [together(offer("edge", LOCAL, ips=[LAN, EDGE, "198.18.4.2"]), pods("edge", "n2", ending=["n3"])), wait, wait, together(pods("edge", "n1", "n2"), members("n2", "n3")), wait, wait],
+    "an older ring without a node": [machine("n2", **{EXCLUDE_LABEL: ""}), together(members("n1", "n3"), machine("n3", **MAINTAINED)), call("set_dialect", Order.V09, serving_alike=True, cause="order")],
+    "two kept addresses": [together(offer("a", SHARING, ips=[LAN]), offer("lan", SHARING)), together(offer("a", SHARING, ips=[OUTSIDE]), offer("lan", SHARING, ips=[OUTSIDE])), offer("b", ips=[LAN, SIX]), offer("c", {"metadata annotations": {RESERVED: OUTSIDE}}, ips=["198.19.9.8"])],
+    "next hops of both families": [
+        together(configure({"peers 1 next_hops": NextHops(ip_network("2001:2::/64"), (ip_address("2001:2::100"),))}), SPREAD_LOCAL), wait, wait,
+        reports(**dict.fromkeys(("n2", "n3"), RelayReport(frozenset({4})))), reports(n1=RelayReport(frozenset({4}))), configure({"peers * next_hops": None}),
+    ],
+    "spreading without routes": [together(offer("lan", LOCAL, SPREADING), offer("wan", SPREADING), offer("both", LOCAL)), reports(n2=RelayReport(), n3=RelayReport())],
     "ConfigMap": [call("set_config", Config(pools=(Pool("lan", "bgp", (ip_network("198.18.0.0/22"),)), Pool("edge", "layer2", (ip_network("198.18.4.0/24"),))))), members("n3")],
     "announced before": [offer("a", ips=["198.18.1.9"]), members("n1"), pods("a", "n1"), call("announced", ip_address("198.18.1.9")), pods("a"), pods("a", "n1"), call("remove_service", "default/a"), call("announced", ip_address("198.18.1.9")), offer("a", ips=["198.18.1.9"])],
 }  # a table  # fmt: skip
@@ -261,7 +281,7 @@ def of_address(made, address):
         "offers",
         {(each.service, each.protocol, made.tells_of(each)) for each in made.offers(address)},
         made.is_local(address),
-        {made.why_local(address)(name) for name in NODES},
+        set(map(made.why_local(address), NODES)),
     )
     yield "relay", made.group_rule(address), made.spread(address)
 
@@ -375,12 +395,19 @@ def test_each_speaker_at_its_start(name):
     record(*answers(made, Unannounced(), 0.0))
 
 
+@cache
+def at_the_start(name):
+    made = started(name)
+    assert list(decisions(made, 0.0))
+    return answers(made, Unannounced(), 0.0)
+
+
 @pytest.mark.parametrize("history", HISTORIES)
 def test_what_each_event_changes(history):
     for name in NODES[:2]:
         made, scan = started(name), Unannounced()
         assert list(decisions(made, 0.0))
-        before = answers(made, scan, 0.0)
+        before = at_the_start(name)
         for now, event in enumerate(HISTORIES[history], 1):
             event(made)
             # Whether a batch without any effect occurs can depend on the order of a set.

@@ -321,6 +321,23 @@ CASES = {
         "with an address there": {"table addresses 0 address": "198.19.200.7", "table addresses 0 elected": True},
         "with a route there": {"table addresses 0 address": "198.19.200.7"},
     }.items()},
+    "two reasons to be silent": claimed("asking") | say("n1", vips__each__claim__state="conflicted") | {"table addresses 0 nodes": (), "table addresses 0 node_set": None},
+    "routes from two sets of nodes": {"table addresses 1": AddressStatus("198.19.128.1", KEYS[1:2], routed=True, nodes=("n3",)), "table addresses 2": AddressStatus("198.19.128.2", KEYS[2:3], routed=True, nodes=("n1",))}
+    | say("n3", peers__each__state="idle") | say("n1", unprotected=(UnprotectedStatus("noNeighbour", 4),), peers__each__peer="b:179", peers__each__state="idle"),
+    "two handovers": HANDING_OVER | {"speakers node=n3 status vips * claim": ClaimStatus("handingOver", "", "n1", ago(10))} | say("n2", vips__each__claim=ClaimStatus("handingOver", "", "n3", ago(10))),
+    "owners elsewhere in two pools": ELSEWHERE | say("n2", responder=FAR) | {"table addresses 1 pool": "", "table addresses 2 pool": "b"},
+    "two silent owners, one of them stalled": claimed("announcing") | say("n1", responder__lease="expired", responder__missing_interfaces={"198.19.9.9": ("eth1",)}),
+    "unknown pools after other resources": unserved("noMatchingAdvertisement", pools=("p",)) | {"resources": (ResourceFacts(kind="BGPPeer"), ResourceFacts(kind="L2Advertisement", name="a", is_read=False, unknown_pools=("x",)), ResourceFacts(kind="L2Advertisement", name="b", unknown_pools=("y",)))},
+    "stale controller with a pending Service": {"comparison": Comparison(controller="controller-n1", differences=(Difference(service="a/a", known=Entry("1", ())), Difference(service="a/b", listed=Entry("1", ()))))},
+    "two errors of the controller's watches": leader(api_errors={"services": "a", "leases": "b"}),
+    **{f"started without the API among {each}": say(**API_LOST, ring__alive=each) | unready("*", "firstList") for each in (1, 2)},
+    "update beside a start": updating() | unanswered(ready=False, created=ago(5), changed=ago(200)),
+    "update with a tainted node": NO_POD | updating() | {"nodes": plus(NodeFacts(name="n4", taint="a:NoSchedule"))},
+    "update of a Pod with another name": updating() | pod(ready=False, name="other-n2"),
+    "kubelet lost, and missed in the ring": unanswered() | {"nodes name=n2 ready": "Unknown"} | {"speakers * status ring missing": ("n2",)},
+    "one obstacle for two nodes": obstacles(("podsUnreachable", "n1", "n3"), of="1"),
+    "unready reporter beside a blocked one": {"reporters 0 status ready": False} | obstacles(("policy",), of="1"),
+    "spread with shares despite the relay's state": say("n1", spread=(SpreadStatus(ADDRESSES[:1], True, {"eth0": {"n1": 1.0}}),), relay__state="off") | say("n2,n3", relay=None),
     # Services and pools
     "unserved": unserved("noIPAllocated", "noReadyEndpoint", "noReadyEndpoint", "noCandidate", None, "noPeers"),
     "unserved with endpoints": unserved("noReadyEndpoint", None, "noMatchingAdvertisement", endpoints=1, addresses=(ADDRESSES[1], "198.19.9.9")),
@@ -546,12 +563,12 @@ def told(known):
         f"resets {[resets_code(each.status) for each in known.speakers]}",
         f"reads kube-proxy {needs_kube_proxy(known)}",
     ]
-    for row in address_rows(known):
+    for row in (rows := address_rows(known)):
         since = row.since[11:19]
         lines.append(
             f"{row.address} {row.protocol} {row.state} {row.owner}/{row.successor} {since} {row.shares or ''} {row.reason}"
         )
-    if api := api_address_row(known, address_rows(known)):
+    if api := api_address_row(known, rows):
         lines.append(f"API address {api.address} {api.owners}")
     return [*lines, *described(findings(known))]
 
@@ -571,4 +588,5 @@ def test_each_cluster(name):
 def test_what_a_difference_changes(case):
     for name in CLUSTERS:
         known, lines = unchanged(name)
-        record_change(f"{name}:", lines, told(edited(known, CASES[case])))
+        if (changed := edited(known, CASES[case])) != known:
+            record_change(f"{name}:", lines, told(changed))

@@ -202,7 +202,6 @@ CASES = {
     "other container in the controller": ("native", {f"{CONTROLLER} name": "other"}),
     "no controller Pod": ("hook back-to", {"Pod controller-n1": GONE}),
     "unready controller": ("resume", {"Pod controller-n1 status": {}}),
-    "two controllers with a strategy": ("done", {f"{DEPLOYMENT} spec replicas": 5, f"{DEPLOYMENT} spec strategy": {"type": "RollingUpdate"}}),
     "controller with Recreate": ("done", {f"{DEPLOYMENT} spec strategy": {"type": "Recreate"}}),
     "controller without a Lease": ("native", flags("--require-lease=false", of=CONTROLLER)),
     "class": ("keep back", flags("--lb-class=b") | flags("--lb-class=b", of=CONTROLLER) | added("Lease", "vipring-controller")),
@@ -293,12 +292,22 @@ CASES = {
     "other port of MetalLB": ("frr", flags("--port=9120")),
     "OnDelete with a broken speaker": ("done", BY_HAND | UNREADY),
     "OnDelete with a troubled node": ("done back", BY_HAND, {"troubled": ["n2"]}),
-    "changed controller": ("back-to back-again", {f"{CONTROLLER} image": "other", "Pod controller-n1 spec containers 0 image": "other"}),
     "replaced by hand": ("frr-k8s", {f"{SPEAKER} args": ["speaker"]}),
     "vipring without a chart": ("keep-later", {f"Secret {SAVED}": GONE, f"{DAEMONS} metadata annotations": {}}),
     "password after the migration": ("controller-done resume keep-later", {f"{PEER} password": "a "}),
-    "unused frr-k8s": ("frr", added("Service", "frr-k8s-x", meta=OF_RELEASE, spec={}) | added("Service", "other", meta=OF_RELEASE, spec={})),
     "protected objects": ("back", {"ConfigMap excludel2 metadata annotations": {"vipring.io/annotations-before-migration": "{}"}}),
+    "two other architectures": ("native", {"Node n2 metadata labels kubernetes.io/arch": "s390x", "Node n3 metadata labels kubernetes.io/arch": "ppc64le"}),
+    "two sessions of frr-k8s": ("frr-k8s keep", own_frr(neighbors=neighbour()) | added("FRRConfiguration", "more", spec={"bgp": {"routers": [{}, {"neighbors": neighbour()}]}}) | {f"{PEER} sourceAddress": "198.19.0.3", f"{PEER} nodeSelectors": plus({"matchLabels": {"rack": "b"}})}),
+    "own session on other nodes": ("frr-k8s", own_frr(neighbors=neighbour()) | {f"{PEER} nodeSelectors": [{"matchLabels": {"rack": "b"}}]}),
+    "BFD with FRR": ("frr frr-k8s", {f"{PEER} bfdProfile": "fast", f"{PEER} dualStackAddressFamily": True} | DUAL),
+    "no saved MetalLB and no chart": ("back back-early", {f"Secret {SAVED}": GONE, f"{DAEMONS} metadata annotations": {}}),
+    "no saved MetalLB before the speakers": ("back-early", {f"Secret {SAVED}": GONE, f"{SPEAKER} args": []}),
+    "a node without a speaker is down": ("keep hook", {"Pod speaker-n1": GONE} | DOWN),
+    "an unready speaker on a dead node": ("resume", {"Pod speaker-n1 status": {}} | DOWN),
+    "only a CPU limit": ("native", {f"{SPEAKER} resources": {"limits": {"cpu": "1"}}}),
+    "frr-k8s that is no longer the release's": ("hook-frr-k8s", {"DaemonSet frr-k8s metadata annotations": {}}),
+    "images that differ after the migration": ("controller-done", {f"{SPEAKER} args": ["speaker"], f"{SPEAKER} image": "own/vipring:2"}),
+    "no image for an untouched controller": ("controller-done", {f"{CONTROLLER} args": [], f"{CONTROLLER} image": "metallb/controller:v0.14.2"}),
     "webhooks gone": ("hook", {WEBHOOKS: {}, f"{CRD} bgppeers.metallb.io": GONE}),
     "Pod of the hook": ("hook", added("Pod", "hook", meta={"labels": {"app.kubernetes.io/component": "hook"}}, spec={})),
 }  # a table  # fmt: skip
@@ -374,6 +383,9 @@ def described(situation, objects, **options):
                 saved = unpacked(tree)
                 parts = (saved.rbac, saved.crds, saved.webhooks, saved.leftovers, saved.frr_daemons)
                 lines += [f"  saves {[each['metadata']['name'] for each in part]}" for part in parts]
+            elif "resourceNames" in str(tree.get("rules")) and "controller" in str(tree["rules"]):
+                leases = (each for each in tree["rules"] if "leases" in each["resources"])
+                lines += [f"  names {each['resourceNames']}" for each in leases if "resourceNames" in each]
             elif tree["kind"] in ("DaemonSet", "Deployment") and Workload(tree).ours:
                 lines += conversion(Workload(tree), objects[tree["kind"]][Workload(tree).part])
     # A release changes the shipped image, and with it the revision.

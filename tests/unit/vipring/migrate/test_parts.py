@@ -178,6 +178,8 @@ def test_a_later_peer_has_its_secret_and_its_local_preference_checked():
     assert list(routers.password_secrets(cluster)) == [Ref("Secret", "lb", "s")]
     assert [each[:10] for each in routers.conflicts(cluster, MetalLB(SPEAKER, CONTROLLER))] == ["BGPPeer b:"]
     assert routers.sends_default_local_pref(cluster)
+    del cluster[Ref("BGPPeer", "lb", "b")]
+    assert not routers.sends_default_local_pref(cluster)
 
 
 @pytest.mark.parametrize(

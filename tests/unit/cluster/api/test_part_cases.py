@@ -1,0 +1,348 @@
+"""Tables for the pure parts of the API client. The longer results are in recorded/part_cases.txt."""
+
+import json
+import random
+import ssl
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import msgspec
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import Encoding
+from cryptography.x509.oid import ExtendedKeyUsageOID
+
+from cluster.api import wire
+from cluster.api.aggregation import KNOWN_FOR_S, EventQueue, EventSource, ObjectReference
+from cluster.api.backoff import Backoff
+from cluster.api.corrections import Corrections
+from cluster.api.credentials import StaticToken, TokenFile, in_cluster_access
+from cluster.api.issuers import signed
+from cluster.api.kubeconfig import context_names, kubeconfig_access, kubeconfig_paths
+from cluster.api.proxies import proxy_of_environment
+from cluster.api.relisting import RelistSlot
+from cluster.api.tls import ClientTls, client_context
+from cluster.api.watch import Deleted, ListWatch, Upserted
+from cluster.errors import ApiError, ClusterError, CredentialsError, UnreachableError
+from cluster.objects import Service
+from tests.recorded import record
+from tests.unit.cluster.support import Halves, bookmark, event, page, service, status
+
+
+def listed(*names, version=10, more=""):
+    return lambda core, now: core.receive_page(
+        page(version, *(service(each, 1) for each in names), more=more), now
+    )
+
+
+def sends(*lines):
+    return lambda core, now: core.receive_data(b"".join(lines), now)
+
+
+def fails(code=0, **more):
+    error = ApiError(code, "Why", "m") if code else UnreachableError("no answer")
+    return lambda core, now: core.request_failed(error, now, expired=code == 410, **more)
+
+
+def read(raw):
+    found = msgspec.json.decode(raw, type=Service)
+    return None if found.spec.type == "Other" else found
+
+
+OPENS, ENDS, RETURNS = ListWatch.watch_opened, ListWatch.watch_ended, ListWatch.server_returned
+DUE = "the next deadline"
+WATCHING = [listed("a", "b"), OPENS]
+GONE, BROKEN = sends(status(410, "Other")), sends(status(500, "Why"))
+STORIES = {
+    "the server returns": [fails(), DUE, fails(), DUE, fails(), DUE, fails(), DUE, fails(), DUE, fails(), DUE, fails(), RETURNS, 1, RETURNS, DUE, RETURNS],
+    "refusals do not wait for the server": [*WATCHING, *[fails(403), DUE] * 6, fails(403), RETURNS],
+    "pages fail": [listed("a", more="1"), fails(), DUE, fails(), DUE, listed("b", more="2"), *[fails(), DUE] * 7, listed("c", version="")],
+    "410 twice, and again later": [*WATCHING, GONE, DUE, listed("a"), OPENS, sends(status(0, "Gone")), DUE, listed("a"), OPENS, sends(bookmark(11)), GONE],
+    "two errors at one version": [*WATCHING, BROKEN, DUE, listed(), OPENS, BROKEN, DUE, listed("a"), OPENS, sends(bookmark(11)), BROKEN],
+    "a healthy watch forgets errors": [*WATCHING, fails(), DUE, listed(), OPENS, fails(), DUE, listed(), OPENS, 10, ENDS, DUE, listed(), OPENS, fails(), DUE, listed(), OPENS, 10, fails()],
+    "a healthy watch forgets a failure at its version": [*WATCHING, BROKEN, DUE, listed(), OPENS, 10, ENDS, DUE, listed(), OPENS, BROKEN, DUE],
+    **{f"a watch ends after {each} s": [*WATCHING, fails(), DUE, listed(), OPENS, each, ENDS] for each in (5, 296)},
+    "the server returns twice": [*[fails(), DUE] * 6, fails(), RETURNS, RETURNS, DUE, listed("a"), OPENS, *[fails(403), DUE] * 6, fails(403), RETURNS],
+    "a list without a version is fetched anew": [listed("a", more="1"), listed("b", version=""), DUE, listed("c")],
+    "an event at the version of its object": [*WATCHING, sends(event("DELETED", service("a", 1)))],
+    "watches end on time": [*WATCHING, 291, ENDS, listed(), OPENS, sends(bookmark(11)), 1, sends(event("ADDED", service("c", 12))), 290, ENDS],
+    "a line is cut": [*WATCHING, sends(b'{"type"'), fails(), DUE, listed(), OPENS, sends(bookmark(11))],
+    "events that are old or not wanted": [*WATCHING, sends(event("MODIFIED", service("a", 12)), event("DELETED", service("a", 11)), event("MODIFIED", service("b", 13, type="Other")))],
+    "versions that are no numbers": [*WATCHING, fails(), DUE, listed(version="abc")],
+    "a restore": [*WATCHING, fails(), DUE, fails(), DUE, listed(version=5), DUE, listed("a", version=5)],
+}  # a table  # fmt: skip
+
+
+def told(output):
+    return (
+        f"{type(output).__name__} {output.obj.metadata.name}"
+        if isinstance(output, Upserted | Deleted)
+        else output
+    )
+
+
+@pytest.mark.parametrize("story", STORIES)
+def test_lists_and_watches(story):
+    core, now = ListWatch(Service, rng=Halves(0), limit=5, read=read), 0.0
+    core.start()
+    for step in STORIES[story]:
+        if step is DUE:
+            core.handle_timer(now := core.next_deadline() or now)
+        elif callable(step):
+            step(core, now)
+        else:
+            now += step
+        record(
+            f"{now:g}: {', '.join(str(told(each)) for each in core.take_outputs())}; next {core.next_deadline()}"
+        )
+
+
+def test_the_watch_overrules_partial_lists():
+    core = ListWatch(Service, rng=Halves(0))
+    core.start()
+    listed("a", "b", "c", "z")(core, 0)
+    core.watch_opened(0)
+    parts = [core.begin_part(), core.begin_part()]
+    sends(event("DELETED", service("a", 11)), event("MODIFIED", service("b", 12)))(core, 0)
+    for part, names in zip((*parts, parts[0]), ("ad", "ad", "e"), strict=True):
+        core.end_part(
+            part, lambda each: each.metadata.name < "z", page(10, *(service(each, 1) for each in names)).items
+        )
+        assert sorted(core.store) == ["d/b", "d/d", "d/z"]
+
+
+def test_a_page_is_decoded_in_steps(monkeypatch):
+    monkeypatch.setattr(wire, "_BYTES_PER_ITERATION", 2 * len(json.dumps(service("a", 1))))
+    monkeypatch.setattr(wire, "MAX_OBJECT_BYTES", 4000)
+    items = [
+        *(service(each, 1) for each in "abcde"),
+        service("f", 1, type="Other"),
+        {"metadata": {}, "spec": 1},
+    ]
+    *pauses, found = wire.decode_in_batches(
+        json.dumps({"metadata": {}, "items": items}).encode(), read, "list"
+    )
+    record(
+        len(pauses), [each.metadata.name for each in found.items], *found.skipped, wire.next_limit(found, 250)
+    )
+
+
+def test_a_page_with_deeply_nested_managed_fields_is_read_without_them():
+    deep = b'{"a":' * 20_000 + b"{}" + b"}" * 20_000
+    items = b",".join(
+        b'{"metadata":{"name":"%b","managedFields":[{"fieldsV1":%b}]}}' % (name, deep)
+        for name in (b"a", b"b")
+    )
+    *_, found = wire.decode_in_batches(b'{"metadata":{},"items":[%b]}' % items, read, "list")
+    assert [each.metadata.name for each in found.items] == ["a", "b"]
+
+
+def test_events_take_turns_by_reason_and_lost_ones_are_named_once():
+    queue = EventQueue(EventSource("speaker", "n1"), rng=random.Random(1), now=0)
+
+    def add(name, reason, namespace="d"):
+        queue.add(ObjectReference("Service", name, namespace, name), "Normal", reason, "m", wall="t", now=0)
+
+    def post(now):
+        queue.done(taken := queue.take(now), now)
+        return f"{type(taken).__name__} {taken.key[2]}"
+
+    for name, reason in ("ax", "bx", "cy"):
+        add(name, reason)
+    assert [post(0) for _ in range(3)] == ["Create a", "Create c", "Create b"]
+    add("c", "y")
+    assert post(KNOWN_FOR_S) == "Create c"
+    for names in ("abc", "d"):
+        for name, reason in zip(names, "xxy", strict=False):
+            add(name, reason, namespace="" if name == "c" else "d")
+        queue.give_up()
+        lost = queue.take_lost()
+        record(f"{lost.count} {lost} {len(queue)}")
+
+
+def test_the_pauses_between_corrections():
+    corrections, wrong = Corrections(Halves(0)), ["b", "a"]
+    record(*(f"{now} {due}" for now in range(0, 4000, 10) if (due := corrections.select(wrong, now))))
+
+
+@pytest.mark.parametrize(("few_clients", "spread_s"), [(True, 1), (False, 10)])
+def test_few_clients_spread_their_requests_less(few_clients, spread_s):
+    assert Backoff(Halves(0), first_s=2, cap_s=2, few_clients=few_clients).spread() == spread_s
+
+
+NOW, KEY = datetime(2026, 1, 1, tzinfo=UTC), Ed25519PrivateKey.generate()
+CA = x509.BasicConstraints(ca=True, path_length=None)
+
+
+def certificate(*extensions, critical=True):
+    name = x509.Name.from_rfc4514_string("CN=ca")
+    builder = x509.CertificateBuilder(name, name, KEY.public_key(), 1, NOW, NOW + timedelta(2))
+    for each in extensions:
+        builder = builder.add_extension(each, critical)
+    return builder.sign(KEY, None).public_bytes(Encoding.DER)
+
+
+def usage(*, signs):
+    return x509.KeyUsage(True, False, False, False, False, signs, False, False, False)
+
+
+@pytest.mark.parametrize(
+    ("extensions", "day", "trusted"),
+    [
+        *(([CA], day, 0 <= day <= 2) for day in (-1, 0, 2, 3)),
+        ([], 1, False),
+        ([usage(signs=True), x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), CA], 1, True),
+        ([CA, usage(signs=False)], 1, False),
+        ([CA, x509.ExtendedKeyUsage([ExtendedKeyUsageOID.CLIENT_AUTH])], 1, False),
+        ([CA, x509.NameConstraints([x509.DNSName("a.test")], None)], 1, False),
+        ([CA, x509.UnrecognizedExtension(x509.ObjectIdentifier("1.2.3"), b"")], 1, False),
+    ],
+)
+def test_which_authority_may_vouch_for_a_certificate(extensions, day, trusted):
+    assert signed(certificate(), certificate(*extensions), NOW + timedelta(day)) == trusted
+
+
+def test_a_context_verifies_as_go_does():
+    flags = client_context().verify_flags
+    assert (bool(flags & ssl.VERIFY_X509_PARTIAL_CHAIN), bool(flags & ssl.VERIFY_X509_STRICT)) == (
+        True,
+        False,
+    )
+    (context,) = ClientTls(verify=False).contexts()
+    assert (context.verify_mode, context.hostname_checks_common_name) == (ssl.CERT_NONE, False)
+
+
+def test_only_a_changed_file_gives_a_new_context(tmp_path):
+    file, pem = tmp_path / "ca", ssl.DER_cert_to_PEM_cert(certificate(CA))
+    file.write_text(ssl.DER_cert_to_PEM_cert(b"broken") + pem)
+    tls = ClientTls(ca_file=file)
+    (first,) = tls.contexts()
+    vouched = tls.vouch(certificate(), NOW)
+    assert (tls.vouch(certificate(CA), NOW), tls.contexts()) == (vouched, (first, vouched))
+    file.unlink()
+    assert tls.contexts() == (first, vouched)
+    file.write_text(pem)
+    (second,) = tls.contexts()
+    assert second is not first
+
+
+def outcome(function, folder):
+    try:
+        return function()
+    except ClusterError as error:
+        return str(error).replace(str(folder), "")
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {"ca_data": b"x", "ca_file": "ca"},
+        {"ca_file": "ca"},
+        {"ca_data": ssl.DER_cert_to_PEM_cert(b"broken").encode()},
+        {"cert_data": b"x", "cert_file": "cert", "key_data": b"x", "key_file": "key"},
+        {"cert_data": b"x", "key_file": "key"},
+    ],
+    ids=" ".join,
+)
+def test_unusable_certificates_are_named(files, tmp_path):
+    given = {name: tmp_path / each if name.endswith("file") else each for name, each in files.items()}
+    # OpenSSL's own words differ between its versions.
+    record(
+        outcome(lambda: ClientTls(verify=False, **given), tmp_path)
+        .partition("[SSL")[0]
+        .partition("PEM_LIB")[0]
+    )
+
+
+def test_tokens_that_cannot_be_renewed(tmp_path):
+    assert (StaticToken("a", "flag").refresh(), TokenFile(tmp_path / "gone", "a").refresh()) == (False, False)
+
+
+@pytest.mark.parametrize("name", ["HOST", "PORT"])
+def test_a_pod_has_both_variables(name, tmp_path):
+    with pytest.raises(CredentialsError, match="does not run in a pod"):
+        in_cluster_access({f"KUBERNETES_SERVICE_{name}": "1"}, tmp_path)
+
+
+KUBECONFIGS = [
+    ({}, {}), ({"server": "http://a:0"}, {}), ({"server": "a:1", "tls-server-name": "b"}, {"token": "t", "exec": {"command": "x"}}), ({"server": "a:1/path"}, {}),
+    ({"server": "https://a", "certificate-authority-data": "YQ==", "insecure-skip-tls-verify": True}, {}),
+    *(({"server": "https://a", "insecure-skip-tls-verify": True}, user) for user in (
+        {"username": "u", "client-certificate": "gone"}, {"as-uid": "1"}, {"as-user-extra": {"a": ["b"]}}, {"as": "u", "as-groups": ["a\n"]}, {"as": "u"},
+        {"auth-provider": {"name": "x"}}, {"exec": {"command": "x"}, "client-certificate": "ignored"},
+    )),
+]  # a table  # fmt: skip
+
+
+@pytest.mark.parametrize(("cluster", "user"), KUBECONFIGS)
+def test_kubeconfigs(cluster, user, tmp_path, monkeypatch):
+    monkeypatch.setattr(
+        "cluster.api.kubeconfig.plugin_login", lambda *given: (StaticToken(f"of-{len(given[2])}", ""), "", "")
+    )
+    entries = {
+        "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}, None],
+        "clusters": [{"name": "a", "cluster": cluster}],
+        "users": [{"name": "a", "user": user}],
+    }
+    (file := tmp_path / "config").write_text(json.dumps(entries))
+
+    def access():
+        found = kubeconfig_access([file], "a")
+        return (
+            found.server,
+            found.namespace,
+            bool(found.tls),
+            found.token and found.token.current(),
+            found.server_name,
+            found.headers,
+        )
+
+    record(outcome(access, tmp_path))
+    assert context_names([tmp_path / "gone", file]) == ["a"]
+
+
+def test_an_empty_kubeconfig_has_no_context(tmp_path):
+    (file := tmp_path / "config").touch()
+    assert outcome(lambda: kubeconfig_access([file], "a"), tmp_path) == "/config: context 'a' is not defined"
+
+
+@pytest.mark.parametrize(
+    ("system", "variables", "having", "home"),
+    [
+        ("linux", "USERPROFILE", "", "/"),
+        ("win32", "HOME HOMEDRIVE HOMEPATH USERPROFILE", "HOMEDRIVEHOMEPATH", "HOMEDRIVEHOMEPATH"),
+        ("win32", "HOME HOMEDRIVE USERPROFILE", "USERPROFILE", "USERPROFILE"),
+        ("win32", "HOME HOMEPATH USERPROFILE", "", "HOME"),
+        ("win32", "HOMEDRIVE HOMEPATH USERPROFILE", "", "USERPROFILE"),
+        ("win32", "HOMEDRIVE HOMEPATH", "", "HOMEDRIVEHOMEPATH"),
+    ],
+)
+def test_the_home_of_the_default_kubeconfig(system, variables, having, home, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("cluster.api.kubeconfig.sys", type("System", (), {"platform": system}))
+    Path(having, ".kube", "config").mkdir(parents=True)
+    assert kubeconfig_paths(None, {each: each for each in variables.split()}) == (
+        Path(home, ".kube", "config"),
+    )
+
+
+@pytest.mark.parametrize(
+    ("server", "without", "direct"),
+    [
+        ("http://a.test", "a.test:80", True),
+        ("http://a.test", "198.18.0.0/16", False),
+        ("http://198.18.0.1", "198.18.0.9/16", True),
+        ("http://[2001:2::1]", "2001:2:0::1", True),
+    ],
+)
+def test_what_bypasses_a_proxy(server, without, direct):
+    assert (proxy_of_environment(server, {"HTTP_PROXY": "proxy", "NO_PROXY": without}) is None) == direct
+
+
+def test_a_large_cluster_draws_one_delay_for_each_list():
+    slot, needed = RelistSlot(range(1000), Halves(0)), []
+    for step in (slot.draw, slot.release, slot.draw):
+        needed.append(slot.needed)
+        step()
+    assert needed == [True, False, True]
