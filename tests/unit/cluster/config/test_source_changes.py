@@ -1,0 +1,218 @@
+"""The choice between the ConfigMap and the resources follows each change, and says which objects it needs."""
+
+import msgspec
+import pytest
+
+from cluster.annotations import FROM_POOL, RESERVED
+from cluster.config.reading import MISSING, applicable
+from cluster.config.resources import lastvalid
+from cluster.config.resources.kinds import POOL
+from cluster.config.sources import Sources
+from cluster.objects import ConfigMap, Service
+from tests.resources import RACK, bgp, config, config_map, l2, peer, pool, sources, stored, with_uid
+
+OLD, BOTH, NEW = "198.18.1.1", "198.18.2.1", "198.18.3.1"
+"""Addresses that only the ConfigMap of `two_sources` has, that both sources have, and that only its resources have."""
+A, ALL = with_uid(pool()), with_uid(l2())
+BROKEN = pool(name="broken", addresses="x")
+
+
+def written(addresses="198.18.1.0/24, 198.18.2.0/24"):
+    return msgspec.convert(config_map(addresses), ConfigMap)
+
+
+def using(*addresses, annotations=None):
+    tree = {
+        "metadata": {"name": "web", "annotations": annotations or {}},
+        "spec": {"type": "LoadBalancer"},
+        "status": {"loadBalancer": {"ingress": [{"ip": each} for each in addresses]}},
+    }
+    return msgspec.convert(tree, Service)
+
+
+def two_sources(*in_use):
+    """A process that has read both sources once. Each address is the key of the Service that has it."""
+    made = sources(pool(addresses="198.18.2.0/23"), l2())
+    made.set_config_map(written())
+    for address in in_use:
+        made.set_service(address, using(address))
+    made.reading()
+    return made
+
+
+def started(copy, *live):
+    made = sources(*live)
+    made.set_stored(msgspec.convert(copy, ConfigMap))
+    return made
+
+
+def test_a_config_map_that_gains_the_addresses_in_use_comes_into_force():
+    made = two_sources(NEW)
+    assert made.source() == "resources"
+    made.set_config_map(written("198.18.3.0/24"))
+    assert made.source() == "configmap"
+
+
+def test_a_pool_that_loses_the_addresses_in_use_goes_out_of_force():
+    made = two_sources(NEW)
+    assert sources(pool(addresses="198.18.2.0/24"), into=made).source() == "configmap"
+
+
+def test_a_service_that_is_deleted_between_a_change_and_the_next_reading_no_longer_counts():
+    made = two_sources(OLD, NEW)
+    made.set_config_map(written())
+    made.set_service(OLD, None)
+    assert made.source() == "resources"
+
+
+def test_the_config_map_is_in_force_once_the_last_pool_is_deleted():
+    made = two_sources(NEW)
+    made.set_resource(POOL, "a", None)
+    reading = made.reading()
+    assert (reading.source, [each.name for each in reading.found.pools]) == ("configmap", ["old"])
+
+
+def test_there_is_a_choice_only_while_both_sources_exist():
+    only_config_map = Sources()
+    only_config_map.set_config_map(written())
+    assert (only_config_map.both, sources(pool()).both, two_sources().both) == (False, False, True)
+
+
+def test_a_deleted_config_map_is_forgotten_once_the_resources_are_in_force():
+    made = two_sources(BOTH)
+    made.set_config_map(None)
+    assert made.reading().source == "resources"
+    made.set_service(OLD, using(OLD))
+    assert (made.reading().source, made.both) == ("resources", False)
+
+
+def test_a_deleted_config_map_keeps_an_address_that_is_not_in_the_pool_that_its_service_names():
+    made = two_sources()
+    made.set_service("web", using(OLD, annotations={"metallb.io/address-pool": "a", FROM_POOL: "a"}))
+    made.set_config_map(None)
+    assert made.source() == "configmap"
+
+
+def test_a_config_map_does_not_hold_an_address_that_it_avoids():
+    made = two_sources("198.18.2.0")
+    assert made.source() == "configmap"
+    text = "address-pools: [{name: old, protocol: layer2, addresses: [198.18.2.0/24], avoid-buggy-ips: true}]"
+    made.set_config_map(ConfigMap(data={"config": text}))
+    assert made.source() == "resources"
+
+
+def test_services_are_no_news_while_only_resources_exist():
+    made = sources(pool())
+    made.reading()
+    assert not made.set_service("web", using(OLD))
+
+
+def test_an_address_from_a_deleted_pool_does_not_block_the_config_map():
+    made = Sources()
+    made.set_config_map(written())
+    made.set_service("web", using(NEW, annotations={FROM_POOL: "a"}))
+    assert [each.name for each in made.reading().found.pools] == ["old"]
+    assert not made.set_service("web", None)
+
+
+@pytest.mark.parametrize(
+    ("has_crds", "seen", "meant"),
+    [
+        (False, [], "configmap"),
+        (True, [], "resources"),
+        (True, [None], "resources"),
+        (True, [written(), None], "configmap"),
+    ],
+    ids=["no CRDs", "CRDs", "never a ConfigMap", "a deleted ConfigMap"],
+)
+def test_a_missing_configuration_is_blamed_on_the_source_that_the_user_means(has_crds, seen, meant):
+    made = Sources()
+    made.has_crds = has_crds
+    for each in seen:
+        made.set_config_map(each)
+    assert (made.reading().found, made.reading().source) == (MISSING, meant)
+
+
+def test_events_about_the_resources_go_to_the_first_pool_by_name():
+    assert sources(pool(name="b", addresses="198.18.2.0/24"), pool()).reading().about.name == "a"
+
+
+def test_a_reading_lists_the_advertisements_with_their_pools():
+    found = sources(pool(), l2(), bgp("ipAddressPools: [later]")).reading().advertisements
+    assert [(each.advertisement.protocol, each.pools) for each in found] == [
+        ("layer2", {"a"}),
+        ("bgp", set()),
+    ]
+
+
+def test_only_a_process_that_never_had_valid_pools_needs_the_stored_copy():
+    running = sources(A)
+    running.reading()
+    assert (sources(A, BROKEN).needs_stored, sources(BROKEN, into=running).needs_stored) == (True, False)
+
+
+def test_nodes_are_needed_for_a_possible_conflict_of_the_live_objects():
+    assert (sources(A, peer()).needs_nodes, sources(A, peer(), peer(RACK, "b")).needs_nodes) == (False, True)
+
+
+@pytest.mark.parametrize(("broken", "needed"), [((), False), ((BROKEN,), True)])
+def test_nodes_are_needed_for_a_conflict_in_a_stored_pool_only_while_the_copy_is(broken, needed):
+    zone = "ipAddressPoolSelectors: [{matchLabels: {zone: x}}]"
+    rivals = bgp(f"localPref: 1, {zone}"), bgp(f"localPref: 2, {zone}, {RACK}", "b")
+    copy = stored(with_uid(pool(labels={"zone": "x"})))
+    assert started(copy, A, *rivals, *broken).needs_nodes is needed
+
+
+@pytest.mark.parametrize("before", [stored(A, ALL), {"data": {}}], ids=["good", "damaged"])
+def test_a_deleted_copy_leaves_neither_pools_nor_an_error(before):
+    made = started(before)
+    made.set_stored(None)
+    assert (made.stored.pools, made.stored_error) == ((), "")
+
+
+@pytest.mark.parametrize("missing", [None, ConfigMap(), ConfigMap(data={"other": "x"})])
+def test_a_config_map_without_the_key_stores_no_text(missing):
+    assert lastvalid.text_in(missing) == ""
+
+
+def test_a_copy_survives_whole_while_its_objects_are_unchanged():
+    made = started(stored(A, ALL), A, ALL)
+    assert lastvalid.surviving(made.stored, made.resources) == made.stored
+
+
+@pytest.mark.parametrize(
+    ("services", "applies"),
+    [
+        ([([OLD], {})], True),
+        ([([OLD], {}), ([NEW], {})], False),
+        ([([OLD, "2001:2::1"], {})], False),
+        ([([OLD], {RESERVED: f"{OLD},2001:2::1"})], False),
+    ],
+    ids=["none", "second Service", "second address", "reserved address"],
+)
+def test_any_assigned_address_that_the_copy_lacks_makes_it_outdated(services, applies):
+    made = started(stored(A, ALL), A, ALL, BROKEN)
+    for number, (addresses, annotations) in enumerate(services):
+        made.set_service(f"web{number}", using(*addresses, annotations={FROM_POOL: "a", **annotations}))
+    assert applicable(made.reading().found) == (config(A, ALL) if applies else None)
+
+
+@pytest.mark.parametrize(
+    ("saved", "now", "assigns"),
+    [
+        ("198.18.1.0/24, 198.18.2.0/24", "198.18.1.0/24", False),
+        ("198.18.1.0/24", "198.18.1.128/25", False),
+        ("198.18.1.0/24", "198.18.4.0/24, 198.18.0.0/23", True),
+        ("198.18.1.7/32", "x, 198.18.1.0/24", True),
+    ],
+    ids=["an entry is gone", "the lower half is gone", "widened", "widened after a typo"],
+)
+def test_a_stored_pool_assigns_only_while_the_live_one_lists_all_its_addresses(saved, now, assigns):
+    made = started(stored(with_uid(pool(addresses=saved))), with_uid(pool(addresses=now)), BROKEN)
+    assert applicable(made.reading().found).pool("a").auto_assign is assigns
+
+
+@pytest.mark.parametrize("spec", [{}, {"addresses": 7}])
+def test_a_stored_pool_assigns_nothing_if_the_live_one_has_no_list_of_addresses(spec):
+    made = started(stored(A), {**A, "spec": spec})
+    assert applicable(made.reading().found).pool("a").auto_assign is False
