@@ -101,7 +101,7 @@ class ApiClient:
 
     `namespace` is the process's own namespace. `server` is the base URL, and `shown` is that URL without a password,
     for messages. A connection whose peer has vanished, as after a power cut, is closed after about `dead_peer_s`
-    seconds.
+    seconds. That does not apply through a proxy, because httpcore sets no socket options for those connections.
     """
 
     def __init__(
