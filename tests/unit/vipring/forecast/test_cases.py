@@ -211,12 +211,15 @@ def described(snapshot, node=None):
 
 @cache
 def unchanged(name):
-    # The second candidate of an address is any other node, which differs from run to run.
-    second = {
-        f"{PLANS} candidates": lambda old: old and (old[0], *sorted(set(ALL) - {old[0]})[: len(old) - 1])
-    }
-    snapshot = edited(WORLDS[name]().snapshot(), second)
+    snapshot = WORLDS[name]().snapshot()
     return snapshot, described(snapshot)
+
+
+def test_the_second_candidate_is_a_node_in_maintenance_if_there_is_one():
+    world = World(nodes=5)
+    world.lists["nodes"]["n5"]["metadata"]["labels"] = {"vipring.io/maintenance": "true"}
+    plans = world.snapshot().topology.announcements.values()
+    assert {each.candidates[1] for each in plans if each.candidates} == {"n5"}
 
 
 @pytest.mark.parametrize("name", WORLDS)

@@ -38,7 +38,9 @@ def announcers(listed: Listed) -> tuple[dict[str, Announcement], dict[str, Route
         return {}, {}
     decider = _decide(listed, config, lb_class)
     known: Alike = {}
-    announcements = {str(each): _announcement(decider, config, each, known) for each in decider.in_use()}
+    # Only the first other candidate is kept. Prefer one in maintenance, because the speakers' rankings omit those.
+    nodes = sorted(decider.eligible_nodes(), key=lambda name: (not decider.election.labelled(name), name))
+    found = {str(each): _announcement(decider, config, each, known, nodes) for each in decider.in_use()}
     left_to_frr = {
         each.metadata.name
         for kind, each in listed.resources
@@ -51,7 +53,7 @@ def announcers(listed: Listed) -> tuple[dict[str, Announcement], dict[str, Route
     }
     # If several BGPPeers name one router, keep the one with the slowest failure detection, by sorting it last.
     peers = sorted(config.peers, key=lambda each: (_bfd_s(each) or math.inf, each.hold_time_s or math.inf))
-    return announcements, {
+    return found, {
         key_of(each): _router(each, sources.get(each.name, ""), left_to_frr=each.name in left_to_frr)
         for each in peers
     }
@@ -92,11 +94,11 @@ def _decide(listed: Listed, config: Config, lb_class: str) -> Decider:
     return decider
 
 
-def _announcement(decider: Decider, config: Config, address: Address, known: Alike) -> Announcement:
+def _announcement(
+    decider: Decider, config: Config, address: Address, known: Alike, eligible: list[str]
+) -> Announcement:
     users, owner = decider.users(address), decider.owner(address)
-    others = (
-        each for each in decider.eligible_nodes() if each != owner and decider.election.admits(address, each)
-    )
+    others = (each for each in eligible if each != owner and decider.election.admits(address, each))
     nodes = sorted(decider.announcing(address, known)) if decider.goes_everywhere(address) else []
     selecting = [each for key in users for each in matching(config.pool_of(address), decider.services[key])]
     routed = [each for each in selecting if isinstance(each, BgpAdvertisement)]
