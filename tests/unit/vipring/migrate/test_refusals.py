@@ -1,0 +1,170 @@
+"""The checks before a migration or a Helm upgrade name every obstacle, and nothing else."""
+
+from copy import deepcopy
+from fractions import Fraction
+
+import msgspec
+import pytest
+
+from tests.unit.vipring.migrate.installations import Installation, thing
+from tests.unit.vipring.migrate.paper import SHIPPED, Paper
+from vipring.kube.objects import Ref, stored
+from vipring.kube.pods import RunningPod
+from vipring.migrate import admission, architectures, checks, quantities, quotas, release, rollouts, values
+from vipring.migrate.hook import Chart, prepare
+from vipring.migrate.metallb import MetalLB
+from vipring.migrate.workloads import Workload, converted
+
+SPACE = "metallb-system"
+FRR = Ref("DaemonSet", SPACE, "metallb-frr-k8s")
+
+
+def chart_for(paper, *, crds=True):
+    new = converted(paper.speaker, Workload(SHIPPED[Ref("DaemonSet", SPACE, "speaker")]), None, [])
+    new.tree["metadata"]["labels"] = {"helm.sh/chart": "vipring-0.9.0"}
+    return Chart(SPACE, "metallb", crds, new.tree)
+
+
+def of_quota(paper, hard):
+    paper.add("ResourceQuota", "tight", spec={"hard": hard})
+    move = paper.forward()
+    admission.check_resources(move, paper.objects, of_chart=False)
+    return move.refusals
+
+
+def test_a_full_quota_names_the_new_pods():
+    assert of_quota(Paper(Installation()), {"pods": "4"}) == [
+        "ResourceQuota tight has no room for the new Pods (2 controllers, 3 speakers), "
+        "because pods is 4: raise it to 5"
+    ]
+
+
+def test_a_quotas_key_that_has_to_go_is_not_also_to_be_raised():
+    paper = Paper(Installation())
+    paper.controller.container["resources"] = {"limits": {"cpu": "1"}}
+    assert of_quota(paper, {"limits.cpu": "1"}) == [
+        "ResourceQuota tight rejects containers without limits.cpu (speaker): remove that key from it"
+    ]
+
+
+def test_resources_of_the_whole_pod_stand_in_for_those_of_its_containers():
+    pod = {"containers": [{"name": "main"}]}
+    assert quotas.unspecified({"spec": {}}, "cpu", pod) == ["main"]
+    assert quotas.unspecified({"spec": {}}, "cpu", pod | {"resources": {"requests": {"cpu": "1"}}}) == []
+
+
+def test_a_single_new_pod_needs_its_whole_request():
+    controller = Paper(Installation()).controller
+    controller.container["resources"] = {"requests": {"cpu": "2"}}
+    rollout = rollouts.Rollout("controller", controller, 1, [], 0)
+    assert list(quotas.needs({}, {"spec": {}}, "cpu", [rollout])) == [2]
+
+
+@pytest.mark.parametrize(
+    ("cores", "text"), [(Fraction(1, 2), "500m"), (Fraction(2), "2"), (Fraction(1, 3), "334m")]
+)
+def test_a_fraction_of_a_core_is_written_in_millicores(cores, text):
+    assert quantities.written("limits.cpu", cores) == text
+
+
+def test_a_pod_spec_without_containers_requests_nothing():
+    assert quantities.of_pod({}) == {}
+
+
+def test_speakers_under_on_delete_do_not_hide_the_controllers_rollout():
+    paper = Paper(Installation())
+    paper.speaker.container["args"].insert(0, "speaker")
+    speaker, controller = deepcopy((paper.speaker, paper.controller))
+    speaker.tree["spec"]["updateStrategy"], controller.container["image"] = {"type": "OnDelete"}, "other"
+    found = rollouts.of_chart(paper.objects, {"speaker": speaker, "controller": controller})
+    assert [each.part for each in found] == ["controller"]
+
+
+def test_each_architecture_without_an_image_is_refused():
+    nodes = stored(
+        thing("Node", "", name, {"labels": {"kubernetes.io/arch": name}}) for name in ("s390x", "arm")
+    )
+    assert [line.partition(",")[0] for line in architectures.refusals(nodes, {"speaker": {}}, ())] == [
+        "vipring has no image for arm",
+        "vipring has no image for s390x",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("toleration", "keys"),
+    [
+        ({"operator": "Exists"}, []),
+        ({"key": "gpu", "value": "yes"}, ["edge"]),
+        ({"key": "gpu", "operator": "Exists"}, ["edge"]),
+        ({"key": "gpu", "value": "no"}, ["gpu", "edge"]),
+        ({"operator": "Exists", "effect": "NoExecute"}, ["gpu", "edge"]),
+    ],
+)
+def test_each_taint_that_would_keep_the_new_speaker_away_is_refused(toleration, keys):
+    paper = Paper(Installation())
+    paper.speaker.pod["tolerations"] = [toleration]
+    taints = [
+        {"key": key, "value": "yes", "effect": "NoSchedule"}
+        for key in ("node.kubernetes.io/unschedulable", "gpu", "edge")
+    ]
+    paper.objects[Ref("Node", "", "n2")]["spec"] = {"taints": taints}
+    assert paper.forward().refusals == [
+        f"the taint {key} would leave n2 without a speaker: tolerate it, or say --skip-node n2"
+        for key in keys
+    ]
+
+
+def test_a_long_message_of_the_kubelet_is_cut_at_500_characters():
+    waiting = {"reason": "ImagePullBackOff", "message": "x" * 475}
+    tree = {"metadata": {"name": "ab"}, "status": {"containerStatuses": [{"state": {"waiting": waiting}}]}}
+    assert checks.hopeless([msgspec.convert(tree, RunningPod)]) == (
+        f"Pod ab: ImagePullBackOff: {'x' * 474}… (501 characters)"
+    )
+
+
+def test_a_node_without_a_speaker_does_not_count_for_the_values():
+    paper = Paper(Installation())
+    paper.objects |= stored([thing("Node", "", "spare")])
+    assert [node["metadata"]["name"] for node in values.nodes_of(paper.objects, paper.speaker)] == [
+        "n1",
+        "n2",
+        "n3",
+    ]
+
+
+def test_a_first_installation_may_leave_out_crds_that_no_release_owns():
+    paper = Paper(Installation(helm=True))
+    assert prepare(stored(paper.installation.crds()), chart_for(paper, crds=False), "key").refusals == []
+
+
+@pytest.mark.parametrize("ours", [False, True])
+def test_frr_k8s_frees_its_quota_only_in_an_upgrade_from_metallb(ours):
+    paper = Paper(Installation(helm=True, mode="frr-k8s"))
+    chart, pods = chart_for(paper), Workload(paper.objects[FRR]).pods(paper.objects)
+    if ours:
+        paper.objects[paper.speaker.ref] = chart.daemon_set
+    assert prepare(paper.objects, chart, "").ending & pods.keys() == (set() if ours else pods.keys())
+
+
+def test_each_daemon_set_of_frr_k8s_that_helm_would_keep_is_refused():
+    paper = Paper(Installation(helm=True, mode="frr-k8s"))
+    paper.objects[FRR]["metadata"]["annotations"]["helm.sh/resource-policy"] = "keep"
+    second = deepcopy(paper.objects[FRR])
+    second["metadata"]["name"] = "metallb-frr-k8s-second"
+    lines = prepare(paper.objects | stored([second]), chart_for(paper), "").refusals
+    assert [line.partition(" would stay ")[0] for line in lines if "resource-policy" in line] == [
+        "DaemonSet metallb-frr-k8s",
+        "DaemonSet metallb-frr-k8s-second",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("owner", "doomed"), [("metallb", ["FRRConfiguration first", "FRRConfiguration second"]), ("frr", [])]
+)
+def test_the_users_frr_configurations_are_at_risk_only_with_the_releases_own_frr_k8s(owner, doomed):
+    paper = Paper(Installation(helm=True, mode="frr-k8s"))
+    paper.objects[FRR]["metadata"]["annotations"] = {"meta.helm.sh/release-name": owner}
+    for name in ("first", "second"):
+        paper.add("FRRConfiguration", name)
+    lines = release.of_frr_k8s(paper.objects, MetalLB(paper.speaker.tree, {}), paper.speaker)
+    assert [line.partition(" would be deleted ")[0] for line in lines] == doomed
