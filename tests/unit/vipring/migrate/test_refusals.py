@@ -115,7 +115,7 @@ def test_each_taint_that_would_keep_the_new_speaker_away_is_refused(toleration, 
 
 
 @pytest.mark.parametrize(
-    ("key", "effect"), [("node.kubernetes.io/out-of-service", "NoSchedule"), ("gpu", "NoExecute")]
+    ("key", "effect"), [("node.kubernetes.io/not-ready", "NoSchedule"), ("gpu", "NoExecute")]
 )
 def test_taints_of_kubernetes_and_those_that_evict_the_old_speaker_anyway_are_not_refused(key, effect):
     node = thing("Node", "", "n1", spec={"taints": [{"key": key, "effect": effect}]})
