@@ -81,7 +81,7 @@ def of_controllers(cluster: Store, controller: Workload) -> Iterator[str]:
 def of_taints(node: Tree, speaker: Workload) -> Iterator[str]:
     """Yield a refusal for each taint that would keep the replacement speaker off `node`.
 
-    Kubernetes' own taints are ignored, because every DaemonSet tolerates them.
+    Kubernetes' own taints are ignored, because DaemonSets tolerate most of them, and the others do not last.
     """
     placement, name = placement_of("speaker", speaker.pod), node["metadata"]["name"]
     for taint in placement.obstacles(msgspec.convert(node, PlacedNode)):
