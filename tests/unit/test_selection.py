@@ -48,7 +48,16 @@ def test_leak():
 def run(tmp_path):
     """Run pytest on a copy of the plugins, with the given files as its only tests."""
     (tmp_path / "tests").mkdir()
-    for name in ("__init__", "conftest", "guard", "namespaces", "privatehome", "seed", "selection"):
+    for name in (
+        "__init__",
+        "conftest",
+        "guard",
+        "namespaces",
+        "privatehome",
+        "recorded",
+        "seed",
+        "selection",
+    ):
         shutil.copy(ROOT / f"tests/{name}.py", tmp_path / "tests")
     shutil.copy(ROOT / "pyproject.toml", tmp_path)
 
