@@ -54,6 +54,7 @@ PLAN: Final[Mapping[str, Plan]] = {
     "rolling-restart": Plan(run_s=14.5),
     "rolling-restart-cold": Plan(run_s=14.5),
     "upgrade-latest": Plan(1, 100),
+    "upgrade-ninth": Plan(1, 100),
     "upgrade-eighth": Plan(1, 100),
     "upgrade-seventh": Plan(1, 100),
     "upgrade-sixth": Plan(1, 100),

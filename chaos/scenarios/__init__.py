@@ -37,6 +37,7 @@ def _all() -> Iterable[Scenario]:
     yield from kill_speaker.SCENARIOS
     yield from restart_speaker.SCENARIOS
     yield upgrade.FROM_LATEST
+    yield upgrade.FROM_NINTH
     yield upgrade.FROM_EIGHTH
     yield upgrade.FROM_SEVENTH
     yield upgrade.FROM_SIXTH

@@ -51,6 +51,7 @@ def _from(commit: str, name: str, *, only_ipv4: str = "") -> Scenario:
 
 
 FROM_LATEST = _from(released.LATEST, "upgrade-latest")
+FROM_NINTH = _from(released.V0_8_0, "upgrade-ninth")
 FROM_EIGHTH = _from(released.V0_7_0, "upgrade-eighth")
 FROM_SEVENTH = _from(released.V0_6_0, "upgrade-seventh")
 FROM_SIXTH = _from(released.V0_5_0, "upgrade-sixth")

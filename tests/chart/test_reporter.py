@@ -116,7 +116,16 @@ def test_on_without_resets_it_changes_no_other_object(helm, default):
 
 
 @pytest.mark.parametrize(
-    "release", [BEFORE, released.V0_4_0, released.V0_5_0, released.V0_6_0, released.V0_7_0, released.LATEST]
+    "release",
+    [
+        BEFORE,
+        released.V0_4_0,
+        released.V0_5_0,
+        released.V0_6_0,
+        released.V0_7_0,
+        released.V0_8_0,
+        released.LATEST,
+    ],
 )
 @pytest.mark.parametrize("values", [{}, on(), on(resetConnections=False)], ids=["off", "on", "no resets"])
 def test_the_defaults_of_an_earlier_release_change_nothing(each_helm, tmp_path, values, release):

@@ -33,6 +33,7 @@ SLOW_S = {
     "upgrade-first": 70,
     "upgrade-fourth": 100,
     "upgrade-latest": 60,
+    "upgrade-ninth": 100,
     "upgrade-seventh": 100,
     "upgrade-sixth": 100,
     "upgrade-third": 100,

@@ -22,6 +22,7 @@ PHASES = {
     "dadc9bf4": {"lastHeard": -0.472, "suspected": -0.065, "declaredDead": -0.063, "elected": -0.063},
     "f25a5dcb": {"lastHeard": -0.474, "suspected": -0.069, "declaredDead": -0.067, "elected": -0.070},
     "ec75b38a": {"lastHeard": -0.471, "suspected": -0.074, "declaredDead": -0.068, "elected": -0.074},
+    "fadd7e16": {"lastHeard": -0.468, "suspected": -0.064, "declaredDead": -0.063, "elected": -0.064},
 }
 """For each release with a bundle, the seconds from the announcement after the crash."""
 

@@ -60,6 +60,7 @@ def printed(commit: str) -> set[str]:
         (released.V0_6_0, {"docs/helm.md", "docs/trouble.md#resetslimited"}),
         (released.V0_7_0, {"docs/helm.md", "docs/trouble.md#updatestuck"}),
         (released.V0_8_0, {"docs/helm.md", "docs/trouble.md#longroundtrip"}),
+        (released.V0_9_0, {"docs/helm.md", "docs/trouble.md#writesundone"}),
     ],
     ids=list(released.VERSIONS),
 )

@@ -170,7 +170,9 @@ def test_the_command_prints_them_from_a_bundle(death, tmp_path):
 
 
 @pytest.mark.system
-@pytest.mark.parametrize("release", [released.V0_5_0, released.V0_6_0, released.V0_7_0, released.LATEST])
+@pytest.mark.parametrize(
+    "release", [released.V0_5_0, released.V0_6_0, released.V0_7_0, released.V0_8_0, released.LATEST]
+)
 def test_a_release_tells_the_same_moves_from_such_journals(death, tmp_path, release):
     death.reset(0, 0.2, unanswered=2, apiServer=3, throughNode=4)
     words = ["timeline", "--json", "--from", bundle(death.cluster.journals(), tmp_path / "bundle")]
