@@ -100,7 +100,8 @@ def headline(found: Comparison, visited: Sequence[visits.Run], cost: Mapping[str
             f"{added:.0f} %" + " (reporter off)" * (not facts.reporter),
         ]
     )
-    versions = sorted({found.version, cost["version"], *(run.release for run in visited)} - {""})
+    measured = {found.version, cost["version"], *(run.release for run in visited)} - {""}
+    versions = sorted(measured, key=marks.version_order)
     return table(["Median", _name(found, Product.METALLB), f"vipring {', '.join(versions)}"], rows)
 
 

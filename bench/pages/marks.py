@@ -1,6 +1,7 @@
 """The common parts of generated tables. Each table stands between two comments, and the first names it."""
 
 import json
+import re
 import statistics
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
@@ -46,6 +47,11 @@ def short(commit: str) -> str:
     return commit[:7] + ("-dirty" if commit.endswith("-dirty") else "")
 
 
+def version_order(version: str) -> list[int]:
+    """The sort key of a version. As text, 0.10.0 would come before 0.9.0."""
+    return [int(number) for number in re.findall(r"\d+", version)]
+
+
 def busy(loads: Sequence[float]) -> str:
     """The sentence on the load averages of some runs."""
     return f"The load average was {statistics.median(loads):.0f} at the median, and {max(loads):.0f} at most."
@@ -72,7 +78,8 @@ def origin(part: str, builds: Iterable[tuple[str, str]], loads: Sequence[float],
     """The paragraph below a table. `builds` has each run's version and commit, and `others` names further software."""
     if not loads:
         return ["", "No run is recorded."]
-    ours = [f"vipring {version} ({short(commit)})" for version, commit in sorted(builds)]
+    ordered = sorted(builds, key=lambda build: (version_order(build[0]), build[1]))
+    ours = [f"vipring {version} ({short(commit)})" for version, commit in ordered]
     software = ", ".join(dict.fromkeys([*ours, *others]))
     return [
         "",

@@ -193,6 +193,12 @@ def test_the_readme_has_the_reporters_medians_and_the_page_also_the_worst_run():
     assert cells(lines, "Idle") == [["80 MB"] * 2, ["3.2 %"] * 2]
 
 
+def test_the_readme_orders_its_versions_as_numbers():
+    found = replace(comparison(run(Product.METALLB, 52.2), run(Product.REPORTER, 0.4)), version="0.10.0")
+    head, *_ = page.headline(found, [], {**marks.recorded("relay"), "version": "0.9.0"})
+    assert head.endswith("| vipring 0.9.0, 0.10.0 |")
+
+
 def test_a_reset_counts_only_if_it_comes_while_the_client_still_waits():
     def cut(product, *ends):
         connections = [Connection(0, busy, "", "", 0, error, 100 + after) for busy, error, after in ends]

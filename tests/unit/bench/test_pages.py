@@ -63,6 +63,11 @@ def test_the_readme_says_what_was_measured() -> None:
     assert compare.PICTURE.read_text() == compare.drawn(recorded()), "python -m bench.pages"
 
 
+def test_the_versions_below_a_table_are_ordered_as_numbers() -> None:
+    _, line = marks.origin("scale", [("0.10.0", "a"), ("0.9.0", "c"), ("0.9.0", "b")], [1.0])
+    assert "vipring 0.9.0 (b), vipring 0.9.0 (c), vipring 0.10.0 (a)," in line
+
+
 def test_a_page_without_the_place_of_a_table_is_an_error() -> None:
     place = f"{marks.begin('relay')}{marks.END}"
     for page in ("", place + place, marks.begin("relay")):
