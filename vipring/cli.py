@@ -5,7 +5,7 @@ from __future__ import annotations
 import difflib
 import importlib
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated, Final
@@ -64,7 +64,10 @@ class _Root(Group):
 app = typer.Typer(
     name="vipring",
     cls=_Root,
-    epilog="`vipring help COMMAND` lists a command's options, and `vipring help FINDING` explains a finding.",
+    epilog=(
+        "`vipring help COMMAND` lists a command's options, `vipring help FINDING` explains a finding, "
+        "and `vipring help WORD` searches the manual's headings."
+    ),
     help="Load balancer for bare-metal Kubernetes: a drop-in for MetalLB.",
     no_args_is_help=True,
     add_completion=True,
@@ -257,31 +260,55 @@ for _name, _line in (
 
 @app.command(
     "help",
-    short_help="Explain a command or a finding, or print a page of the manual.",
+    context_settings={"allow_extra_args": True},
+    short_help="Explain a command or a finding, or search the manual.",
     rich_help_panel=_OTHER,
-    epilog=examples("vipring help explain", "vipring help BfdDown", "vipring help relay.md#requirements"),
+    epilog=examples(
+        "vipring help explain",
+        "vipring help BfdDown",
+        "vipring help relay.md#requirements",
+        "vipring help pending",
+        "vipring help remove node",
+    ),
 )
 def show_help(
     context: typer.Context,
-    topic: Annotated[str | None, typer.Argument(metavar="[COMMAND|FINDING|PAGE]")] = None,
+    topic: Annotated[str | None, typer.Argument(metavar="[COMMAND|FINDING|PAGE|WORD...]")] = None,
 ) -> None:
-    """Print a command's options, a finding's entry in the manual, or a page of the manual. trouble.md has all findings."""
+    """Print a command's options, a finding's entry in the manual, or a page of the manual. trouble.md has all findings.
+
+    Any other words are searched in the manual's headings. A single match is printed, and several are listed.
+    Exit 2 if nothing is found.
+    """
     root, commands = context.find_root(), typer.main.get_group(app).commands
     if topic is None:
         typer.echo(root.get_help())
-    elif topic in commands:
+        return
+    topic = " ".join([topic, *context.args])
+    if topic in commands:
         with commands[topic].make_context(topic, ["--help"], parent=root) as asked:
             commands[topic].invoke(asked)
     elif text := manual.entry(topic):
         typer.echo(text)
+    elif headings := manual.search(topic):
+        _show_headings(headings)
     else:
         alike = difflib.get_close_matches(topic, _topics(commands), 1)
         hint = (
             f"did you mean {alike[0]}?"
             if alike
-            else "allowed: a command, a finding's id, or a page such as trouble.md"
+            else "allowed: a command, a finding's id, a page such as trouble.md, or words of a heading"
         )
         fail(f"no help on {quoted(topic)}; {hint}", 2)
+
+
+def _show_headings(headings: Sequence[manual.Heading]) -> None:
+    """Print the section of a single heading, or list several with the commands that print them."""
+    if len(headings) == 1:
+        typer.echo(manual.entry(headings[0].topic))
+        return
+    for each in headings:
+        typer.echo(f"{each.title}\n  vipring help {each.topic}")
 
 
 def _topics(commands: Mapping[str, object]) -> list[str]:

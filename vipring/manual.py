@@ -6,12 +6,21 @@ import posixpath
 import re
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 FINDINGS: Final = "trouble.md"
 """The manual's troubleshooting page, which has a heading for each finding id."""
 _LINK: Final = re.compile(r"!?\[([^\]]*)\]\(([^)\s]+)\)")
 _HEADING_OR_CODE: Final = re.compile(r"^```.*?^```|^(#+) ([^\n]+)", re.MULTILINE | re.DOTALL)
+_WORD_START: Final = r"(?:(?<!\w)|(?=[A-Z][a-z]))"
+"""Matches where a word begins, also inside a name such as UnknownPool."""
+
+
+class Heading(NamedTuple):
+    """A heading of the manual. `topic` is the argument of `vipring help` that prints its section."""
+
+    title: str
+    topic: str
 
 
 def pages() -> dict[str, Path]:
@@ -34,6 +43,34 @@ def entry(topic: str) -> str | None:
     return None
 
 
+def search(words: str) -> list[Heading]:
+    """Return the headings in which each of the words begins a word, in any letter case.
+
+    Troubleshooting comes first, then the other guides, and last the pages in subfolders.
+    """
+    patterns = [re.compile(f"{_WORD_START}(?i:{re.escape(_singular(each))})") for each in words.split()]
+    if not patterns:
+        return []
+    known = pages()
+    found: dict[str, Heading] = {}
+    for page in sorted(known, key=lambda name: (name != FINDINGS, "/" in name, name)):
+        for heading in _headings(known[page].read_text(encoding="utf-8")):
+            title = heading[2]
+            if all(each.search(title) for each in patterns):
+                topic = page if heading[1] == "#" else f"{page}#{_anchor(title)}"
+                found.setdefault(topic, Heading(title, topic))
+    return list(found.values())
+
+
+def _singular(word: str) -> str:
+    """Drop the s of a plural, so that "pools" finds "pool". A short word such as DNS stays whole."""
+    return re.sub(r"(?<=\w{3})[sS]$", "", word)
+
+
+def _anchor(title: str) -> str:
+    return re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-")
+
+
 def _headings(text: str) -> Iterator[re.Match[str]]:
     return (found for found in _HEADING_OR_CODE.finditer(text) if found[1])
 
@@ -44,7 +81,7 @@ def _section(text: str, anchor: str) -> str:
         return text
     headings = _headings(text)
     for first in headings:
-        if re.sub(r"[^\w -]", "", first[2].lower()).replace(" ", "-") == anchor:
+        if _anchor(first[2]) == anchor:
             end = next((each.start() for each in headings if len(each[1]) <= len(first[1])), None)
             return text[first.start() : end]
     return ""

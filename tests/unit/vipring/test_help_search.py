@@ -1,0 +1,90 @@
+"""`vipring help WORD` searches the headings of the manual."""
+
+import re
+
+import pytest
+from typer.testing import CliRunner
+
+from vipring import manual
+from vipring.cli import app
+
+PAGES = {
+    "decisions/001-pools.md": "# 001: Pools are stored\n",
+    "bgp.md": "# BGP\n\n## AS path prepending\n\n## A pool (for DNS)\n\n```\n# a pool in code\n```\n\n## DNAT\n",
+    "trouble.md": "# Troubleshooting\n\n## A Service stays pending\n\nLook.\n\n### UnknownPool\n",
+}
+
+
+def run(*words):
+    return CliRunner().invoke(app, ["help", *words], catch_exceptions=False)
+
+
+@pytest.fixture
+def _small_manual(tmp_path, monkeypatch):
+    files = {name: tmp_path / name.replace("/", "-") for name in PAGES}
+    for name, file in files.items():
+        file.write_text(PAGES[name])
+    monkeypatch.setattr(manual, "pages", lambda: files)
+
+
+@pytest.mark.parametrize("case", [str.lower, str.upper, str.title])
+@pytest.mark.parametrize(
+    ("word", "shown"),
+    [
+        ("pending", "vipring help trouble.md#servicepending\n"),
+        ("pool", "vipring help first-service.md#1-create-an-address-pool\n"),
+        ("secret", "vipring help operate.md#rotate-the-memberlist-secret\n"),
+        ("uninstall", "helm uninstall vipring"),
+        ("drain", "kubectl drain n1"),
+    ],
+)
+def test_an_operators_word_leads_to_its_section(word, shown, case):
+    said = run(case(word))
+    listed = re.findall(r"^  vipring help (\S+)$", said.stdout, re.MULTILINE)
+    assert said.exit_code == 0
+    assert shown in said.stdout + "".join(map(manual.entry, listed))
+
+
+def test_every_heading_that_is_listed_can_be_printed():
+    found = manual.search("node")
+    assert len(found) > 10
+    for each in found:
+        assert manual.entry(each.topic).splitlines()[0].lstrip("# ") == each.title
+
+
+@pytest.mark.usefixtures("_small_manual")
+@pytest.mark.parametrize("word", ["pool", "Pools", "poo"])
+def test_several_matches_are_listed_with_troubleshooting_first(word):
+    assert run(word).stdout.splitlines() == [
+        "UnknownPool",
+        "  vipring help trouble.md#unknownpool",
+        "A pool (for DNS)",
+        "  vipring help bgp.md#a-pool-for-dns",
+        "001: Pools are stored",
+        "  vipring help decisions/001-pools.md",
+    ]
+
+
+@pytest.mark.usefixtures("_small_manual")
+@pytest.mark.parametrize(
+    ("words", "first"),
+    [
+        (["pending"], "## A Service stays pending"),
+        (["pending", "service"], "## A Service stays pending"),
+        (["service pending", "--context", "edge"], "## A Service stays pending"),
+        (["dns"], "## A pool (for DNS)"),
+        (["(for"], "## A pool (for DNS)"),
+        (["bgp"], "# BGP"),
+    ],
+)
+def test_a_single_match_is_printed(words, first):
+    assert run(*words).stdout.splitlines()[0] == first
+
+
+@pytest.mark.usefixtures("_small_manual")
+@pytest.mark.parametrize(
+    "words", [["ending"], ["code"], ["pending", "pool"], ["status", "now"], [".*"], [" "]]
+)
+def test_without_a_match_it_fails_in_one_line(words):
+    said = run(*words)
+    assert (said.exit_code, said.stdout, said.stderr.count("\n")) == (2, "", 1)
