@@ -31,7 +31,7 @@ ifneq ($(and $(IS_ROOT),$(shell [ -O . ] || echo foreign)),)
 .SHELLFLAGS := tools/root-shell.sh
 endif
 
-.PHONY: help setup venv tools main-tools test-tools node-tools kernel-tools image-tools docs-tools image push wheel docs check-tag needs-lab demo lab check check-tests test needs-every-test needs-main needs-all test-extended test-newest test-all test-interop kube-programs kube-tools test-kube test-kube-newest test-kernels test-differential test-relay test-spread node-programs released-image test-nodes test-website test-bgp test-claims bench bench-failover soak fuzz mutate generate lint lock
+.PHONY: help setup venv tools main-tools test-tools node-tools kernel-tools image-tools docs-tools image push wheel docs check-tag needs-lab demo lab check check-tests test needs-every-test needs-main needs-all test-extended test-newest test-all test-interop kube-programs kube-tools test-kube test-kube-newest test-kernels test-differential test-relay test-spread node-programs released-image test-nodes test-website test-bgp test-claims bench bench-failover soak fuzz mutate example generate lint lock
 
 help:  ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 19
@@ -112,6 +112,9 @@ ifeq ($(SIMULATED),)
 else
 	@$(BIN)/python -m vipring.simulate.demo
 	@echo "This was a simulation, because $(why.$(LAB)). The real demo needs a lab. $(way.$(LAB))."
+	@echo "To see a real power cut that was recorded in a lab, run one of these:"
+	@echo "  $(BIN)/vipring timeline --from example"
+	@echo "  $(BIN)/vipring ui --from example --open"
 endif
 
 lab: needs-lab tools $(RUN_STAMP)  ## that cluster, left running: prints its status, its page, and how to cut a node's power
@@ -246,6 +249,10 @@ test-nodes: setup kube-programs kube-tools node-programs  ## image and chart und
 
 test-website: setup kube-programs kube-tools node-programs  ## a website behind Traefik with the reporter, as root (an hour; ARGS=--help)
 	$(BIN)/python -m bench.website $(ARGS)
+
+example: setup kube-programs kube-tools node-programs  ## record the power cut that --from example shows, as root (3 minutes)
+	$(BIN)/python -m chaos.example
+	$(BIN)/python -m pytest -q tests/unit/vipring/test_example_bundle.py
 
 test-bgp: setup  ## BGP with FRR, BIRD and GoBGP in every combination, of which test-interop plays the essence
 	VIPRING_WHOLE_BGP=1 $(BIN)/python -m pytest -m interop tests/interop/bgp $(ARGS)

@@ -64,10 +64,12 @@ def test_another_system_runs_the_portable_tests_and_is_sent_to_docker_for_the_im
 def test_without_a_lab_the_demo_is_a_simulation_and_says_so():
     done = run(*REFUSED, "make", *WITHOUT_INSTALLING, "demo")
     assert done.returncode == 0, done.stderr
-    last = done.stdout.splitlines()[-1]
-    assert last.startswith("This was a simulation")
-    assert "docker run --privileged" in last
-    assert "sudo" not in last, "this user is root already"
+    *_, why, _, timeline, page = done.stdout.splitlines()
+    assert why.startswith("This was a simulation")
+    assert "docker run --privileged" in why
+    assert "sudo" not in why, "this user is root already"
+    assert timeline.endswith("/bin/vipring timeline --from example")
+    assert page.endswith("/bin/vipring ui --from example --open")
     assert done.stdout.count("knows that n1 is dead") == 4
 
 
