@@ -39,7 +39,8 @@ def printed(commit: str) -> set[str]:
     texts = [
         text for name in PACKAGES for module in (source / name).rglob("*.py") for text in strings(module)
     ]
-    texts += [file.read_text() for file in (source / "manifests").rglob("*") if file.is_file()]
+    shipped = (source / "manifests").rglob("*")
+    texts += [file.read_text() for file in shipped if file.is_file() and file.suffix != ".gz"]
     links = {link for text in texts for link in LINK.findall(text)}
     # A finding's link is put together from its id.
     if (catalog := source / "vipring/health/catalog.py").exists():
