@@ -64,6 +64,8 @@ class Decisions:
     touched: tuple[Address, ...] = ()
     peers_changed: bool = False
     """Whether this node's BGP peers or next hops may have changed."""
+    services: tuple[str, ...] = ()
+    """The keys of the Services that were evaluated, including deleted ones and those that nothing advertises."""
 
     def by(self, protocol: str) -> Decisions:
         """Return a copy in which `table`, `offered` and `withdrawn` are limited to one protocol."""

@@ -308,7 +308,8 @@ class Decider(DecisionState):
         # `_next_hops_due` is set when the configuration or the Nodes change. Those also determine this node's BGP
         # peers, so the same flag shows that the peers may have changed.
         peers_changed = self._next_hops_due
-        touched = self._settle()
+        services = self._settle()
+        touched = list(self._before)
         before = self._offered(touched)
         there = self._there(touched)
         changes = tuple(change for address in touched if (change := self._change(address, now)) is not None)
@@ -333,6 +334,7 @@ class Decider(DecisionState):
             tables=tables,
             touched=tuple(touched),
             peers_changed=peers_changed,
+            services=tuple(services),
         )
 
     def diagnose(self, key: str) -> Diagnosis:
@@ -361,8 +363,8 @@ class Decider(DecisionState):
         self._before.setdefault(address, self._owners.get(address))
         self._causes[address] = cause
 
-    def _settle(self) -> list[Address]:
-        """Update the election's members and Services. Returns the addresses touched since the last batch."""
+    def _settle(self) -> list[str]:
+        """Update the election's members and Services. Returns the keys of the Services that it has evaluated."""
         if self._relabelled:
             self._settle_labels()
         if self._next_hops_due:
@@ -370,15 +372,17 @@ class Decider(DecisionState):
         if self._steps.pending:
             self._settle_members()
         work, most = 0, max(1, HASHES_A_BATCH // max(1, len(self.election.eligible)))
+        evaluated = []
         for key in list(islice(self._dirty, min(most, SERVICES_A_BATCH))):
             self._resolve(key, self._dirty.pop(key))
+            evaluated.append(key)
             if (work := work + self._work_of(key)) >= MAX_ENDPOINTS:
                 break
         holders, rerouted = self._relayed.settle()
         self._moved(holders, "nextHopsChanged")
         for key in rerouted:
             self._dirty.setdefault(key, "nextHopsChanged")
-        return list(self._before)
+        return evaluated
 
     def _work_of(self, key: str) -> int:
         """Estimate the cost of evaluating a Service: its endpoint count, plus that of Services sharing its addresses."""
