@@ -1,4 +1,4 @@
-"""Determines why an address changed its owner, for the journal, the Event `nodeAssigned` and the metrics. Pure."""
+"""Why an address changed its owner or is unannounced, for the journal, the Event `nodeAssigned` and the metrics. Pure."""
 
 from __future__ import annotations
 
@@ -30,6 +30,23 @@ class Cause(StrEnum):
     STALLED = "stalled"
     TWO_OWNERS = "twoOwners"
     UNKNOWN = "unknown"
+    NOT_ADVERTISED = "notAdvertised"
+    ADVERTISED = "advertised"
+
+
+class Reason(StrEnum):
+    """Why no node announces an address that a Service has. The values appear in `timeline --json`.
+
+    The first four are the codes of `speaker.decide.diagnosis.address_problem`.
+    """
+
+    NO_MATCHING_ADVERTISEMENT = "noMatchingAdvertisement"
+    NO_CANDIDATE = "noCandidate"
+    NO_READY_ENDPOINT = "noReadyEndpoint"
+    NO_PEERS = "noPeers"
+    NO_SESSION = "noSession"
+    NO_ENDPOINTS = "noEndpoints"
+    STARTING = "starting"
 
 
 _WORDS: Final[dict[str, str]] = {
@@ -50,6 +67,17 @@ _WORDS: Final[dict[str, str]] = {
     Cause.RELEASED: "no longer in use for layer 2",
     Cause.STALLED: "the speaker on {owner} had stalled",
     Cause.TWO_OWNERS: "two owners met, and {previous} gave way",
+    Cause.NOT_ADVERTISED: "no advertisement applies",
+    Cause.ADVERTISED: "an advertisement applies now",
+}
+_REASON_WORDS: Final[dict[str, str]] = {
+    Reason.NO_MATCHING_ADVERTISEMENT: _WORDS[Cause.NOT_ADVERTISED],
+    Reason.NO_CANDIDATE: "no node is eligible",
+    Reason.NO_READY_ENDPOINT: "no Pod is ready",
+    Reason.NO_PEERS: "no eligible node has a matching BGP peer",
+    Reason.NO_SESSION: "no node has an established BGP session",
+    Reason.NO_ENDPOINTS: "the Service has no Pods",
+    Reason.STARTING: "the Pods are starting",
 }
 
 _OF_ELECTION: Final = {
@@ -87,6 +115,16 @@ def in_words(cause: str, previous: str | None, owner: str | None) -> str:
     """A cause as a clause, such as "n1 stopped answering"."""
     words = _WORDS.get(cause, "cause unknown")
     return words.format(previous=previous or "the owner", owner=owner or "the owner")
+
+
+def reason_in_words(reason: str) -> str:
+    """A `Reason` as a clause, such as "no Pod is ready". The code of a later release is returned unchanged."""
+    return _REASON_WORDS.get(reason, reason)
+
+
+def is_outage(reason: str) -> bool:
+    """Whether an address that is unannounced for this `Reason` has Pods that should be reachable."""
+    return reason not in (Reason.NO_ENDPOINTS, Reason.STARTING)
 
 
 class Causes:

@@ -8,9 +8,10 @@ import msgspec
 
 T = TypeVar("T")
 
-LOGS: Final = ("claims", "local", "sightings", "members")
-"""The names of a journal's logs: this node's announcements, its other events, others' announcements, and membership.
+LOGS: Final = ("claims", "local", "sightings", "members", "unannounced")
+"""The names of a journal's logs.
 
+They hold this node's announcements, its other events, others' announcements, membership, and unannounced addresses.
 Each name is also a query parameter of /journal. Its value is the number of the first entry wanted, or OFF for none.
 """
 OFF: Final = "off"
@@ -60,6 +61,19 @@ class NodeEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True
     detail: str = ""
 
 
+class UnannouncedEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, gc=False):
+    """A journal entry: from now on, no node announces the address of these Services.
+
+    `reason` is a `speaker.journal.causes.Reason`. If it is empty, the address is announced again, or no Service has it
+    any more. The reason noSession speaks only of this node's BGP sessions.
+    """
+
+    at: float
+    address: str
+    reason: str = ""
+    services: tuple[str, ...] = ()
+
+
 class Part(msgspec.Struct, Generic[T], frozen=True):
     """Consecutive entries of one journal log, as part of a /journal response. `first` is the first entry's number.
 
@@ -79,7 +93,8 @@ class JournalPage(msgspec.Struct, frozen=True, kw_only=True):
     `instance` identifies the speaker process. `now` (seconds since its start) and `wall` (Unix time) are the same
     moment, so that a client can convert times. `joined` is when the speaker joined the ring, and began to observe
     other nodes. `held` maps the addresses that it announces to their Services. That field is set only if the client
-    cannot derive it, because requested entries about this node's announcements have been dropped.
+    cannot derive it, because requested entries about this node's announcements have been dropped. Likewise,
+    `still_unannounced` has the last entry of each unannounced address if requested entries of that log are gone.
     """
 
     node: str
@@ -92,3 +107,5 @@ class JournalPage(msgspec.Struct, frozen=True, kw_only=True):
     local: Part[list[NodeEntry]] | None = None
     sightings: Part[list[AddressEntry]] | None = None
     members: Part[list[NodeEntry]] | None = None
+    unannounced: Part[list[UnannouncedEntry]] | None = None
+    still_unannounced: tuple[UnannouncedEntry, ...] | None = None

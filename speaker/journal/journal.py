@@ -16,12 +16,21 @@ from speaker.decide.changes import Decisions, OwnerChange
 from speaker.journal.causes import INTERRUPTED, OF_PREVIOUS, Cause, Causes
 from speaker.journal.entries import LOGS, OFF, AddressEntry, JournalPage, NodeEntry
 from speaker.journal.log import Log
+from speaker.journal.unannounced import UnannouncedAddresses
 
 if TYPE_CHECKING:
     from speaker.decide.decider import Decider
 
-LIMITS: Final = {"claims": 288 * 1024, "local": 32 * 1024, "sightings": 288 * 1024, "members": 64 * 1024}
+LIMITS: Final = {
+    "claims": 288 * 1024,
+    "local": 32 * 1024,
+    "sightings": 288 * 1024,
+    "members": 64 * 1024,
+    "unannounced": 40 * 1024,
+}
 """The size limit of each log, in bytes. Separate limits keep a flood in one log from evicting entries of the others."""
+DEFAULTS: Final = {**dict.fromkeys(LOGS, "0"), "unannounced": OFF}
+"""The default parameters of /journal. Commands before 0.10.0 would get the newest log again with every request."""
 ELECTION_KEPT_S: Final = 10.0
 """How long an election result is kept, to supply the cause when the new owner's gratuitous ARP is seen."""
 SIGHTING_WAITS_S: Final = 0.5
@@ -90,6 +99,7 @@ class Journal:
         self._joined: float | None = None
         self._starting = True
         self._logs = {name: Log(LIMITS[name]) for name in LOGS}
+        self._unannounced = UnannouncedAddresses(decider, self._logs["unannounced"])
         self._causes = Causes()
         self._held: set[Address] = set()
         self._vacant: set[Address] = set()
@@ -163,6 +173,7 @@ class Journal:
     def session(self, peer: str, event: str, error: str, now: float) -> None:
         """Record an event of a BGP session. `event` is its name in the log, such as `sessionDown`."""
         self._note("local", now, event, peer, error)
+        self._unannounced.session(peer, self._time(now), established=event == "sessionUp")
 
     def connections_reset(self, name: str, counts: Mapping[str, int], at: float, unanswered: int = 0) -> None:
         """Record how many connections of the dead node `name` this node has ended since `at`, by kind of target.
@@ -219,6 +230,7 @@ class Journal:
                 self._vacate(address, None, Cause.RELEASED, now)
             elif self._decider.owner(address) is not None:
                 self._vacant.discard(address)
+        self._unannounced.decided(decisions, self._time(now))
         if not self._decider.pending:
             self._starting = False
             self._causes.settled(self._in_maintenance)
@@ -293,6 +305,7 @@ class Journal:
 
         An entry is delayed until this speaker knows why the address moved, or SIGHTING_WAITS_S has passed.
         """
+        self._unannounced.tick(self._time(now))
         waiting, self._unexplained = self._unexplained, {}
         for address, sightings in waiting.items():
             for node, at in sightings:
@@ -319,16 +332,20 @@ class Journal:
 
     def page(self, params: Mapping[str, str], instance: str, now: float, wall: float) -> bytes:
         """The body of /journal. `instance` names this process. Raises ValueError with a line for the client."""
-        starts = {name: start for name in LOGS if (start := _start(name, params.get(name, "0"))) is not None}
+        asked = {**DEFAULTS, **params}
+        starts = {name: start for name in LOGS if (start := _start(name, asked[name])) is not None}
         parts: dict[str, Any] = {name: self._logs[name].read(start) for name, start in starts.items()}
-        missed = "claims" in parts and parts["claims"].first > starts["claims"]
+        missed = {name for name, part in parts.items() if part.first > starts[name]}
         page = JournalPage(
             node=self._node,
             instance=instance,
             now=now - self._started,
             wall=wall,
             joined=self._time(self._joined) if self._joined is not None else None,
-            held={str(address): self._decider.users(address) for address in self._held} if missed else None,
+            held={str(address): self._decider.users(address) for address in self._held}
+            if "claims" in missed
+            else None,
+            still_unannounced=tuple(self._unannounced.current.values()) if "unannounced" in missed else None,
             **parts,
         )
         return msgspec.json.encode(page)

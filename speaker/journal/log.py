@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from speaker.journal.entries import AddressEntry, NodeEntry, Part
+from speaker.journal.entries import AddressEntry, NodeEntry, Part, UnannouncedEntry
 
 CHUNK_BYTES: Final = 8 * 1024
 """The oldest entries are dropped in pieces of this size."""
@@ -37,7 +37,7 @@ class Log:
         self._count = 0
         self._since = 0.0
 
-    def add(self, entry: AddressEntry | NodeEntry) -> None:
+    def add(self, entry: AddressEntry | NodeEntry | UnannouncedEntry) -> None:
         """Append an entry."""
         chunk, line = self._chunks[-1], b"\n" + _ENCODER.encode(entry)
         chunk.data += line

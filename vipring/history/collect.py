@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.api.client import ApiClient
 from reporter.status import ReporterStatus
-from speaker.journal.entries import OFF, JournalPage
+from speaker.journal.entries import LOGS, OFF, JournalPage
 from vipring.history.journals import Journals, Problem, Replica, Run, extended, first_run, wanted
 from vipring.history.reports import answered
 from vipring.kube.client import Where, proxied
@@ -194,7 +194,7 @@ class Collector:
             if len(runs) > 1:
                 # The speaker has restarted, and the request used the old journal's offsets. Fetch again from the start.
                 return True
-        parts = [part for part in (page.claims, page.local, page.sightings, page.members) if part is not None]
+        parts = [part for log in LOGS if (part := getattr(page, log)) is not None]
         self.revision += any(part.entries for part in parts) or page.joined != runs[-1].joined
         runs[-1] = extended(runs[-1], page, sent, received)
         return any(part.more for part in parts)
@@ -207,11 +207,8 @@ class Collector:
 
 
 def _params(run: Run | None, *, observer: bool) -> dict[str, str]:
-    params = {}
-    if run is not None:
-        numbers = wanted(run.claims), wanted(run.local), wanted(run.sightings), wanted(run.members)
-        params = dict(zip(("claims", "local", "sightings", "members"), map(str, numbers), strict=True))
-    return params if observer else {**params, "sightings": OFF, "members": OFF}
+    params = {log: str(wanted(getattr(run, log)) if run is not None else 0) for log in LOGS}
+    return params if observer else {**params, "sightings": OFF, "members": OFF, "unannounced": OFF}
 
 
 def _problem(silence: RequestFailure, pod: RunningPod) -> Problem:

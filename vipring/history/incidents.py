@@ -10,9 +10,9 @@ from typing import Final, NamedTuple, TypeVar
 from rich.console import Console
 
 from reporter.status import Ending
-from speaker.journal.causes import OF_PREVIOUS, Cause, in_words
+from speaker.journal.causes import OF_PREVIOUS, Cause, in_words, is_outage, reason_in_words
 from vipring.history.folding import consequences
-from vipring.history.merge import GROUP_S
+from vipring.history.merge import GROUP_S, outages_without_moves
 from vipring.history.model import (
     DeathReport,
     DeathResets,
@@ -23,6 +23,7 @@ from vipring.history.model import (
     SessionEvent,
     Silence,
     Timeline,
+    Unannounced,
     Wait,
 )
 from vipring.history.recovery import unrecovered_members, unrecovered_sessions
@@ -137,7 +138,7 @@ class Incident(NamedTuple):
     `waits` has a line for each step that made a move slow. `nodes` are the nodes concerned.
 
     `routine` describes the event if it is normal in a rolling update. Lines with equal `routine` can be combined into
-    one, whose `until` is the time of the last.
+    one, whose `until` is the time of the last. `unannounced` has the outages of a line that tells of no move.
     """
 
     at: float
@@ -149,13 +150,14 @@ class Incident(NamedTuple):
     nodes: tuple[str, ...] = ()
     routine: str = ""
     until: float | None = None
+    unannounced: tuple[Unannounced, ...] = ()
 
 
 def incidents(timeline: Timeline, *, everything: bool = False) -> list[Incident]:
     """Convert a timeline into its printed lines, in chronological order.
 
-    They cover groups of moves, interruptions, member and session events, reports, resets and periods without records.
-    In a large cluster, each series of routine events is one line, unless `everything` is true.
+    They cover groups of moves, interruptions, member and session events, reports, resets, outages and periods
+    without records. In a large cluster, each series of routine events is one line, unless `everything` is true.
     """
     folded = {each: consequences(each, timeline) for each in timeline.interruptions}
     covered = {each for events, moves in folded.values() for each in (*events, *moves)}
@@ -180,6 +182,7 @@ def incidents(timeline: Timeline, *, everything: bool = False) -> list[Incident]
         *map(_of_report, timeline.reports),
         *map(_of_resets, timeline.resets),
         *_two_owners(timeline),
+        *(_of_outages(group, timeline.until) for group in outages_without_moves(timeline)),
     ]
     if summarise:
         found = [
@@ -266,7 +269,7 @@ def _addresses_after(start: float, moves: Sequence[Move]) -> Iterator[str]:
         yield f"{_addresses(vacant)} left without an owner"
 
 
-def _addresses(moves: Sequence[Move]) -> str:
+def _addresses(moves: Sequence[Move | Unannounced]) -> str:
     first = moves[0]
     if len(moves) > 1:
         return f"{len(moves)} addresses"
@@ -352,22 +355,24 @@ def _of_moves(moves: Sequence[Move]) -> Incident:
     first = moves[0]
     before, after = _nodes(move.previous for move in moves), _nodes(move.owner for move in moves)
     if not after:
-        verb = f"withdrawn from {before}" if first.cause == Cause.RELEASED else f"left {before} for no node"
+        verb = f"left {before} for no node" if first.begins_outage else f"withdrawn from {before}"
     elif all(move.previous in (None, move.owner) for move in moves):
         verb = f"announced{' again' if before else ''} by {after}"
     else:
         verb = f"moved from {before} to {after}"
-    text = f"{_addresses(moves)} {verb}: {in_words(first.cause, first.previous, first.owner)}"
+    text = f"{_addresses(moves)} {verb}: {_why(first)}"
     times = sorted(move.ownerless_s for move in moves if move.ownerless_s is not None)
-    if times and times[-1]:
-        text += f"; {' to '.join(dict.fromkeys(map(_seconds, (times[0], times[-1]))))} without an owner"
+    if before and after and not is_outage(first.reason):
+        text += "; the Service had no Pods before"
+    elif times and times[-1]:
+        text += f"; {_range(times)} without an owner"
     elif before and after:
         text += "; no gap" if times else "; gap unknown"
     if (uncertainty_s := max(move.uncertainty_s for move in moves)) > UNCERTAIN_MOVE_S:
         text += f"; time uncertain by {_seconds(uncertainty_s)}"
     if contested := sum(move.contested for move in moves):
         text += "; contested" if contested == len(moves) else f"; {contested} contested"
-    outage = bool(times and times[-1]) or (not after and first.cause != Cause.RELEASED)
+    outage = first.begins_outage or any(move.ends_outage for move in moves)
     slowest = max(moves, key=lambda move: sum(each.seconds for each in move.waits))
     waits = tuple(_wait(slowest, each) for each in slowest.waits)
     detail = _phases(slowest) if outage else ""
@@ -376,6 +381,29 @@ def _of_moves(moves: Sequence[Move]) -> Incident:
     if node and first.cause in _PLANNED_MOVES and not (outage or contested or waits):
         return found._replace(nodes=(node,), routine=_PLANNED_MOVES[first.cause])
     return found
+
+
+def _why(move: Move) -> str:
+    """Return the cause of a move. If it left the address without an owner, say why no other node took over."""
+    cause = in_words(move.cause, move.previous, move.owner)
+    if move.owner is not None or not move.reason:
+        return cause
+    if move.cause in (Cause.NOT_ADVERTISED, Cause.RELEASED) or not is_outage(move.reason):
+        return reason_in_words(move.reason)
+    return f"{cause}, and {reason_in_words(move.reason)}"
+
+
+def _of_outages(outages: Sequence[Unannounced], now: float) -> Incident:
+    first = outages[0]
+    times = sorted((each.ended_at or now) - each.at for each in outages)
+    length = _range(times) + (" so far" if first.ended_at is None else "")
+    text = f"{_addresses(outages)} announced by no node for {length}: {reason_in_words(first.reason)}"
+    return Incident(first.at, "outage", text, unannounced=tuple(outages))
+
+
+def _range(times: Sequence[float]) -> str:
+    """Format the shortest and the longest of some sorted durations."""
+    return " to ".join(dict.fromkeys(map(_seconds, (times[0], times[-1]))))
 
 
 def _wait(move: Move, wait: Wait) -> str:
@@ -456,7 +484,7 @@ def show(
             say(
                 console, f"{each.address} is now announced by {_nodes(each.periods[-1].owners) or 'no node'}."
             )
-    if any(len(each.moves) > 1 for each in lines):
+    if any(len(each.moves or each.unannounced) > 1 for each in lines):
         footnote(console, "Name a Service or an address to see its moves alone; --json lists all.")
     if len(lines) < len(incidents(timeline, everything=True)):
         footnote(console, "Routine events are combined; --all shows each.")
@@ -472,11 +500,13 @@ def _faults(timeline: Timeline) -> Iterator[str]:
         yield f"{_nodes(dead)} declared dead"
     if interrupted:
         yield f"{_nodes(interrupted)} paused or cut off"
-    if gaps := [move for move in timeline.moves if move.ownerless_s]:
+    if gaps := [move for move in timeline.moves if move.ends_outage]:
         longest = _seconds(max(move.ownerless_s or 0.0 for move in gaps))
         yield f"{some(sorted({move.address for move in gaps}), ', ')} without an owner for up to {longest}"
-    if lost := {move.address for move in timeline.moves if not move.owner and move.cause != Cause.RELEASED}:
+    if lost := {move.address for move in timeline.moves if move.begins_outage}:
         yield f"{some(sorted(lost), ', ')} left for no node"
+    if others := {each.address for each in timeline.unannounced if each.outage} - lost:
+        yield f"{some(sorted(others), ', ')} announced by no node"
     if shared := [
         (each.address, period.end - period.start)
         for each in timeline.addresses

@@ -12,7 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from reporter.status import ReportStatus
-from speaker.journal.entries import AddressEntry, JournalPage, NodeEntry, Part
+from speaker.journal.entries import AddressEntry, JournalPage, NodeEntry, Part, UnannouncedEntry
 
 T = TypeVar("T")
 
@@ -54,6 +54,8 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     local: Copy[NodeEntry] = Copy()
     sightings: Copy[AddressEntry] = Copy()
     members: Copy[NodeEntry] = Copy()
+    unannounced: Copy[UnannouncedEntry] = Copy()
+    still_unannounced: tuple[UnannouncedEntry, ...] = ()
 
     @property
     def started(self) -> float:
@@ -138,6 +140,8 @@ def extended(run: Run, page: JournalPage, sent: float, received: float) -> Run:
         local=_extended(run.local, page.local, page.now),
         sightings=_extended(run.sightings, page.sightings, page.now),
         members=_extended(run.members, page.members, page.now),
+        unannounced=_extended(run.unannounced, page.unannounced, page.now),
+        still_unannounced=run.still_unannounced if page.still_unannounced is None else page.still_unannounced,
     )
 
 

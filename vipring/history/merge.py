@@ -9,16 +9,18 @@ from typing import Final
 from msgspec.structs import replace
 
 from speaker.decide.diagnosis import parse
-from speaker.journal.causes import Cause, in_words
+from speaker.journal.causes import Cause, in_words, is_outage
 from vipring.history.interruptions import interruptions
 from vipring.history.journals import Journals
 from vipring.history.members import departures, member_events, session_events
-from vipring.history.model import AddressHistory, Move, Timeline
+from vipring.history.model import AddressHistory, Move, Timeline, Unannounced
 from vipring.history.moves import History
+from vipring.history.outages import combine
 from vipring.history.reports import reporter_sources, reports
 from vipring.history.resets import resets
 from vipring.history.sources import Span, gaps, journal_sources, sources_of
-from vipring.history.tenures import evidence, tenures
+from vipring.history.tenures import Evidence, evidence, tenures
+from vipring.history.unannounced import Lapse, lapses
 from vipring.history.waits import Waits
 
 GROUP_S: Final = 5.0
@@ -43,12 +45,20 @@ def merge(journals: Journals, since: float) -> Timeline:
     waits = Waits(sources, interrupted)
     moves: list[Move] = []
     addresses = []
-    for address, known in sorted(evidence(sources).items(), key=lambda item: _order(item[0])):
+    unannounced: list[Unannounced] = []
+    recorded, lapsed = evidence(sources), lapses(sources, members, missing, period.end)
+    for address in sorted(recorded | lapsed, key=_order):
+        known = recorded.get(address) or Evidence()
         history = History(address, known, tenures(known, covered, gone, blind), gone, covered, blind)
-        recent = [move for move in history.moves(period.end) if move.at >= period.start]
+        whole = combine(
+            list(history.moves(period.end)), history.periods(period), lapsed.get(address, ()), period
+        )
+        recent = [move for move in whole.moves if move.at >= period.start]
         moves += (replace(move, waits=waits.of(move)) for move in recent)
-        if (periods := history.periods(period)) or recent:
-            addresses.append(AddressHistory(address, history.services, periods))
+        unannounced += (_unannounced(address, each) for each in whole.lapses if each.end >= period.start)
+        if whole.periods or recent:
+            services = known.services.union(*(each.services for each in whole.lapses))
+            addresses.append(AddressHistory(address, tuple(sorted(services)), whole.periods))
     grouped, speakers = _grouped(sorted(moves, key=lambda move: move.at)), journal_sources(journals, sources)
     reporters = reporter_sources(journals, speakers)
     return Timeline(
@@ -74,6 +84,18 @@ def merge(journals: Journals, since: float) -> Timeline:
         reporters=reporters,
         resets=tuple(each for each in resets(sources, members, grouped) if each.at >= period.start),
         interruptions=tuple(each for each in interrupted if (each.ended_at or inf) >= period.start),
+        unannounced=tuple(sorted(unannounced, key=lambda each: each.at)),
+    )
+
+
+def _unannounced(address: str, lapse: Lapse) -> Unannounced:
+    return Unannounced(
+        at=lapse.start,
+        ended_at=lapse.end if lapse.end < inf else None,
+        address=address,
+        services=lapse.services,
+        reason=lapse.reason,
+        outage=is_outage(lapse.reason),
     )
 
 
@@ -89,13 +111,14 @@ def _grouped(moves: Iterable[Move]) -> tuple[Move, ...]:
     """
     found = []
     count = 0
-    groups: dict[tuple[str, bool, float], tuple[int, float, set[str]]] = {}
+    groups: dict[tuple[str, str, bool, float], tuple[int, float, set[str]]] = {}
     for move in moves:
         declarations = [
             each.at for each in move.phases if each.name == "declaredDead" and move.cause == Cause.NODE_DEAD
         ]
         key = (
             in_words(move.cause, move.previous, move.owner),
+            move.reason,
             move.owner is None,
             max(declarations, default=0.0),
         )
@@ -107,3 +130,26 @@ def _grouped(moves: Iterable[Move]) -> tuple[Move, ...]:
         groups[key] = number, move.at, addresses
         found.append(replace(move, group=number))
     return tuple(found)
+
+
+def outages_without_moves(timeline: Timeline) -> list[list[Unannounced]]:
+    """Group by incident the outages that need a line of their own, such as those of BGP addresses.
+
+    An outage needs none if a move shows its start, and a move or the next outage shows its end.
+    """
+    moved = {(move.address, move.at) for move in timeline.moves}
+    changes = moved | {(each.address, each.at) for each in timeline.unannounced if each.outage}
+    found: list[dict[str, Unannounced]] = []
+    groups: dict[tuple[str, bool], tuple[float, dict[str, Unannounced]]] = {}
+    for each in timeline.unannounced:
+        shown = (each.address, each.at) in moved and (each.address, each.ended_at or each.at) in changes
+        if shown or not each.outage:
+            continue
+        key = each.reason, each.ended_at is None
+        last, group = groups.get(key, (-inf, {}))
+        if each.at - last > GROUP_S or each.address in group:
+            group = {}
+            found.append(group)
+        group[each.address] = each
+        groups[key] = each.at, group
+    return [list(group.values()) for group in found]

@@ -6,6 +6,8 @@ from enum import StrEnum
 
 import msgspec
 
+from speaker.journal.causes import Cause, is_outage
+
 
 class Phase(msgspec.Struct, frozen=True):
     """One step of a move. `name` is lastHeard, suspected, declaredDead, left, withdrawn, elected or announced."""
@@ -35,6 +37,9 @@ class Move(msgspec.Struct, frozen=True, kw_only=True):
     `ownerless_s` is how long no node answered ARP or NDP before `at`: 0 for a handover, None if unknown. Moves with
     the same `group` have one cause, such as one death. `waits` lists the steps that made a move slow. `contested`
     means that another node announced the address within 0.35 s. Contested moves may be incomplete or out of order.
+
+    `reason` is set if the move begins or ends a time in which no node announced the address. It is that of
+    `Unannounced`.
     """
 
     at: float
@@ -49,22 +54,57 @@ class Move(msgspec.Struct, frozen=True, kw_only=True):
     group: int = 0
     waits: tuple[Wait, ...] = ()
     contested: bool = False
+    reason: str = ""
+
+    @property
+    def begins_outage(self) -> bool:
+        """Whether the move left an address without an owner, although clients still need it."""
+        return self.owner is None and (
+            is_outage(self.reason) if self.reason else self.cause != Cause.RELEASED
+        )
+
+    @property
+    def ends_outage(self) -> bool:
+        """Whether the move ended a time without an owner, in which clients needed the address."""
+        return bool(self.ownerless_s) and is_outage(self.reason)
 
 
 class Period(msgspec.Struct, frozen=True):
-    """A time in which an address had the same `owners`: none in an outage, two in a partition, None if unknown."""
+    """A time in which an address had the same `owners`: none in an outage, two in a partition, None if unknown.
+
+    `reason` is that of `Unannounced`, for an outage that the speakers explain.
+    """
 
     start: float
     end: float
     owners: tuple[str, ...] | None
+    reason: str = ""
 
 
 class AddressHistory(msgspec.Struct, frozen=True):
-    """The ownership periods of one address, in order. Times in which no Service had the address are omitted."""
+    """The ownership periods of one address, in order.
+
+    Times are omitted in which no Service had the address, its Services had no Pods, or only BGP announced it.
+    """
 
     address: str
     services: tuple[str, ...]
     periods: tuple[Period, ...]
+
+
+class Unannounced(msgspec.Struct, frozen=True, kw_only=True):
+    """A time from `at` on in which no node announced the address of `services`, neither on layer 2 nor by BGP.
+
+    `reason` is a value of `speaker.journal.causes.Reason`. `outage` is false if the Services had no Pods, or their first
+    Pods were starting. `ended_at` is None while the reason holds.
+    """
+
+    at: float
+    ended_at: float | None = None
+    address: str
+    services: tuple[str, ...]
+    reason: str
+    outage: bool
 
 
 class MemberEvent(msgspec.Struct, frozen=True, kw_only=True):
@@ -203,3 +243,4 @@ class Timeline(msgspec.Struct, frozen=True, kw_only=True):
     reporters: tuple[JournalSource, ...] = ()
     resets: tuple[DeathResets, ...] = ()
     interruptions: tuple[Interruption, ...] = ()
+    unannounced: tuple[Unannounced, ...] = ()

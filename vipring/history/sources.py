@@ -95,7 +95,7 @@ def gaps(journals: Journals, sources: list[Source], events: Iterable[MemberEvent
     own = []
     for node, runs in sorted(by_node.items()):
         last = journals.problems[node].reason if node in journals.problems else "noAnswer"
-        for start, end in _uncovered(period, (each.covers(each.run.claims) for each in runs)):
+        for start, end in uncovered(period, (each.covers(each.run.claims) for each in runs)):
             later = next((each for each in runs if each.covers(each.run.claims).start >= end), None)
             reason = last if later is None else "dropped" if later.run.claims.since else "notRunning"
             own.append(Gap(start=start, end=end, node=node, reason=reason))
@@ -106,7 +106,7 @@ def gaps(journals: Journals, sources: list[Source], events: Iterable[MemberEvent
     watched = [
         span
         for each in watching
-        for span in _uncovered(
+        for span in uncovered(
             each.covers(
                 each.run.sightings, begins=max((each.run.joined or 0.0) + REPEATED_S, each.run.claims.since)
             ),
@@ -116,10 +116,10 @@ def gaps(journals: Journals, sources: list[Source], events: Iterable[MemberEvent
             ),
         )
     ]
-    complete = _uncovered(period, (Span(gap.start, gap.end) for gap in own)) if by_node else []
+    complete = uncovered(period, (Span(gap.start, gap.end) for gap in own)) if by_node else []
     blind = [
         Gap(start=start, end=end, node=None, reason=_why_blind(sources, end))
-        for start, end in _uncovered(period, [*watched, *complete])
+        for start, end in uncovered(period, [*watched, *complete])
     ]
     return sorted([*blind, *own], key=lambda gap: gap.start)
 
@@ -178,7 +178,7 @@ def _why_blind(sources: list[Source], end: float) -> str:
     return "notRunning" if any(each.started + each.run.answered >= end for each in sources) else "noAnswer"
 
 
-def _uncovered(period: Span, spans: Iterable[Span]) -> list[Span]:
+def uncovered(period: Span, spans: Iterable[Span]) -> list[Span]:
     """The parts of a period that none of the spans covers."""
     inside = sorted(span for span in spans if max(span.start, period.start) < min(span.end, period.end))
     reached = period.start

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from speaker.decide.diagnosis import parse
+from speaker.journal.causes import Reason
 from vipring.history.model import Interruption, Timeline
 
 DEFAULT_S: Final = 3600.0
@@ -54,6 +55,11 @@ def until(timeline: Timeline, end: float) -> Timeline:
             if each.at <= end
         ),
         resets=tuple(each for each in timeline.resets if each.at <= end),
+        unannounced=tuple(
+            replace(each, ended_at=None) if (each.ended_at or end) > end else each
+            for each in timeline.unannounced
+            if each.at <= end
+        ),
         interruptions=tuple(_so_far(each, end) for each in timeline.interruptions if each.at <= end),
         unwitnessed=tuple(
             replace(gap, end=min(gap.end, end)) for gap in timeline.unwitnessed if gap.start < end
@@ -100,16 +106,18 @@ def of_addresses(timeline: Timeline, addresses: Collection[str]) -> Timeline:
     """Filter the timeline to the owner changes of `addresses`, and the events of the nodes that owned them.
 
     Reports of dead nodes and connection resets are kept for all nodes, because any node may run the Services' Pods. If
-    none of the addresses has a layer 2 history, they may use BGP, so the events of all nodes and BGP sessions are
-    kept.
+    no node has owned any of the addresses, they may use BGP, so the events of all nodes and BGP sessions are kept. The
+    same holds if an address was unannounced for lack of a session.
     """
     histories = tuple(each for each in timeline.addresses if each.address in addresses)
     moves = tuple(move for move in timeline.moves if move.address in addresses)
-    if not histories:
-        return replace(timeline, moves=(), addresses=())
+    unannounced = tuple(each for each in timeline.unannounced if each.address in addresses)
+    narrowed = replace(timeline, moves=moves, addresses=histories, unannounced=unannounced)
     nodes = {node for each in histories for period in each.periods for node in period.owners or ()}
     nodes.update(node for move in moves for node in (move.previous, move.owner) if node is not None)
-    return _events_of(replace(timeline, moves=moves, addresses=histories), nodes)
+    if not nodes or any(each.reason == Reason.NO_SESSION for each in unannounced):
+        return narrowed
+    return _events_of(narrowed, nodes)
 
 
 def _of_node(timeline: Timeline, node: str) -> Timeline:
@@ -122,7 +130,10 @@ def _of_node(timeline: Timeline, node: str) -> Timeline:
     )
     reports = tuple(each for each in timeline.reports if each.node == node)
     resets = tuple(each for each in timeline.resets if node in (each.node, *each.speakers))
-    narrowed = replace(timeline, moves=moves, addresses=addresses, reports=reports, resets=resets)
+    unannounced = tuple(each for each in timeline.unannounced if each.address in moved)
+    narrowed = replace(
+        timeline, moves=moves, addresses=addresses, reports=reports, resets=resets, unannounced=unannounced
+    )
     return _events_of(narrowed, {node})
 
 

@@ -191,7 +191,7 @@ class Storm(Trial):
             if node in self.busy:
                 problems[node.name] = Problem("noAnswer", "its speaker does not answer")
                 continue
-            body = node.journal.page({}, node.instance, now, EPOCH + now + node.wrong_s)
+            body = node.journal.page(dict.fromkeys(LOGS, "0"), node.instance, now, EPOCH + now + node.wrong_s)
             page = msgspec.json.decode(body, type=JournalPage)
             assert not any(getattr(page, log).more for log in LOGS)
             trip = now - self._draw((0.0, 0.01)), now + self._draw((0.0, 0.01))

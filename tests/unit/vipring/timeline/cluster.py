@@ -62,7 +62,7 @@ class Cluster:
         process.decider.set_config(CONFIG)
         self._serve(process, self.services)
         process.journal.joined(process.boot + self.now)
-        self._member(name, "memberJoined")
+        self.member(name, "memberJoined")
 
     def add(self, *numbers: int) -> None:
         new = {f"web-{number}": vip(number) for number in numbers}
@@ -88,9 +88,9 @@ class Cluster:
         for process in self.up.values():
             process.journal.heard(name, process.boot + self.now)
         self.now += VERDICT_S
-        self._member(name, "memberDead")
+        self.member(name, "memberDead")
 
-    def _member(self, name: str, event: str) -> None:
+    def member(self, name: str, event: str) -> None:
         for other, process in self.up.items():
             if other != name:
                 process.journal.member(name, event, "", process.boot + self.now)
@@ -142,7 +142,7 @@ class Cluster:
             more = name not in old
             while more:
                 run = self.runs.get(process.instance)
-                params = {log: str(wanted(getattr(run, log))) for log in LOGS} if run else {}
+                params = {log: str(wanted(getattr(run, log)) if run else 0) for log in LOGS}
                 page = msgspec.json.decode(process.page(params, self.now), type=JournalPage)
                 trip = self.now - there_s, self.now + back_s
                 self.runs[process.instance] = extended(run or first_run(page, *trip), page, *trip)

@@ -187,5 +187,7 @@ def test_a_release_tells_the_same_moves_from_such_journals(death, tmp_path, rele
     assert [each["unanswered"] for each in ours["resets"]] == [2]
     if release == released.V0_5_0:
         del ours["resets"][0]["unanswered"]
+    for each in (*ours["moves"], *(period for lane in ours["addresses"] for period in lane["periods"])):
+        assert each.pop("reason") == ""
     assert theirs["moves"]
     assert theirs == {key: ours[key] for key in theirs}

@@ -96,7 +96,7 @@ def test_a_suspicion_that_nobody_confirms():
     for process in cluster.up.values():
         process.journal.member(dead, "memberSuspect", "", process.boot + cluster.now)
     cluster.now += 4
-    cluster._member(dead, "memberDead")
+    cluster.member(dead, "memberDead")
     assert waits(cluster) == [("detection", 4.0, ("unconfirmed",))]
 
 
