@@ -15,7 +15,7 @@ from chaos.lab import page as served
 from tests import clusters
 from tests.lab.support.browser import MARKUP, NARROW, chromium, expect, screenshots, tab, too_wide, violations
 from vipring.health import bundle
-from vipring.health.overview import overview
+from vipring.health.overview import PoolRow, overview
 from vipring.history.model import (
     AddressHistory,
     JournalSource,
@@ -25,6 +25,7 @@ from vipring.history.model import (
     Phase,
     SessionEvent,
     Timeline,
+    Unannounced,
     Wait,
 )
 from vipring.ui import server
@@ -227,6 +228,67 @@ async def test_the_legend_names_nodes_deleted_services_are_marked_and_empty_card
         assert len({colour for _, colour in legend}) == len(legend) > 3
         await screenshots(page, "deleted")
         assert await violations(page) == []
+
+
+async def test_an_unannounced_address_is_a_red_gap_unless_it_has_no_pods(browser):
+    document = overview(clusters.snapshot(3, 4))
+    well, repaired, idle, out = ((row.address, row.services) for row in document.addresses)
+    owned = Period(NOW - 100, NOW - 60, ("n1",))
+    gap = Period(NOW - 60, NOW, (), "noMatchingAdvertisement")
+    lanes = (
+        AddressHistory(*well, (replace(owned, end=NOW),)),
+        AddressHistory(*repaired, (owned, replace(gap, end=NOW - 30), Period(NOW - 30, NOW, ("n2",)))),
+        AddressHistory(*idle, (owned,)),
+        AddressHistory(*out, (owned, gap)),
+    )
+    outage = Unannounced(at=gap.start, address=out[0], services=out[1], reason=gap.reason, outage=True)
+    unannounced = (
+        replace(outage, address=repaired[0], services=repaired[1], ended_at=NOW - 30),
+        replace(outage, address=idle[0], services=idle[1], reason="noEndpoints", outage=False),
+        outage,
+    )
+    timeline = replace(failover(document, document), addresses=lanes, unannounced=unannounced)
+    async with showing(browser, document, timeline) as (page, _):
+        await expect(page.locator(".lane code")).to_have_text(
+            [out[0], repaired[0], well[0], f"{idle[0]} no Pods"]
+        )
+        await expect(page.locator(".period.outage")).to_have_text(["no advertisement applies"] * 2)
+        await screenshots(page, "unannounced")
+        assert await violations(page) == []
+
+
+async def test_a_long_remedy_fits_and_links_to_the_manual_and_a_full_pool_says_so(browser):
+    document = overview(clusters.snapshot(3, 4, dead=["n2"]))
+    command = (
+        "kubectl patch l2advertisement -n metallb-system office --type=merge -p " + "'{\"spec\":{}}'" * 6
+    )
+    finding = replace(
+        document.findings[0],
+        cause='the pool "my docs/relay.md" is unknown, like http://a.test/docs/relay.md and ` this',
+        remedy=f"Add the pool to an advertisement: `{command}`. For a routed pool, create a BGPAdvertisement (docs/bgp.md).",
+    )
+    pools = [PoolRow(name=f"pool-{used}", used=used, capacity=7, services=used) for used in range(8)]
+    timeline = failover(overview(clusters.snapshot(3, 4)), document)
+    async with showing(browser, replace(document, findings=(finding,), pools=pools), timeline) as (page, _):
+        await expect(page.locator("#pools li").first).to_have_text("pool-7full7 of 7 used")
+        await expect(page.locator("#pools .state")).to_have_count(1)
+        await expect(page.locator(".finding a")).to_have_text(["docs/bgp.md", finding.manual])
+        await expect(page.locator(".finding dd").first).to_have_text(finding.cause)
+        await screenshots(page, "remedy")
+        await page.set_viewport_size(NARROW)
+        assert await too_wide(page) == []
+        await page.locator(".finding code").click()
+        assert await page.evaluate("getSelection().toString()") == command
+        async with page.context.expect_page() as opened:
+            await page.get_by_role("link", name=finding.manual).click()
+        manual = await opened.value
+        await expect(manual.locator(":target")).to_have_text(finding.id)
+        await expect(manual.locator(":target")).to_be_in_viewport()
+        await manual.set_viewport_size(NARROW)
+        assert await too_wide(manual) == []
+        await manual.goto(manual.url.replace("trouble.md", "status.md"))
+        await screenshots(manual, "manual")
+        assert await violations(manual) == []
 
 
 async def test_an_overdue_document_is_called_stale(browser):

@@ -8,6 +8,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from speaker.journal.causes import reason_in_words
 from vipring.health.overview import Overview
 from vipring.health.snapshot import Snapshot
 from vipring.history.incidents import Incident, incidents
@@ -20,7 +21,7 @@ HISTORY_S: Final = 86400.0
 class TimelineRow(msgspec.Struct, frozen=True, kw_only=True):
     """One entry of the web page's timeline.
 
-    The page's search box matches against `names`. `moved` has the addresses that left a node in this event.
+    The page's search box matches against `names`. `moved` has the addresses that left a node or became unannounced in this event.
     """
 
     at: float
@@ -33,13 +34,18 @@ class TimelineRow(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class History(msgspec.Struct, frozen=True, kw_only=True):
-    """The web page's timeline. `deleted` are Services in it that no longer exist as type LoadBalancer."""
+    """The web page's timeline. `deleted` are Services in it that no longer exist as type LoadBalancer.
+
+    `unannounced` has the reason for each address that no node announces now. `reasons` has each reason in words.
+    """
 
     until: float
     addresses: tuple[AddressHistory, ...]
     speakers: tuple[JournalSource, ...]
     lines: tuple[TimelineRow, ...]
     deleted: tuple[str, ...]
+    unannounced: dict[str, str] = {}
+    reasons: dict[str, str] = {}
 
 
 def aimed(overview: Overview, advice: Callable[[str], str]) -> Overview:
@@ -70,6 +76,8 @@ def history(timeline: Timeline, services: Collection[str] | None = None) -> Hist
         speakers=timeline.speakers,
         lines=tuple(sorted(map(_row, incidents(timeline)), key=lambda row: row.at)),
         deleted=tuple(sorted(named.difference(services))) if services is not None else (),
+        unannounced={each.address: each.reason for each in timeline.unannounced if each.ended_at is None},
+        reasons={each.reason: reason_in_words(each.reason) for each in timeline.unannounced},
     )
 
 
@@ -77,6 +85,9 @@ def _row(incident: Incident) -> TimelineRow:
     names = {word.strip(",:;()") for word in incident.text.split()} | set(incident.nodes)
     for move in incident.moves:
         names.update(filter(None, (move.address, *move.services, move.previous, move.owner)))
+    for outage in incident.unannounced:
+        names.update((outage.address, *outage.services))
+    left = (move.address for move in incident.moves if move.previous)
     return TimelineRow(
         # If the line combines several events, use the last one's time, so that a view of the last minutes includes it.
         at=incident.until or incident.at,
@@ -85,5 +96,5 @@ def _row(incident: Incident) -> TimelineRow:
         detail=incident.detail,
         waits=incident.waits,
         names=frozenset(names),
-        moved=tuple(move.address for move in incident.moves if move.previous),
+        moved=(*left, *(each.address for each in incident.unannounced)),
     )

@@ -1,4 +1,4 @@
-"""The web page's HTTP server, which serves static files, /news and /details to local browsers only."""
+"""The web page's HTTP server, which serves static files, the manual, /news and /details to local browsers only."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
+from vipring.ui import manualpages
 from vipring.ui.board import Board
 from vipring.ui.details import ADDRESS, NODE, Details
 
@@ -64,8 +65,9 @@ def application(board: Board) -> ASGIApp:
             return PlainTextResponse(f"this page is served only as {HOST} or localhost\n", 403)
         if request.method != "GET":
             return PlainTextResponse("this page is read-only\n", 405, {"allow": "GET"})
-        if path in static:
-            body, kind = static[path]
+        in_manual = path.startswith(manualpages.PREFIX)
+        if file := manualpages.read(path.removeprefix(manualpages.PREFIX)) if in_manual else static.get(path):
+            body, kind = file
             return Response(body, media_type=kind)
         if path not in (NEWS, DETAILS):
             return PlainTextResponse("no such page\n", 404)

@@ -53,14 +53,19 @@ function owner(row) {
 }
 
 export function pools(overview) {
-  const [shown, pager] = paged("pools", overview.pools, 6);
-  const pool = ({ name, used, capacity }) =>
-    h(
+  const isFull = ({ used, capacity }) => capacity > 0 && used >= capacity;
+  const fullFirst = unwellFirst(overview.pools, (each) => (isFull(each) ? "warning" : "good"));
+  const [shown, pager] = paged("pools", fullFirst, 6);
+  const pool = ({ name, used, capacity }) => {
+    const full = isFull({ used, capacity });
+    return h(
       "li",
-      { key: name },
+      { key: name, class: full ? "full" : null },
       filterButton(name),
+      full && state("warning", "full"),
       h("span.quiet", `${used} of ${capacity > 1e9 ? capacity.toExponential(1) : capacity} used`),
       h("span.bar", h("span", { style: `width:${capacity ? (100 * used) / capacity : 0}%` })),
     );
+  };
   return shown.length > 0 && [title("pools", "Pools"), h("ul", shown.map(pool)), pager];
 }

@@ -22,8 +22,19 @@ export const icon = (tone) =>
 
 export const state = (tone, text) => h(`span.state.${tone}`, icon(tone), text);
 
-/** A sentence in which `backticks` mark commands. */
-export const prose = (text) => text.split("`").map((part, index) => (index % 2 ? h("code", part) : part));
+// A command in backticks, a user's text in quotes, or a reference to the manual.
+const MARKED = /(`[^`]+`|"[^"]*"|(?<![^\s(])docs(?:\/[\w-]+)+\.md(?:#[\w-]+)?)/;
+
+/** A text with its commands as code, and its references to the manual as links. `vipring ui` serves the manual. */
+export function prose(text) {
+  return text.split(MARKED).map((part, index) => {
+    if (index % 2 === 0 || part.startsWith('"')) return part;
+    return part.startsWith("`") ? command(part.slice(1, -1)) : h("a", { href: part, target: "manual" }, part);
+  });
+}
+
+/** A command wraps between its words, because a break after a hyphen would look like a space. */
+const command = (text) => h("code", text.split(/( )/).map((part) => (part.includes("-") ? h("span", part) : part)));
 
 export const empty = (...text) => h("p.empty", text);
 

@@ -16,6 +16,8 @@ const STEPS = [5, 10, 30, 60, 300, 600, 3600, 14400];
 // The colours of nodes, which charts.css has. Large clusters repeat them.
 const COLOURS = 6;
 const NODES_IN_LEGEND = 12;
+// The reasons for which an unannounced address is no outage.
+const IDLE = { noEndpoints: "no Pods", starting: "starting" };
 
 export function timeline(entry, overview, step) {
   const choice = ([seconds, text]) =>
@@ -73,12 +75,17 @@ function chart(history, start, pools, overview) {
   if (!matching.length)
     return empty(`No layer 2 address ${view.filter ? "matches the filter" : "is on record"} in this period.`);
 
-  // Addresses that changed hands come first, the latest on top. Those that are no longer in use come last.
+  // Present outages come first, and then addresses that changed hands, the latest on top. Unused ones come last.
   const moved = new Map(
     history.lines.flatMap(({ at, moved }) => (at > start ? moved.map((address) => [address, at]) : [])),
   );
   const ended = (lane) => lane.periods.at(-1).end < history.until;
-  const rank = (lane) => (ended(lane) ? -2 : (moved.get(lane.address) ?? -1));
+  const routed = new Set(overview.addresses.filter((row) => row.protocol === "bgp").map((row) => row.address));
+  const rank = (lane) => {
+    const wasOut = lane.periods.at(-1).owners?.length === 0;
+    if (wasOut && !ended(lane)) return history.until;
+    return ended(lane) && !wasOut ? -2 : (moved.get(lane.address) ?? -1);
+  };
   const [lanes, pager] = paged(
     "lanes",
     matching.toSorted((one, other) => rank(other) - rank(one)),
@@ -89,25 +96,29 @@ function chart(history, start, pools, overview) {
     const [kind, text] = meaning(period);
     const left = percent(period.start);
     const style = `left:min(${left}%,100% - 4px);width:${percent(period.end) - left}%`;
-    const told = `${text}, ${clock(period.start)} to ${clock(period.end)} (${duration(period.end - period.start)})`;
+    const why = history.reasons[period.reason];
+    const when = `${clock(period.start)} to ${clock(period.end)} (${duration(period.end - period.start)})`;
+    const told = why ? `${text}, ${when}: ${why}` : `${text}, ${when}`;
     return h(
       `span.period.${kind}`,
       { class: kind === "owned" ? colour(text) : null, style, title: told, role: "img", "aria-label": told },
-      kind === "owned" && h("span", text),
+      (kind === "owned" || why) && h("span", why ?? text),
     );
   };
   const deleted = new Set(history.deleted);
   const lane = (each) => {
     const { address, services, periods } = each;
     const existing = services.filter((service) => !deleted.has(service));
-    const mark = services.length > 0 && !existing.length ? "deleted" : ended(each) && "released";
+    const inUse = IDLE[history.unannounced[address]] ?? (routed.has(address) && "BGP");
+    const mark = services.length > 0 && !existing.length ? "deleted" : ended(each) && (inUse || "released");
+    const name = mark && mark !== inUse ? address : subjectButton("address", address);
     return h(
       "div.lane",
       { key: address },
       h(
         "span",
         { title: [address, ...services].join(" ") },
-        h("code", mark ? address : subjectButton("address", address), mark && [" ", h("span.tag", mark)]),
+        h("code", name, mark && [" ", h("span.tag", mark)]),
         existing.length ? h("span.quiet", few(existing, 1)) : h("s.quiet", few(services, 1)),
       ),
       h("div.track", periods.map(bar)),

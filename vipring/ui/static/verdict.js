@@ -37,8 +37,10 @@ export function finding({ id, severity, object, cause, remedy, manual, services 
       h("dt", "Cause"),
       h("dd", prose(cause)),
       h("dt", "Remedy"),
-      h("dd", prose(remedy), " ", h("span.manual", manual)),
+      h("dd", prose(remedy)),
       services.length > 0 && [h("dt", "Services"), h("dd", few(services, 6))],
+      h("dt", "Manual"),
+      h("dd", prose(manual)),
     ),
   );
 }

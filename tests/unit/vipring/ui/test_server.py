@@ -68,6 +68,10 @@ async def test_other_sites_start_no_poll(http, board, site):
     [
         ("GET", "/page.css", 200),
         ("GET", "/%2e%2e/server.py", 404),
+        ("GET", "/docs/internals/ring.md", 200),
+        ("GET", "/docs/figures/ui.png", 200),
+        ("GET", "/docs/%2e%2e/README.md", 404),
+        ("GET", "/docs/site.css", 404),
         ("POST", "/news", 405),
         ("OPTIONS", "/news", 405),
     ],
