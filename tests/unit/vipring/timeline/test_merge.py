@@ -269,6 +269,9 @@ def test_a_full_journal_takes_less_than_750_kb():
     tracemalloc.start()
     try:
         flap(cluster, address, 2200)
+        for number in range(1000):
+            process.decider.set_slice(piece("web-0", "n1", ready=bool(number % 2)))
+            process.journal.decided(process.decider.take(cluster.now), process.boot + cluster.now)
         for number in range(4000):
             process.journal.sighted(IPv4Address(address), "n9", process.boot + number)
             process.journal.member("n9", "memberSuspect", "n8", process.boot + number)
