@@ -57,7 +57,7 @@ def search(words: str) -> list[Heading]:
         for heading in _headings(known[page].read_text(encoding="utf-8")):
             title = heading[2]
             if all(each.search(title) for each in patterns):
-                topic = page if heading[1] == "#" else f"{page}#{_anchor(title)}"
+                topic = page if heading[1] == "#" else f"{page}#{anchor_of(title)}"
                 found.setdefault(topic, Heading(title, topic))
     return list(found.values())
 
@@ -67,7 +67,8 @@ def _singular(word: str) -> str:
     return re.sub(r"(?<=\w{3})[sS]$", "", word)
 
 
-def _anchor(title: str) -> str:
+def anchor_of(title: str) -> str:
+    """Return the name by which a link refers to the heading with this title."""
     return re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-")
 
 
@@ -81,7 +82,7 @@ def _section(text: str, anchor: str) -> str:
         return text
     headings = _headings(text)
     for first in headings:
-        if _anchor(first[2]) == anchor:
+        if anchor_of(first[2]) == anchor:
             end = next((each.start() for each in headings if len(each[1]) <= len(first[1])), None)
             return text[first.start() : end]
     return ""

@@ -61,7 +61,7 @@ def _document(name: str, text: str, pages: Container[str]) -> str:
     for token, following in pairwise(tokens):
         if token.type == "heading_open":
             headings.append(following.content)
-            token.attrSet("id", re.sub(r"[^\w -]", "", following.content.lower()).replace(" ", "-"))
+            token.attrSet("id", manual.anchor_of(following.content))
         # The Content-Security-Policy forbids the inline style with which a table's column is aligned.
         token.attrs.pop("style", None)
         if token.children:
