@@ -119,6 +119,7 @@ class AddressTable:
         for address in addresses:
             if address not in self._table:
                 self._counts.forget(address)
+                self._claims.forget_history([address])
                 self._requesters.unshare(address)
                 self._neighbours.selection.forget_home(address)
 

@@ -15,7 +15,7 @@ from announcer.layer2.segment.ringmembers import MANY
 from announcer.layer2.unsigned import UnsignedFrames
 from announcer.layer2.wire import signed
 from announcer.layer2.wire.frame import DropReason, Said
-from announcer.layer2.wire.signed import FLAG_GO, FLAG_PERIODIC, FLAG_STARTING, Kind, Trailer
+from announcer.layer2.wire.signed import FLAG_GO, FLAG_PERIODIC, FLAG_STARTING, FLAG_UNSURE, Kind, Trailer
 
 
 class MemberFrames:
@@ -66,6 +66,9 @@ class MemberFrames:
         target = self._neighbours.sender.wire.target_ip(frame)
         # Test `_claims` first, because `is_home` is slow for unclaimed addresses, which most probes are for.
         claimed_here = target in self._claims and self._neighbours.selection.is_home(view.index, target)
+        if trailer.flags and self._hear_flags(view.index, frame, trailer, now):
+            # A notice is no attempt to take the address, but it gets its reply: another ring may be polling this node.
+            claimed_here = False
         if isinstance(reply, bytes):
             go = claimed_here and self._claims.asked(target, trailer, now)
             return self._sign_answer(reply, trailer, flags=FLAG_GO if go else 0)
@@ -83,6 +86,25 @@ class MemberFrames:
             return reply
         reply = self._neighbours.sender.wire.answer(frame, view.mac, own)
         return reply if isinstance(reply, DropReason) else self._sign_answer(reply, trailer)
+
+    def _hear_flags(self, interface: int, frame: bytes, trailer: Trailer, now: float) -> bool:
+        """Handle a probe that carries a notice or asks for one. Return whether it carries one, even a forged one."""
+        signer, heard = self._neighbours.sender.signer, self._neighbours.sender.wire.parse(frame)
+        assert signer is not None
+        if not isinstance(heard, Said):
+            return False
+        address, name, notice = heard.target_ip, trailer.name, signed.notice_in(trailer)
+        if notice is None:
+            if trailer.flags & FLAG_UNSURE and self._neighbours.members.is_at(
+                interface, name, heard.sender_mac
+            ):
+                self._claims.strangers.queried(interface, address, name, now)
+        elif signer.verifies(heard, trailer, address) and self._neighbours.selection.is_home(
+            interface, address
+        ):
+            self._neighbours.repeated.forget(name)
+            self._claims.strangers.notified(interface, address, name, notice, now)
+        return notice is not None
 
     def _sign_answer(self, reply: bytes, probe: Trailer, *, flags: int = 0) -> bytes:
         signer, answer = self._neighbours.sender.signer, self._neighbours.sender.wire.parse(reply)
@@ -124,6 +146,8 @@ class MemberFrames:
             self._heal_probes.started(name, now)
         silent = self._heal_probes.greeted(name, now)
         missed = hellos.receive(interface, name, heard, welcome=bool(trailer.flags & FLAG_GO), now=now)
+        if silent or missed or trailer.flags & FLAG_GO:
+            self._claims.strangers.member_started(heard.sender_mac, now)
         # If a member was alive in the ring before its first frame arrived, a partition has usually healed. Make an
         # exception for a starting member in a large ring, where the gossip about its join may simply be faster.
         new = starting and self._neighbours.ring.living > MANY

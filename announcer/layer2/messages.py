@@ -38,8 +38,9 @@ class Renew(NamedTuple):
 class Add(NamedTuple):
     """Claim and announce these addresses too, and start or renew the responder's watchdog timer.
 
-    `known` means that a member announced them before, so replies from other hosts are not taken for a conflict. `turn`
-    is their priority in rate-limited queues, lowest first. Changing only the priority causes no new announcement.
+    `known` means that a member may have announced them before. Another host then blocks them only if a member has
+    reported that it waits for that host. `turn` is their priority in rate-limited queues, lowest first. Changing only
+    the priority causes no new announcement.
     """
 
     epoch: int
@@ -188,6 +189,14 @@ class ForgetAddresses(NamedTuple):
     addresses: tuple[Packed, ...]
 
 
+class ForgetHistory(NamedTuple):
+    """The last Service has given these addresses up. Forget whether this cluster or another host had them first."""
+
+    epoch: int
+    at: float
+    addresses: tuple[Packed, ...]
+
+
 class ForgetMembers(NamedTuple):
     """These members (hashed names) have left the ring and the cluster for good."""
 
@@ -215,6 +224,7 @@ Command: TypeAlias = (
     | ForgetMembers
     | RepeatEvery
     | LimitArp
+    | ForgetHistory
 )
 
 

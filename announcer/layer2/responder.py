@@ -38,6 +38,7 @@ from announcer.layer2.messages import (
     Command,
     Confine,
     ForgetAddresses,
+    ForgetHistory,
     ForgetMembers,
     HandOver,
     InterfaceFailed,
@@ -272,7 +273,7 @@ class ResponderCore:
             # Store the node addresses only of members whose frames may arrive unsigned, to identify those frames.
             case Locate(plain=plain, places=places) if plain or self._wire.loses_trailers:
                 self._places.locate(places, plain=plain)
-            case Lose() | ForgetMembers() | ForgetAddresses():
+            case Lose() | ForgetMembers() | ForgetAddresses() | ForgetHistory():
                 self._forget(command)
             case Repeat(addresses=addresses):
                 self._claims.repeat(addresses, now)
@@ -313,7 +314,7 @@ class ResponderCore:
             case Confine(addresses=addresses, interfaces=names):
                 self._addresses.confine(addresses, names, now)
 
-    def _forget(self, command: Lose | ForgetMembers | ForgetAddresses) -> None:
+    def _forget(self, command: Lose | ForgetMembers | ForgetAddresses | ForgetHistory) -> None:
         match command:
             case Lose(names=names):
                 self._places.lose(names)
@@ -322,6 +323,8 @@ class ResponderCore:
                 self._neighbours.members.forget_members(set(names))
             case ForgetAddresses(addresses=addresses):
                 self._addresses.forget(addresses)
+            case ForgetHistory(addresses=addresses):
+                self._claims.forget_history(addresses)
 
     def _set_members(self, command: Members, now: float) -> None:
         self._neighbours.ring.set_alive(command.names, alive=command.alive)
@@ -584,6 +587,8 @@ class ResponderCore:
                     now,
                     speaker_alive=self._lease.speaker_is_alive(now),
                 )
+                # A probe with flags may have queued a notice in reply.
+                self.busy |= bool(trailer.flags and self._neighbours.sender.frames)
             else:
                 self.busy |= self._members.receive(interface, frame, heard, trailer, now)
                 reply = DropReason.SIGNED

@@ -45,6 +45,7 @@ class UnsignedFrames:
                     interface, member, heard, welcome=welcome, now=now, signs=False
                 ):
                     self._claims.partition_healed(now)
+                    self._claims.strangers.member_started(heard.sender_mac, now)
                     self._claims.retry_conflicted(now)
                 return self._neighbours.members.unsigned_at(interface, heard.sender_mac) is not None
             if self._is_unknown_hello(interface, heard, now):
@@ -55,14 +56,15 @@ class UnsignedFrames:
         if address not in self._claims or not self._neighbours.selection.is_home(interface, address):
             return is_unspecified(address) and self._hear_probe(interface, heard, now)
         member = None if marked else self._neighbours.members.unsigned_at(interface, heard.sender_mac)
+        plain = self._places.plain_with(heard.sender_mac) is not None
         if member is not None:
             self._hear_member(member, heard, now)
         elif not marked and self._is_kernel(heard, now):
             pass
         elif heard.operation == REPLY:
-            self._claims.answered_unsigned(heard, now, marked=marked)
+            self._claims.answered_unsigned(heard, now, marked=marked, plain=plain)
         else:
-            self._claims.announced_unsigned(heard, marked=marked)
+            self._claims.announced_unsigned(heard, now, marked=marked, plain=plain)
         return True
 
     def answer(self, interface: int, probe: Said, reply: bytes, now: float) -> bytes:

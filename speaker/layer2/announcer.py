@@ -146,6 +146,8 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
         if decisions.table or (not self._awake and self._is_needed()):
             self._wake()
         self._forget_unused(decisions.touched, time.monotonic())
+        if self._awake and (unused := [ip for ip in decisions.touched if not self._unused.is_used(ip)]):
+            self._responder.forget_history(unused)
         self._restrictions_due = True
         self._blocked.touch(decisions.touched)
         notices = self._resumption.end(offer.ip for offer in decisions.withdrawn)

@@ -397,7 +397,8 @@ class Claims:
         """Make the responder claim addresses in order of priority, or update their priority.
 
         A newly assigned address is not announced if a foreign host answers for it. An address that a ring member may
-        have owned before (`_known`) is announced despite such a conflict.
+        have owned before (`_known`) is announced despite such a conflict, unless the responder has heard that the
+        member was only waiting for that host.
         """
         alike: dict[tuple[int, bool], list[Address]] = {}
         for address in _in_order(addresses):

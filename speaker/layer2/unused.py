@@ -32,7 +32,7 @@ class UnusedAddresses:
     def update(self, addresses: Iterable[Address], now: float) -> list[Address]:
         """Check whether these addresses are in use. Return all addresses that are to be deleted now."""
         for address in addresses:
-            if self._is_used(address):
+            if self.is_used(address):
                 self._since.pop(address, None)
             else:
                 self._since.setdefault(address, now)
@@ -43,7 +43,8 @@ class UnusedAddresses:
             len(self._since) > MAX_UNUSED or now - next(iter(self._since.values())) >= UNUSED_S
         ):
             expired.append(self._since.popitem(last=False)[0])
-        return [address for address in expired if not self._is_used(address)]
+        return [address for address in expired if not self.is_used(address)]
 
-    def _is_used(self, address: Address) -> bool:
+    def is_used(self, address: Address) -> bool:
+        """Whether a Service or a BGP next hop has the address."""
         return address in self._decider.in_use() or self._decider.is_elected(address)

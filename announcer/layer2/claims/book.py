@@ -7,7 +7,7 @@ docs/internals/claims.md describes the protocol, and docs/internals/failover-cas
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from announcer.layer2.claims.claim import BACK_OFF_S, Claim
+from announcer.layer2.claims.claim import Claim
 from announcer.layer2.claims.machine import OFFER_S, ClaimMachine
 from announcer.layer2.claims.reannouncements import REANNOUNCE_S, Reannouncements
 from announcer.layer2.claims.states import (
@@ -20,10 +20,11 @@ from announcer.layer2.claims.states import (
     State,
     TellMembers,
 )
+from announcer.layer2.claims.strangers import Strangers
 from announcer.layer2.priority import Priorities
 from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.wire.frame import BROADCAST, Said
-from announcer.layer2.wire.signed import Trailer, rank
+from announcer.layer2.wire.signed import Notice, Trailer, rank
 
 CONTEST_S: Final = 0.12
 """How long to back off when a higher-ranked member probes for the same address.
@@ -54,23 +55,6 @@ CROSSING_S: Final = 0.1
 The previous owner's last gratuitous frames may still be in flight, and with a lower value they could make this node
 give the address up. A higher value prolongs a real conflict between two owners.
 """
-MARKED_BACK_OFF_S: Final = 2.0
-"""The longest pause between probes for an address in conflict, if the other host may be a vipring speaker.
-
-That is assumed if the host signs with another secret, or if some live member's MAC is unknown. A higher value leaves
-the address unanswered for longer once that speaker is gone. A lower one costs broadcasts.
-"""
-EXCHANGED_S: Final = 3_600.0
-"""For how long an address conflict with what may be another speaker is rechecked every MARKED_BACK_OFF_S.
-
-Such a conflict is expected while the ring's secret is rotated. If it lasts longer, the speaker may belong to another
-cluster, and the pauses grow to a minute. With a lower value, a slow rotation suffers these long pauses too.
-"""
-UNKNOWN_S: Final = 1.0
-"""How long to keep probing after an unsigned reply, if it may come from a member whose MAC is not known yet.
-
-A lower value takes such a member for a conflicting host. A higher one reports a real conflict later.
-"""
 
 
 class ClaimBook:
@@ -87,6 +71,7 @@ class ClaimBook:
         self._neighbours = neighbours
         self._machine = ClaimMachine(neighbours, priorities, entropy, now=now)
         self._claims = self._machine.claims
+        self.strangers: Final = Strangers(self._machine, neighbours)
         self._reannouncements = Reannouncements(self._claims, neighbours.selection, neighbours.members)
         self._sole_homes: set[int] = set()
         self._sole_homes_of = self._revisions()
@@ -96,11 +81,8 @@ class ClaimBook:
     def want(self, address: bytes, now: float, *, known: bool) -> None:
         """Start claiming an address for which this node was elected, or cancel its handover.
 
-        `known` means that another member owned the address before. This node then takes it even if a foreign host
-        answers for it too.
-
-        A speaker remembers an earlier owner only while it runs and a Service uses the address. So a foreign host
-        blocks a speaker that has just started, but not a running speaker that takes over from a dead node.
+        `known` means that another member was elected for the address before. This node then takes it even if a foreign
+        host answers for it too, unless a member has reported that it was waiting for that host.
         """
         claim = self._claims.get(address)
         if claim is None:
@@ -145,9 +127,18 @@ class ClaimBook:
         self._reannouncements.repeat(filter(self.announces, addresses), now)
 
     def fence(self, now: float) -> None:
-        """Stop answering and probe for every address again, because the claims may be outdated after a stall."""
+        """Stop answering and probe for every address again, because the claims may be outdated after a stall.
+
+        The polls of a foreign host go on, so that a stall does not restart the count of its silence.
+        """
         for address, claim in list(self._claims.items()):
-            self._machine.start_fresh(address, claim, now, Reason.FENCED)
+            if address not in self._machine.host_polls:
+                self._machine.start_fresh(address, claim, now, Reason.FENCED)
+
+    def forget_history(self, addresses: Iterable[bytes]) -> None:
+        """Forget who had these addresses, because nothing uses them any more."""
+        for address in addresses:
+            self._machine.history.forget(address)
 
     def __len__(self) -> int:
         return len(self._claims)
@@ -243,7 +234,7 @@ class ClaimBook:
     def nonces(self, address: bytes, name: bytes) -> Iterable[bytes]:
         """Yield the nonces of the outstanding probes for the address, to verify a reply from the member `name`."""
         claim = self._claims.get(address)
-        if claim is not None and claim.state in (State.ASKING, State.HANDING_OVER):
+        if claim is not None and claim.state in (State.ASKING, State.HANDING_OVER, State.CONFLICTED):
             yield claim.nonce
         yield from self._machine.holders.nonces(address, name)
 
@@ -257,13 +248,13 @@ class ClaimBook:
         claim = self._claims.get(address)
         if claim is not None and claim.state is State.HANDING_OVER and not go:
             self._machine.end(address, claim, Reason.TAKEN_OVER)
-        if claim is None or claim.state not in (State.ASKING, State.HELD):
+        if claim is None or claim.state not in (State.ASKING, State.HELD, State.CONFLICTED):
             return
         if go:
             self._machine.announce(address, claim, Reason.TOLD_TO, now, name)
             return
         self._machine.holders.answered(address, name)
-        if claim.state is State.ASKING:
+        if claim.state is not State.HELD:
             self._machine.hold(address, claim, name, Reason.HOLDER_ANSWERS, now)
             if not self._neighbours.ring.is_alive(name):
                 # A reply from a member that was declared dead shows a healed partition. Handle it here, because the
@@ -329,6 +320,7 @@ class ClaimBook:
 
     def announced(self, address: bytes, trailer: Trailer, now: float) -> None:
         """Handle another member's verified announcement of an address."""
+        self._machine.history.record(address, Notice.ANNOUNCED, now)
         claim = self._claims.get(address)
         if claim is None:
             return
@@ -354,69 +346,57 @@ class ClaimBook:
             # Announce again later: hosts may have received the rival's frame after ours, and they keep the last MAC.
             self._machine.steps.schedule(address, claim, claim.contested + REANNOUNCE_S)
 
-    def answered_unsigned(self, frame: Said, now: float, *, marked: bool = False) -> None:
+    def answered_unsigned(
+        self, frame: Said, now: float, *, marked: bool = False, plain: bool = False
+    ) -> None:
         """Handle a reply that no responder of this ring signed, perhaps for an address that this node probes for.
 
         `marked`: the sender is a speaker with another secret. During a secret rotation it may soon be gone.
+        `plain`: the sender may be a ring member that runs other software, such as MetalLB.
 
         A sender with an unknown MAC looks like a conflicting host. That includes a MetalLB speaker, and a
         switch that replies from its cache for a member that died before this speaker started.
         """
-        address = frame.sender_ip
+        address, mac = frame.sender_ip, frame.sender_mac
         claim = self._claims.get(address)
-        if (
-            claim is None
-            or claim.state is not State.ASKING
-            or self._neighbours.selection.is_mine(frame.sender_mac)
-        ):
-            self.announced_unsigned(frame, marked=marked)
+        if claim is None or claim.state is not State.ASKING or self._neighbours.selection.is_mine(mac):
+            self.announced_unsigned(frame, now, marked=marked, plain=plain)
             return
-        self._machine.outputs.append(Alarm(address, frame.sender_mac, marked))
-        if self._neighbours.members.member_with(frame.sender_mac, now) is not None:
-            self.probe_at(address, frame.sender_mac)
-        elif claim.known:
-            return
-        elif self._may_be_unknown_member(claim, now) and not marked:
-            self._machine.open_window(address, claim, now + UNKNOWN_S / 4)
+        self._machine.outputs.append(Alarm(address, mac, marked))
+        if self._neighbours.members.member_with(mac, now) is not None:
+            self.strangers.member_heard(address, claim, mac, now)
+            self.probe_at(address, mac)
         else:
-            self._neighbours.hellos.call(self._neighbours.selection.home(address), now)
-            self._machine.set_state(
-                address, claim, State.CONFLICTED, Reason.STRANGER_ANSWERS, mac=frame.sender_mac
-            )
-            self._machine.steps.schedule(address, claim, now + claim.back_off)
-            if claim.back_off == BACK_OFF_S[0]:
-                claim.conflicted = now
-            may_be_speaker = marked or self._neighbours.members.misses_members()
-            soon = may_be_speaker and now - claim.conflicted < EXCHANGED_S
-            claim.back_off = min(claim.back_off * 2, MARKED_BACK_OFF_S if soon else BACK_OFF_S[1])
+            self.strangers.replied(address, claim, mac, now, marked=marked, plain=plain)
 
-    def _may_be_unknown_member(self, claim: Claim, now: float) -> bool:
-        """Whether to delay reporting a conflict, because an unsigned reply may be from a member with an unknown MAC."""
-        first = claim.back_off == BACK_OFF_S[0]
-        return first and now - claim.since < UNKNOWN_S and self._neighbours.members.misses_members()
-
-    def announced_unsigned(self, frame: Said, *, marked: bool = False) -> None:
+    def announced_unsigned(
+        self, frame: Said, now: float, *, marked: bool = False, plain: bool = False
+    ) -> None:
         """Handle a gratuitous ARP or NDP frame that no responder of this ring signed.
 
-        If this node owns the address, it keeps it and reports a conflict. `marked` means that the sender is a speaker
-        with another secret.
+        If this node owns the address, it keeps it and reports a conflict. `marked` and `plain` are as in
+        `answered_unsigned`.
 
         During a handover, the frame is taken for the successor's takeover in two cases. One is that this speaker is
         shutting down, and may be replaced by another implementation such as MetalLB. The other is that no live
         member's signatures arrive on the segment, so the network may be stripping them.
         """
-        address = frame.sender_ip
+        address, mac = frame.sender_ip, frame.sender_mac
         claim = self._claims.get(address)
-        if claim is None or self._neighbours.selection.is_mine(frame.sender_mac):
+        if claim is None or self._neighbours.selection.is_mine(mac):
             return
-        if claim.state is State.ANNOUNCING:
-            self._machine.outputs.append(Alarm(address, frame.sender_mac, marked))
-        elif (
+        if (
             claim.state is State.HANDING_OVER
             and (frame.destination, frame.target_ip) == (BROADCAST, address)
             and (claim.successor == ANYONE or not self._hears_signatures(address))
         ):
             self._machine.end(address, claim, Reason.TAKEN_OVER)
+        elif claim.state is State.CONFLICTED:
+            self.strangers.still_there(address, claim, mac, now, marked=marked)
+        elif claim.state in ANSWERING and not plain:
+            self.strangers.came_later(address, mac, now)
+        if claim.state is State.ANNOUNCING:
+            self._machine.outputs.append(Alarm(address, mac, marked))
 
     def probe_at(self, address: bytes, mac: bytes, audit: bytes = b"") -> None:
         """Repeat a probe for the address by unicast to `mac`, a member's MAC that appeared in an unsigned reply.
@@ -449,6 +429,7 @@ class ClaimBook:
             machine.steps.next_deadline(),
             self._reannouncements.next_deadline(),
             machine.holders.next_deadline(),
+            machine.host_polls.next_deadline(),
         )
         return min([deadline for deadline in deadlines if deadline is not None], default=None)
 

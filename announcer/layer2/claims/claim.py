@@ -5,9 +5,6 @@ from typing import Final
 from announcer.layer2.claims.states import Reason, State
 from announcer.layer2.wire.signed import NONCE_BYTES
 
-BACK_OFF_S: Final = (1.0, 60.0)
-"""The first and the longest back-off while a conflicting host answers for an address.
-Lower values cost broadcasts. Higher ones leave the address unanswered for longer after that host is gone."""
 LATE_WINDOWS: Final = 5
 """How many nonces of earlier probes are kept, so that a member's late reply is not taken for a conflict.
 
@@ -20,7 +17,7 @@ class Claim:
     """The claim for one address. There are thousands, so values that are cheap to compute are not stored."""
 
     __slots__ = (
-        "back_off",
+        "alarmed",
         "conflicted",
         "contested",
         "due",
@@ -37,6 +34,7 @@ class Claim:
         "skipped",
         "started",
         "state",
+        "stranger",
         "successor",
         "taken",
         "unicast_nonce",
@@ -44,6 +42,7 @@ class Claim:
 
     def __init__(self, *, known: bool) -> None:
         self.known = known
+        """Whether a member may have had the address before. `History` overrules that."""
         self.state = State.IDLE
         self.reason: Reason | None = None
         self.due: float | None = None
@@ -65,9 +64,12 @@ class Claim:
         """When the handover times out. It is postponed while the successor advertises its presence on the segment."""
         self.release_at: float | None = None
         """When to stop answering. It is set once the successor was told to take over."""
-        self.back_off = BACK_OFF_S[0]
-        self.conflicted = _NEVER
-        """When a conflicting host first answered for the address."""
+        self.conflicted: float | None = None
+        """Since when this node has left the address to a conflicting host."""
+        self.stranger = b""
+        """The MAC from which that host was last heard, or empty if this node knows of it only from a member."""
+        self.alarmed = _NEVER
+        """When that host was last reported."""
         self.contested = _NEVER
         self.taken = _NEVER
         """When another member handed the address over to this node."""

@@ -6,8 +6,11 @@ announcer/layer2/claims/book.py decides which transition a command or a frame ca
 from collections.abc import Callable
 from typing import Final
 
-from announcer.layer2.claims.claim import BACK_OFF_S, Claim
+from announcer.layer2.claims.claim import Claim
+from announcer.layer2.claims.history import History
 from announcer.layer2.claims.holders import Holders
+from announcer.layer2.claims.hostpolls import HostPolls
+from announcer.layer2.claims.notices import Notices
 from announcer.layer2.claims.silence import ALONE_S, probing_is_futile, reason_to_announce
 from announcer.layer2.claims.states import (
     ANSWERING,
@@ -29,7 +32,7 @@ from announcer.layer2.segment.arplimit import Use
 from announcer.layer2.segment.evidence import APART_S, PROBES_PER_WINDOW
 from announcer.layer2.segment.membertable import UNHEARD_S
 from announcer.layer2.segment.neighbours import Neighbours
-from announcer.layer2.wire.signed import NONCE_BYTES
+from announcer.layer2.wire.signed import FLAG_UNSURE, NONCE_BYTES, Notice
 
 OFFER_S: Final = 0.3
 """The interval at which an address's owner repeats its request that the successor take the address over.
@@ -50,6 +53,10 @@ class ClaimMachine:
         self.revision = 0
         """A counter for cache invalidation, incremented whenever an address enters or leaves `claims`."""
         self.holders = Holders(neighbours.selection, neighbours.members, neighbours.sender, entropy)
+        self.history = History()
+        """It outlasts the claims, because it also covers the addresses that other members are elected for."""
+        self.notices = Notices(neighbours, self.history)
+        self.host_polls = HostPolls(self.claims, neighbours, self.notices, entropy)
         self.steps = StepQueue(self.claims, priorities, now=now)
         self.outputs: list[ClaimOutput] = []
         self.unknown_hellos: dict[int, float] = {}
@@ -64,6 +71,8 @@ class ClaimMachine:
         self.claims.clear()
         self.revision += 1
         self.holders.clear()
+        self.notices.clear()
+        self.host_polls.clear()
         self.steps.clear()
         self._unanswered.clear()
 
@@ -91,7 +100,8 @@ class ClaimMachine:
         claim.state, claim.reason, claim.holder, claim.due = state, reason, holder, None
         claim.fresh = False
         self._unanswered.discard(address)
-        if before != (state, reason, holder):
+        self.host_polls.stop(address)
+        if before != (state, reason, holder) or state is State.CONFLICTED:
             self.outputs.append(Changed(address, state, reason, holder, mac))
 
     def start_probing(self, address: bytes, claim: Claim, now: float, reason: Reason) -> None:
@@ -120,8 +130,7 @@ class ClaimMachine:
         self, address: bytes, claim: Claim, reason: Reason, now: float, previous_owner: bytes = b""
     ) -> None:
         """Start answering for an address that is free or was released. If the claim has a successor, hand it over."""
-        claim.known = True
-        claim.back_off = BACK_OFF_S[0]
+        self._end_wait(address, claim, now)
         self._retry_unanswered(self._neighbours.selection.home(address), now)
         if claim.successor:
             self.hand_over(address, claim, now)
@@ -154,13 +163,26 @@ class ClaimMachine:
 
     def hold(self, address: bytes, claim: Claim, name: bytes, reason: Reason, now: float) -> None:
         """A member answers for the address. Poll that member until it releases the address or stops replying."""
-        claim.known = True
+        self._end_wait(address, claim, now)
         self._retry_unanswered(self._neighbours.selection.home(address), now)
         if claim.successor:
             self.end(address, claim, Reason.TAKEN_OVER)
             return
         self.set_state(address, claim, State.HELD, reason, holder=name)
         self.holders.hold(name, address, now)
+
+    def _end_wait(self, address: bytes, claim: Claim, now: float) -> None:
+        """Record that the address is this cluster's, so that no foreign host blocks it from now on."""
+        self.history.record(address, Notice.ANNOUNCED, now)
+        claim.known = True
+        claim.conflicted = None
+        claim.stranger = b""
+
+    def leave_to_host(self, address: bytes, claim: Claim, now: float) -> None:
+        """Enter or update the state CONFLICTED, and report the host's MAC. The caller arranges the next probe."""
+        if claim.conflicted is None:
+            claim.conflicted = now
+        self.set_state(address, claim, State.CONFLICTED, Reason.STRANGER_ANSWERS, mac=claim.stranger)
 
     def begin(self, address: bytes, now: float, *, known: bool) -> None:
         """Create the claim of an address, and probe for it. `known` means that another member owned it before."""
@@ -171,6 +193,7 @@ class ClaimMachine:
     def end(self, address: bytes, claim: Claim, reason: Reason) -> None:
         """Stop answering for the address, and delete its claim."""
         self.set_state(address, claim, State.IDLE, reason)
+        self.notices.forget(address)
         del self.claims[address]
         self.revision += 1
 
@@ -182,6 +205,9 @@ class ClaimMachine:
             self._step(address, self.claims[address], now)
         for address in self.holders.handle_timer(now):
             self.start_fresh(address, self.claims[address], now, Reason.HOLDER_SILENT)
+        for address in self.host_polls.take_abandoned(now):
+            self.history.record(address, Notice.FOREIGN, now)
+            self.start_probing(address, self.claims[address], now, Reason.WANTED)
 
     def _step(self, address: bytes, claim: Claim, now: float) -> None:
         if claim.successor and self._successor_is_unheard(address, claim, now):
@@ -259,7 +285,7 @@ class ClaimMachine:
         claim.skipped = probing_is_futile(self._neighbours.members, links, home, claim, now)
         if claim.skipped:
             free_at = links.free_at()
-        elif claim.back_off > BACK_OFF_S[0]:
+        elif claim.conflicted is not None:
             # These are retries after a conflict, which may last for ever. So give them a low priority.
             free_at = self._limit.free_at(Use.ROUTINE, _TAKEOVER_FRAMES)
         else:
@@ -278,9 +304,10 @@ class ClaimMachine:
 
     def _send_probes(self, address: bytes, claim: Claim, now: float) -> None:
         claim.probes += 1
+        flags = FLAG_UNSURE if self.history.of(address, now) is None else 0
         for index in self._neighbours.selection.home(address):
             if not claim.skipped:
-                self._neighbours.sender.probe(index, address, claim.nonce, anonymous=True)
+                self._neighbours.sender.probe(index, address, claim.nonce, anonymous=True, flags=flags)
             self._neighbours.link_probes.probe_neighbours(index, claim.nonce, now, since=claim.started)
         self.steps.schedule(address, claim, now + APART_S)
 
@@ -292,6 +319,10 @@ class ClaimMachine:
         if reason is not None and claim.skipped:
             self._retry_unanswered(home, now)
             self.open_window(address, claim, now)
+        elif reason is not None and self.history.of(address, now) is Notice.WAITING and not claim.successor:
+            # The host that the cluster waits for may only be failing over, so a single silence proves nothing.
+            self.leave_to_host(address, claim, now)
+            self.host_polls.restart(address, now)
         elif reason is not None:
             self.announce(address, claim, reason, now)
         elif now - claim.since < ALONE_S:

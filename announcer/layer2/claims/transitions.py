@@ -34,7 +34,8 @@ TRANSITIONS: Final[Mapping[State, Mapping[State, tuple[Reason, ...]]]] = {
     State.CONFLICTED: {
         State.ASKING: (Reason.WANTED, Reason.FENCED, Reason.LINK_DOWN),
         State.ANNOUNCING: (Reason.TOLD_TO,),
-        State.HELD: (Reason.OTHER_ANNOUNCES,),
+        State.HELD: (Reason.HOLDER_ANSWERS, Reason.OTHER_ANNOUNCES),
+        State.CONFLICTED: (Reason.STRANGER_ANSWERS,),
         State.IDLE: (Reason.NOT_OURS,),
     },
     State.ANNOUNCING: {

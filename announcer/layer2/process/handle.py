@@ -27,6 +27,7 @@ from announcer.layer2.messages import (
     Confine,
     Exited,
     ForgetAddresses,
+    ForgetHistory,
     ForgetMembers,
     HandOver,
     Introduce,
@@ -114,7 +115,7 @@ class Responder:
     def own(self, addresses: Collection[Address], *, known: bool = False, turn: int = LAST_TURN) -> None:
         """Claim these addresses too. The responder announces each one once its probes allow this node to own it.
 
-        `known` means that a member announced them before, so replies from other hosts are not taken for a conflict.
+        `known` means that a member may have announced them before, so that they are announced in case of doubt.
         `turn` (32 bits, signed) is their priority under the rate limit, lowest first. If the responder's watchdog
         timer has expired, this call has no effect until `events` has returned the LeaseExpired.
         """
@@ -203,6 +204,10 @@ class Responder:
     def forget_addresses(self, addresses: Collection[Address]) -> None:
         """Delete the counters of these addresses, and what is cached about them. Announced ones are kept."""
         self._send(ForgetAddresses(*self._stamp(), tuple(sorted(self._packed(addresses)))))
+
+    def forget_history(self, addresses: Collection[Address]) -> None:
+        """Forget whether this cluster or another host had these addresses first."""
+        self._send(ForgetHistory(*self._stamp(), tuple(sorted(self._packed(addresses)))))
 
     def repeat(self, addresses: Collection[Address]) -> None:
         """Repeat the gratuitous announcement of each given address that this node owns."""

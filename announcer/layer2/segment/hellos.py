@@ -165,6 +165,10 @@ class Hellos:
         fewest = min(filter(None, map(self._members.members_on, self._selection.interfaces)), default=0)
         return fewest < MANY or now - self._introduced < YOUNG_S or self._position(name) * fewest < MEETERS
 
+    def is_chosen_for(self, interface: int, name: bytes) -> bool:
+        """Whether this node is one of about MEETERS on the segment that reply to a member, where a few are enough."""
+        return self._position(name) * self._members.members_on(interface) < MEETERS
+
     def _position(self, name: bytes) -> float:
         """A pseudo-random number from 0 to 1 for this node and a member, which staggers the nodes' reactions to it."""
         own = self._sender.signer.hash if self._sender.signer is not None else b""

@@ -18,7 +18,7 @@ from announcer.layer2.wire.frame import (
     gratuitous,
     unpacked,
 )
-from announcer.layer2.wire.signed import FLAG_GO, FLAG_STARTING, Kind, Signer
+from announcer.layer2.wire.signed import FLAG_GO, FLAG_STARTING, Kind, Notice, Signer
 
 _ZERO_MAC: Final = b"\x00" * 6
 GREET_ME: Final = BROADCAST
@@ -64,7 +64,14 @@ class Sender:
         )
 
     def probe(
-        self, interface: int, target: bytes, nonce: bytes, *, to: bytes = BROADCAST, anonymous: bool = False
+        self,
+        interface: int,
+        target: bytes,
+        nonce: bytes,
+        *,
+        to: bytes = BROADCAST,
+        anonymous: bool = False,
+        flags: int = 0,
     ) -> None:
         """Send a request for `target` with a nonce, which a member's reply must sign.
 
@@ -75,7 +82,21 @@ class Sender:
         request = self._request_frame(interface, target, to, anonymous=anonymous)
         if anonymous and to != BROADCAST and self._members.unsigned_at(interface, to) is not None:
             request = request._replace(sender_ip=echo.sender(nonce))
-        self._queue(interface, self.signer.probe(request, nonce))
+        self._queue(interface, self.signer.probe(request, nonce, flags))
+
+    def notify_all(self, interface: int, address: bytes, notice: Notice, names: AbstractSet[bytes]) -> None:
+        """Broadcast a notice about the address, which the members `names` can verify."""
+        request = self._request_frame(interface, address, BROADCAST, anonymous=True)
+        if self.wire.version == 6:
+            # Send it to all nodes, because only the elected node has joined the address's multicast group.
+            request = request._replace(target_mac=BROADCAST)
+        self._queue_notice(interface, request, notice, names)
+
+    def notify(self, interface: int, address: bytes, notice: Notice, name: bytes) -> None:
+        """Send the member `name` a notice about the address, if its MAC on the interface is known."""
+        if (member := self._members.on(interface).get(name)) is not None:
+            request = self._request_frame(interface, address, member.mac, anonymous=True)
+            self._queue_notice(interface, request, notice, {name})
 
     def probe_unsigned(self, interface: int, target: bytes) -> None:
         """Broadcast an ordinary probe for an address, as any host does before it uses one."""
@@ -157,6 +178,10 @@ class Sender:
     def _queue(self, interface: int, frame: bytes) -> None:
         self.limit.count(interface)
         self.frames.append((interface, frame))
+
+    def _queue_notice(self, interface: int, request: Said, notice: Notice, names: AbstractSet[bytes]) -> None:
+        for signed in self.signer.notices(request, notice, names) if self.signer is not None else ():
+            self._queue(interface, signed)
 
     def _queue_hello(self, interface: int, frame: bytes, use: Use) -> None:
         if self.limit.frames_per_s:

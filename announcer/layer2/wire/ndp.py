@@ -207,6 +207,7 @@ def encode(fields: Said, trailer: bytes = b"") -> bytes:
 
     A member's probe has the solicited-node group as its IPv6 destination, even if it goes to a single MAC. If it were
     addressed to the probed Service address, the receiving kernel would forward it, because that address is not local.
+    A solicitation whose target MAC is BROADCAST goes to all nodes.
     """
     to_mac, mac, operation, own_mac, sender, meant_for, target = fields
     option = marked[:2] + trailer + _TRAILER_PADDING if trailer else b""
@@ -219,7 +220,7 @@ def encode(fields: Said, trailer: bytes = b"") -> bytes:
             _group_mac(to) if to_all else to_mac, mac, sender, to, _ADVERTISEMENT, flags, sender, option
         )
     to = solicited(target) if trailer or to_mac == BROADCAST else target
-    if target == sender:
+    if target == sender or meant_for == BROADCAST:
         to = ALL_NODES
     if sender != _UNSPECIFIED:
         option += _SOURCE_MAC + own_mac

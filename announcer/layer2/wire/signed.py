@@ -8,7 +8,7 @@ docs/internals/claims-wire.md shows both byte by byte.
     2   kind (low four bits) and flags (high four bits)
     3   first four bytes of SHA-256 of the sender's name
     7   rank of the sender for the frame's address: first three bytes of SHA-256 of "name#address"
-    10  probe: nonce; everything else: first eight bytes of HMAC-SHA-256, RFC 2104
+    10  probe: nonce; notice and everything else: first eight bytes of HMAC-SHA-256, RFC 2104
 """
 
 import hmac
@@ -29,6 +29,7 @@ MAX_KEY_PREFERENCES: Final = 4_096
 MAGIC: Final = b"vr"
 _TRAILER: Final = struct.Struct("!2sB4s3s8s")
 _MAC_BYTES: Final = 8
+_NOTICE_BITS: Final = 0b110
 _PURPOSE: Final = b"vipring claims 1"
 
 
@@ -53,6 +54,23 @@ FLAG_PERIODIC: Final = 2
 """Marks an announcement as the owner's periodic repeat, which means that the address has not moved."""
 FLAG_STARTING: Final = 4
 """In a Kind.HELLO frame, this flag means that the speaker has just started and has answered for no address yet."""
+
+FLAG_UNSURE: Final = 1
+"""In a Kind.QUESTION, this flag asks the members for a notice, because the prober does not know the address's past."""
+
+
+class Notice(IntEnum):
+    """What a member knows of an address's past. The value is sent as the flags of a Kind.QUESTION.
+
+    Such a probe has a signature over its target in place of the nonce. Speakers before 0.10.0 take it for any probe.
+    """
+
+    ANNOUNCED = 2
+    """A member has announced the address, so it must fail over whoever else answers."""
+    FOREIGN = 4
+    """Another host had the address first. It is free once that host misses a probe."""
+    WAITING = 6
+    """Another host had the address first, and has lately been heard. It is free only after a long silence."""
 
 
 class Trailer(NamedTuple):
@@ -94,6 +112,12 @@ def read(trailer: bytes) -> Trailer | None:
         return None
 
 
+def notice_in(trailer: Trailer) -> Notice | None:
+    """Return the notice that a probe's trailer carries, without verifying it. None for an ordinary probe."""
+    value = trailer.flags & _NOTICE_BITS
+    return Notice(value) if value else None
+
+
 class Signer:
     """Signs this member's frames, and verifies those of other members.
 
@@ -115,10 +139,10 @@ class Signer:
         self._prefer_primary: set[bytes] = set()
         """The members (hashed names) that sign with this node's primary key."""
 
-    def probe(self, frame: Said, nonce: bytes) -> bytes:
+    def probe(self, frame: Said, nonce: bytes, flags: int = 0) -> bytes:
         """Encode a request as a probe, with a trailer that has the nonce for the reply to sign."""
         return self._with_trailer(
-            frame, Trailer(Kind.QUESTION, 0, self.hash, rank(self.name, frame.target_ip), nonce)
+            frame, Trailer(Kind.QUESTION, flags, self.hash, rank(self.name, frame.target_ip), nonce)
         )
 
     def sign(
@@ -135,6 +159,12 @@ class Signer:
         The primary key comes last, because a receiver that has several keys replies with the last one that it saw.
         """
         return [self._sign(key, frame, kind, flags, NO_NONCE) for key in self._keys_of(to)]
+
+    def notices(self, frame: Said, notice: Notice, to: AbstractSet[bytes]) -> list[bytes]:
+        """Encode a request as a notice about its target, once for each key that the members `to` use."""
+        unsigned = Trailer(Kind.QUESTION, notice, self.hash, rank(self.name, frame.target_ip), b"")
+        proofs = (_signature(key, frame, unsigned, frame.target_ip) for key in self._keys_of(to))
+        return [self.probe(frame, proof, notice) for proof in proofs]
 
     def sign_rotating(
         self, frame: Said, kind: Kind, step: int, *, to: AbstractSet[bytes] | None = None, flags: int = 0

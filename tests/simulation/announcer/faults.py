@@ -10,6 +10,7 @@ from functools import partial
 from ipaddress import IPv4Address
 from typing import TypeVar
 
+from announcer.layer2.claims.states import State
 from announcer.layer2.responder import GAP_S
 from cluster.address import Address
 from tests.simulation.announcer.api import Change, Vip, Web, node_change
@@ -47,6 +48,8 @@ HELD_S = 1.5
 UNKNOWN_S = 1.5
 """Longest time that a node takes a member for a stranger where signatures get lost: until it has heard where that is."""
 SETTLE_S = 11.0
+TAKEN_S = 12.0
+"""Longest time from a foreign host's end, or from a later election, until a claim that has waited for it announces."""
 
 
 class Trial:
@@ -123,6 +126,8 @@ class Trial:
             segment.at(fault.at, partial(self._begin, fault))
         end = max(fault.at + fault.lasts for fault in self.schedule.faults)
         segment.run(end + SETTLE_S, self._watch)
+        if any(state is State.CONFLICTED for node in segment.nodes for state, _ in node.states.values()):
+            segment.run(TAKEN_S, self._watch)
         for web in segment.api.webs:
             # A link that came and went more than once may not count yet.
             able = {node.name for node in segment.nodes if node.serves(web.lan) or not node.waits()}

@@ -13,6 +13,7 @@ from announcer.layer2.messages import (
     Announced,
     ClaimChanged,
     Command,
+    ForgetHistory,
     HandOver,
     InterfacesChanged,
     Introduce,
@@ -102,6 +103,9 @@ class FakeResponder:
     def lose(self, names: Collection[str]) -> None:
         hashes = tuple(signed.name_hash(name) for name in names)
         self._tell(Lose(self.epoch, self._node.now, hashes))
+
+    def forget_history(self, addresses: Collection[Address]) -> None:
+        self._tell(ForgetHistory(self.epoch, self._node.now, tuple(a.packed for a in addresses)))
 
     def name_of(self, hashed: bytes) -> str:
         return self._names.get(hashed, "")
@@ -290,6 +294,8 @@ class Node:
                     self.segment.given_up(change.ip)
                 elif change.owner != self.name:
                     self.knew.setdefault(change.ip, self.now)
+            if unused := [ip for ip in decisions.touched if not self.decider.is_elected(ip)]:
+                self.responder.forget_history(unused)
             self.claims.decided(decisions, self.decider.table, self.decider.owner)
         self._look()
 

@@ -69,6 +69,10 @@ class Segment:
         """How many bursts the whole segment is in."""
         self.host_since: float | None = None
         """Since when a host is there that answers everything."""
+        self.foreign: dict[bytes, bytes] = {}
+        """The addresses that another host has, each with that host's MAC. It answers broadcast and unicast requests."""
+        self.sends: Callable[[Node, Said], None] = lambda *_: None
+        """Called for each frame of a node."""
         self.able_changed: Callable[[Node], None] = lambda _: None
         self.conflicted: Callable[[Node, Address], None] = lambda *_: None
         self.given_up: Callable[[Address], None] = lambda _: None
@@ -125,6 +129,7 @@ class Segment:
         said, lan = self.wire.parse(frame), self.lans[number]
         if isinstance(sender, Node) and isinstance(said, Said):
             sender.asks(number, said)
+            self.sends(sender, said)
             self.sent[sender.name, number].append(self.now)
         if not sender.carries(number) or self.bursts or lan.outage or not isinstance(said, Said):
             return
@@ -133,6 +138,8 @@ class Segment:
         asks = said.operation == arp.REQUEST and said.sender_ip != said.target_ip
         if self.host_since is not None and asks and said.destination == arp.BROADCAST:
             self._answer(lan, sender, said, HOST_MAC)
+        if asks and (mac := self.foreign.get(said.target_ip)) and said.destination in (arp.BROADCAST, mac):
+            self._answer(lan, sender, said, mac)
         switch = lan.switches[sender.side]
         cached = switch.answer_for(said)
         if cached is not None:

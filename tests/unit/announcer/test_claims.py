@@ -5,7 +5,8 @@ from ipaddress import IPv4Interface, IPv4Network
 import pytest
 
 from announcer.layer2.claims import book, silence
-from announcer.layer2.claims.book import EXCHANGED_S, SUCCESSORS_FIRST_S
+from announcer.layer2.claims.book import SUCCESSORS_FIRST_S
+from announcer.layer2.claims.hostpolls import SILENCE_S
 from announcer.layer2.claims.states import (
     ANYONE,
     Alarm,
@@ -361,6 +362,8 @@ def test_a_stranger_keeps_an_address_that_was_never_ours() -> None:
     questions = len(bench.asked)
     bench.run(0.9)
     assert len(bench.asked) == questions
+    bench.run(SILENCE_S)
+    assert not bench.answering()
     bench.run(0.4)
     assert bench.answering(), "it asks again and nobody answers any more"
     assert [output.mac for output in bench.outputs if isinstance(output, Changed)].count(STRANGER_MAC) == 1
@@ -394,7 +397,7 @@ def test_an_address_that_was_ours_is_announced_whatever_answers_unsigned(mac: by
 
 @pytest.mark.parametrize("answered", [True, False], ids=["reply", "request"])
 @pytest.mark.parametrize("mac", [STRANGER_MAC, OTHER_MAC, ETH0.mac], ids=["stranger", "member", "own"])
-def test_who_says_unsigned_to_have_what_is_announced_here_is_an_alarm_and_no_more(
+def test_who_says_unsigned_to_have_what_is_announced_here_is_an_alarm_and_at_most_a_notice(
     mac: bytes, answered: bool
 ) -> None:
     bench = Bench()
@@ -407,49 +410,23 @@ def test_who_says_unsigned_to_have_what_is_announced_here_is_an_alarm_and_no_mor
     if answered:
         bench.book.answered_unsigned(bench.reply(mac), bench.now)
     else:
-        bench.book.announced_unsigned(gratuitous(arp.REQUEST, mac=mac, address=VIP))
+        bench.book.announced_unsigned(gratuitous(arp.REQUEST, mac=mac, address=VIP), bench.now)
     bench.take()
     assert bench.outputs == ([Alarm(VIP, mac)] if mac != ETH0.mac else [])
     bench.run(1.0)
-    assert (bench.asked, bench.offers, bench.states()) == ([], 0, [])
+    assert (len(bench.asked), bench.offers, bench.states()) == (mac == STRANGER_MAC, 0, [])
     assert before[-1] is State.ANNOUNCING
-
-
-@pytest.mark.parametrize(("marked", "most"), [(True, 2.0), (False, 60.0)])
-def test_a_speaker_with_another_secret_is_asked_again_soon(marked: bool, most: float) -> None:
-    """While the secret is exchanged the last one with the earlier secret leaves, and nobody else has its addresses. It may also belong to
-    another cluster."""
-    bench = Bench()
-    bench.meet()
-    bench.want(known=False)
-    pauses = []
-    for _ in range(8):
-        bench.book.answered_unsigned(bench.reply(STRANGER_MAC), bench.now, marked=marked)
-        bench.take()
-        began = bench.now
-        while bench.states()[-1] is State.CONFLICTED:
-            bench.run(STEP_S)
-        pauses.append(bench.now - began)
-    assert max(pauses) == pytest.approx(most, abs=0.2)
-    bench.now += EXCHANGED_S
-    for _ in range(8):
-        bench.run(STEP_S)
-        while bench.states()[-1] is State.CONFLICTED:
-            bench.run(STEP_S)
-        bench.book.answered_unsigned(bench.reply(STRANGER_MAC), bench.now, marked=marked)
-        bench.take()
-    assert bench.book.next_deadline() == pytest.approx(bench.now + 60.0, abs=0.2)
 
 
 def test_who_says_unsigned_to_have_what_is_not_announced_here_is_no_alarm() -> None:
     bench = Bench()
     bench.meet()
     said = gratuitous(arp.REQUEST, mac=STRANGER_MAC, address=VIP)
-    bench.book.announced_unsigned(said)
+    bench.book.announced_unsigned(said, bench.now)
     bench.want()
-    bench.book.announced_unsigned(said)
+    bench.book.announced_unsigned(said, bench.now)
     bench.book.answered(VIP, OTHER, bench.now, go=False)
-    bench.book.announced_unsigned(said)
+    bench.book.announced_unsigned(said, bench.now)
     bench.book.answered_unsigned(bench.reply(STRANGER_MAC), bench.now)
     bench.book.offered(VIP, trailer(Kind.OFFER), bench.now)
     bench.book.hand_over(VIP, ANYONE, bench.now)

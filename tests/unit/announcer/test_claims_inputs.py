@@ -63,7 +63,7 @@ def test_an_input_has_an_effect_only_in_its_states(state):
 @pytest.mark.parametrize(
     ("happen", "states", "reason"),
     [
-        (lambda b: b.book.fence(b.now), CLAIMED, Reason.FENCED),
+        (lambda b: b.book.fence(b.now), CLAIMED - {State.CONFLICTED}, Reason.FENCED),
         (lambda b: b.plug(), CLAIMED, Reason.LINK_DOWN),
         (lambda b: (b.plug(ETH0), b.book.link_lost(2, b.now)), ANSWERING, Reason.LINK_NOT_PROVEN),
         (lambda b: b.book.retry_conflicted(b.now), {State.CONFLICTED}, Reason.WANTED),

@@ -4,16 +4,14 @@ import pytest
 
 from announcer.layer2.claims.book import (
     CONTEST_S,
-    EXCHANGED_S,
     HANDOVER_S,
     LET_GO_S,
-    MARKED_BACK_OFF_S,
-    UNKNOWN_S,
 )
-from announcer.layer2.claims.claim import BACK_OFF_S
+from announcer.layer2.claims.hostpolls import SILENCE_S
 from announcer.layer2.claims.machine import OFFER_S
 from announcer.layer2.claims.reannouncements import REANNOUNCE_S
 from announcer.layer2.claims.states import ANYONE, Announce, Reannounce, Reason, Silence, State
+from announcer.layer2.claims.strangers import BACK_OFF_S, EXCHANGED_S, UNKNOWN_S
 from announcer.layer2.segment.membertable import UNHEARD_S
 from announcer.layer2.wire.frame import REQUEST, gratuitous
 from announcer.layer2.wire.signed import Kind
@@ -135,7 +133,7 @@ def test_an_address_that_was_just_received_can_be_taken_over_before_the_first_of
 def test_an_unsigned_frame_ends_no_handover_while_signatures_arrive_on_one_interface():
     bench = TwoLinks().enter(State.HANDING_OVER)
     bench.plug(ETH0, ETH1._replace(index=4, name="eth2"))
-    bench.book.announced_unsigned(gratuitous(REQUEST, mac=STRANGER_MAC, address=VIP))
+    bench.book.announced_unsigned(gratuitous(REQUEST, mac=STRANGER_MAC, address=VIP), bench.now)
     assert bench.watch() == []
 
 
@@ -177,15 +175,40 @@ def conflict(bench, *, marked=False):
     return pause
 
 
-@pytest.mark.parametrize("marked", [False, True])
-def test_the_back_off_stays_short_only_while_the_host_may_be_a_speaker(marked):
-    bench = TwoLinks()
+def test_a_speaker_with_another_secret_loses_its_address_at_its_first_silence():
+    bench = TwoLinks().enter(State.ASKING)
+    pauses = [conflict(bench, marked=True) for _ in range(3)]
+    assert pauses == pytest.approx([BACK_OFF_S[0], BACK_OFF_S[1], BACK_OFF_S[1]])
+    bench.watch(0.1)
+    assert bench.answering()
+
+
+def test_after_an_hour_a_speaker_with_another_secret_is_polled_like_any_host():
+    bench = TwoLinks().enter(State.ASKING)
+    conflict(bench, marked=True)
     bench.now += EXCHANGED_S
-    bench.enter(State.ASKING)
-    assert conflict(bench, marked=marked) == pytest.approx(BACK_OFF_S[0])
-    for longest in (MARKED_BACK_OFF_S if marked else BACK_OFF_S[1], BACK_OFF_S[1]):
-        assert max(conflict(bench, marked=marked) for _ in range(10)) == pytest.approx(longest)
-        bench.now += EXCHANGED_S
+    conflict(bench, marked=True)
+    assert bench.probes()[-1].frame.destination == STRANGER_MAC
+    bench.watch(SILENCE_S - 0.1)
+    assert bench.states() == []
+    bench.watch(0.3)
+    assert bench.answering()
+
+
+def test_a_member_on_another_segment_does_not_shorten_the_wait_for_a_host():
+    bench = TwoLinks().enter(State.CONFLICTED)
+    bench.neighbours.ring.set_alive([THIRD], alive=True)
+    conflict(bench)
+    bench.watch(SILENCE_S - 0.1)
+    assert bench.states() == []
+
+
+def test_a_stall_does_not_restart_the_count_of_a_hosts_silence():
+    bench = TwoLinks().enter(State.CONFLICTED)
+    bench.watch(SILENCE_S)
+    bench.book.fence(bench.now)
+    bench.watch(1.2)
+    assert bench.answering()
 
 
 @pytest.mark.parametrize("marked", [False, True])
@@ -199,6 +222,7 @@ def test_only_the_first_unmarked_conflict_waits_for_the_mac_of_an_unheard_member
     conflict(bench, marked=marked)
     assert State.CONFLICTED in bench.states()
     assert {sent.interface for sent in bench.sent if sent.kind is Kind.HELLO} == {2, 3}
+    bench.book.retry_conflicted(bench.now)
     conflict(bench)
     assert State.CONFLICTED in bench.states()
 

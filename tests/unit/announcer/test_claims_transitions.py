@@ -9,7 +9,7 @@ from announcer.layer2.claims.machine import ClaimMachine
 from announcer.layer2.claims.states import ANYONE, Reason, State
 from announcer.layer2.claims.transitions import TRANSITIONS
 from announcer.layer2.wire.frame import BROADCAST, REQUEST, Said
-from announcer.layer2.wire.signed import Kind
+from announcer.layer2.wire.signed import Kind, Notice
 from tests.seed import chosen_seed
 from tests.unit.announcer.claims_bench import (
     ETH0,
@@ -23,6 +23,7 @@ from tests.unit.announcer.claims_bench import (
     trailer,
 )
 
+STANDBY_MAC = bytes.fromhex("0200000000ab")
 LISTED = {(old, new, reason) for old, row in TRANSITIONS.items() for new in row for reason in row[new]}
 
 
@@ -54,6 +55,8 @@ def play(rng, inputs):
         lambda: book.want(VIP, bench.now, known=flip()): 3,
         lambda: book.hand_over(VIP, rng.choice((OTHER, THIRD, THIRD, ANYONE)), bench.now): 3,
         lambda: book.drop(VIP): 0.5,
+        lambda: book.forget_history([VIP]): 3,
+        lambda: book.strangers.notified(2, VIP, OTHER, rng.choice(list(Notice)), bench.now): 1,
         lambda: book.fence(bench.now): 2,
         lambda: book.link_lost(2, bench.now): 1,
         lambda: book.retry_conflicted(bench.now): 0.5,
@@ -65,7 +68,8 @@ def play(rng, inputs):
         lambda: book.announced(VIP, sender(Kind.ANNOUNCEMENT), bench.now): 1,
         lambda: book.found(VIP, sender(Kind.ANSWER), bench.now): 0.5,
         lambda: book.answered_unsigned(bench.reply(STRANGER_MAC), bench.now, marked=flip()): 2,
-        lambda: book.announced_unsigned(stranger): 0.5,
+        lambda: book.announced_unsigned(stranger, bench.now): 0.5,
+        lambda: (wait(1.0), book.answered_unsigned(bench.reply(STANDBY_MAC), bench.now)): 1,
         lambda: wait(0.0, 0.03, 0.3, 1.0, HANDOVER_S): 6,
         lambda: [wait(0.3) for _ in range(6)]: 1,
         lambda: neighbours.ring.set_alive([OTHER], alive=False): 0.5,

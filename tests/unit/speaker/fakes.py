@@ -18,6 +18,7 @@ class Told:
     def __init__(self) -> None:
         self.calls: list[tuple[object, ...]] = []
         self.turns: list[int] = []
+        self.histories_forgotten: list[IPv4Address] = []
         self.places: list[tuple[str, object]] = []
 
     def repeat(self, addresses: Collection[IPv4Address]) -> None:
@@ -50,6 +51,9 @@ class Told:
 
     def forget_members(self, names):
         self.places.append(("forgotten", set(names)))
+
+    def forget_history(self, addresses):
+        self.histories_forgotten += addresses
 
     def forget_addresses(self, addresses):
         self.calls.append(("forget", set(addresses)))

@@ -68,6 +68,15 @@ def test_the_counters_of_an_address_that_has_moved_stay(bench):
     assert (bench.decider.owner(VIP), bench.requests()) == ("n2", 3)
 
 
+def test_who_had_an_address_first_is_forgotten_with_its_service_but_not_with_its_pods(bench):
+    bench.decider.set_slice(piece("web", "n1", ready=False))
+    bench.after(0.0)
+    assert bench.layer2._responder.histories_forgotten == []
+    bench.decider.remove_service("default/web")
+    bench.after(0.0)
+    assert bench.layer2._responder.histories_forgotten == [VIP]
+
+
 def test_counters_that_arrive_late_are_forgotten_too(bench):
     bench.layer2.heard(Counters({VIP + 1: AddressCounters(1, 1, 5)}, {}))
     assert bench.after(UNUSED_S) == [{VIP + 1}]

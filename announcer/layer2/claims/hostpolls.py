@@ -1,0 +1,120 @@
+"""Polls the foreign hosts that have addresses for which this node is elected, until they fall silent. Sans-IO."""
+
+from collections import OrderedDict
+from collections.abc import Callable, Mapping
+from math import inf
+from typing import Final
+
+from announcer.layer2.claims.claim import Claim
+from announcer.layer2.claims.notices import Notices
+from announcer.layer2.segment.arplimit import Use
+from announcer.layer2.segment.neighbours import Neighbours
+from announcer.layer2.wire.signed import NONCE_BYTES
+
+POLL_S: Final = 1.0
+"""The interval between two polls for one address."""
+SILENCE_S: Final = 10.0
+"""How long after the first unanswered poll an address counts as given up.
+
+It must exceed the 7 s that a failover of MetalLB can take. A higher value prolongs the outage when an address moves here.
+"""
+LEAST_MISSES: Final = 3
+"""The fewest unanswered polls after which an address counts as given up. It matters if polls are far apart."""
+POLLS_PER_S: Final = 20
+"""The most polls per second for all addresses together. More addresses take turns."""
+_LIMIT_PER_POLL: Final = 8
+"""Under an ARP limit, one poll per second is sent for this many frames of the limit. A poll has up to two frames."""
+
+
+class _Poll:
+    """The polls for one address. `misses` counts those since the host's last frame, and `silent_since` is the first's time."""
+
+    __slots__ = ("due", "misses", "silent_since")
+
+    def __init__(self, due: float) -> None:
+        self.due = due
+        self.misses = 0
+        self.silent_since = inf
+
+
+class HostPolls:
+    """Polls for each address by unicast to the claim's `stranger`, and after a miss by broadcast too.
+
+    Times are monotonic seconds, and addresses are packed.
+    """
+
+    def __init__(
+        self,
+        claims: Mapping[bytes, Claim],
+        neighbours: Neighbours,
+        notices: Notices,
+        entropy: Callable[[int], bytes],
+    ) -> None:
+        self._claims = claims
+        self._neighbours = neighbours
+        self._notices = notices
+        self._entropy = entropy
+        self._polls: OrderedDict[bytes, _Poll] = OrderedDict()
+        """The addresses in the order in which they are due."""
+        self._allowed_at = -inf
+
+    def __contains__(self, address: object) -> bool:
+        return address in self._polls
+
+    def addresses(self) -> list[bytes]:
+        """The addresses that are polled for."""
+        return list(self._polls)
+
+    def restart(self, address: bytes, now: float) -> None:
+        """Begin to poll for the address, or count its silence anew because the host has been heard."""
+        poll = self._polls.setdefault(address, _Poll(now + POLL_S))
+        poll.misses = 0
+        poll.silent_since = inf
+
+    def has_missed(self, address: bytes) -> bool:
+        """Whether the last poll for the address is unanswered."""
+        return self._polls[address].misses > 0
+
+    def stop(self, address: bytes) -> None:
+        """Stop polling for the address. Does nothing if it is not polled for."""
+        self._polls.pop(address, None)
+
+    def clear(self) -> None:
+        """Stop polling for all addresses."""
+        self._polls.clear()
+
+    def next_deadline(self) -> float | None:
+        """When `take_abandoned` has something to do."""
+        first = next(iter(self._polls.values()), None)
+        return None if first is None else max(first.due, self._allowed_at)
+
+    def take_abandoned(self, now: float) -> list[bytes]:
+        """Send the polls that are due, and return the addresses whose hosts have been silent for long enough."""
+        abandoned = []
+        while (due := self.next_deadline()) is not None and due <= now:
+            address, poll = next(iter(self._polls.items()))
+            # Round, or the sum of ten intervals could fall short of SILENCE_S by a floating-point error.
+            if poll.misses >= LEAST_MISSES and round(now - poll.silent_since, 3) >= SILENCE_S:
+                self.stop(address)
+                abandoned.append(address)
+            else:
+                self._send(address, poll, now)
+        return abandoned
+
+    def _send(self, address: bytes, poll: _Poll, now: float) -> None:
+        """Poll for the address, or wait until the ARP limit has room. A poll that waits does not count as missed."""
+        sender, claim = self._neighbours.sender, self._claims[address]
+        self._allowed_at = sender.limit.free_at(Use.ROUTINE, 2)
+        if self._allowed_at > now:
+            return
+        claim.renew_nonce(self._entropy(NONCE_BYTES))
+        for index in self._neighbours.selection.home(address) if claim.stranger else ():
+            sender.probe(index, address, claim.nonce, to=claim.stranger, anonymous=True)
+        if poll.misses or not claim.stranger:
+            self._notices.broadcast(address, now)
+        poll.misses += 1
+        poll.silent_since = min(poll.silent_since, now)
+        poll.due = now + POLL_S
+        self._polls.move_to_end(address)
+        polls_per_s = min(POLLS_PER_S, sender.limit.frames_per_s / _LIMIT_PER_POLL or inf)
+        self._allowed_at = now + 1 / polls_per_s

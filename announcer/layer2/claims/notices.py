@@ -1,0 +1,74 @@
+"""Tells the other members who had an address first, so that they decide alike when they are elected. Sans-IO.
+
+Notices are sent only during an address conflict. docs/internals/claims-wire.md has their format.
+"""
+
+from math import inf
+from typing import Final
+
+from announcer.layer2.claims.history import NOTICE_S, History
+from announcer.layer2.segment.arplimit import Use
+from announcer.layer2.segment.neighbours import Neighbours
+
+REPEATED_S: Final = 1.5
+"""For how long notices are repeated after a conflict has begun or a member has started, because frames may be lost."""
+GAP_S: Final = 0.5
+"""The minimum interval between two notices about one address. The other host's reply to one must not cause the next."""
+
+
+class Notices:
+    """Decides when the notices about this node's claims are sent. Times are monotonic seconds.
+
+    There is no timer. A notice follows a frame of the other host, so notices end with the conflict.
+    """
+
+    def __init__(self, neighbours: Neighbours, history: History) -> None:
+        self._neighbours = neighbours
+        self._history = history
+        self._sent: dict[bytes, tuple[float, float]] = {}
+        """When the first and the last notice about each address were sent."""
+        self._member_started = -inf
+
+    def member_started(self, now: float) -> None:
+        """Make all notices due again, because a member has started or has been out of reach."""
+        self._member_started = now
+
+    def is_due(self, address: bytes, now: float) -> bool:
+        """Whether the members should get a notice about the address now, and the ARP limit has room for it."""
+        first, last = self._sent.get(address, (now, -inf))
+        repeats = last < max(first, self._member_started) + REPEATED_S
+        due = now - last >= (GAP_S if repeats else NOTICE_S)
+        return (
+            due
+            and self._neighbours.ring.living > 0
+            and self._neighbours.sender.limit.free_at(Use.ROUTINE) <= now
+        )
+
+    def host_heard(self, address: bytes, now: float) -> None:
+        """Broadcast a notice about a claimed address that another host uses, if one is due."""
+        if self.is_due(address, now):
+            first, _ = self._sent.get(address, (now, now))
+            self._sent[address] = first, now
+            self.broadcast(address, now)
+
+    def broadcast(self, address: bytes, now: float) -> None:
+        """Send what is known of the address to all members. Every other host takes the frame for a probe."""
+        notice = self._history.of(address, now)
+        if notice is None:
+            return
+        for index in self._neighbours.selection.home(address):
+            self._neighbours.sender.notify_all(index, address, notice, self._neighbours.ring.alive)
+
+    def reply(self, interface: int, address: bytes, name: bytes, now: float) -> None:
+        """Send what is known of the address to the member `name`, if the ARP limit has room."""
+        notice = self._history.of(address, now)
+        if notice is not None and self._neighbours.sender.limit.free_at(Use.GREETING) <= now:
+            self._neighbours.sender.notify(interface, address, notice, name)
+
+    def forget(self, address: bytes) -> None:
+        """Forget an address whose claim has ended."""
+        self._sent.pop(address, None)
+
+    def clear(self) -> None:
+        """Forget all addresses."""
+        self._sent.clear()
