@@ -12,8 +12,8 @@ import msgspec
 
 from speaker.status import ESTABLISHED, BfdFault, MemberStatus, Unready
 from vipring.health.catalog import CATALOG, NO_POD_AVOIDANCE, NO_RELAY, Finding
+from vipring.health.checks.addresses import BOTH_ANSWER, address_rows
 from vipring.health.checks.addresses import AddressRow as AddressRow  # noqa: PLC0414 - re-exported row type
-from vipring.health.checks.addresses import address_rows
 from vipring.health.checks.apiaddress import ApiAddressRow, api_address_row
 from vipring.health.checks.controllers import controller_conditions
 from vipring.health.checks.reporters import marked_pods, reporter_conditions
@@ -193,7 +193,7 @@ def _summary(
     judged = verdict(found)
     if judged == "unknown":
         return "Cannot tell whether all is well."
-    announced = sum(each.state == "announced" for each in addresses)
+    announced = sum(each.state == "announced" or each.reason == BOTH_ANSWER for each in addresses)
     ready = sum(each.state in {"ready", "maintenance"} for each in speakers)
     asked = sum(each.state != "notAsked" for each in speakers)
     served = f"{announced} of {counted(len(addresses), 'address')} announced"

@@ -33,6 +33,7 @@ _NO_PEER: Final = "no node that may announce it has a BGP peer for it"
 _NO_SPEAKER: Final = "no speaker runs"
 _TWO_OWNERS: Final = "two owners"
 _FOREIGN_HOST: Final = "another machine answers"
+BOTH_ANSWER: Final = "announced, but another machine answers too"
 
 
 class AddressRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -196,7 +197,7 @@ def _by_layer2(row: AddressStatus, words: _Words, table: SpeakerStatus) -> Addre
     if len(announcing) > 1:
         state, reason = ("conflict", _TWO_OWNERS) if words.are_settled(announcing) else ("moving", "")
     elif view is not None and view.claim is not None and view.claim.mac:
-        state, reason = "conflict", _FOREIGN_HOST
+        state, reason = "conflict", BOTH_ANSWER if view.announcing else _FOREIGN_HOST
     else:
         state, reason = _state(owner, view, words, ring=table.ring.enabled)
     return replace(
@@ -275,12 +276,14 @@ def check_addresses(snapshot: Snapshot) -> Iterator[Finding]:
     def owners(addresses: list[str]) -> list[str]:
         return sorted({rows[address].owner or "" for address in addresses} - {""})
 
-    taken = [address for address, row in rows.items() if row.reason == _FOREIGN_HOST]
-    macs = ((view.claim.mac, address) for address in taken for view in views[address].values() if view.claim)
-    for mac, addresses in grouped(pair for pair in macs if pair[0]):
-        cause = f"the machine with the MAC address {mac} answers too, as {few(owners(addresses))} has seen"
-        remedy = "take the address out of the pool, or find that machine in your switch or DHCP server and change its address"
-        yield found("AddressConflict", addresses, cause, remedy, owners(addresses))
+    for reason in (BOTH_ANSWER, _FOREIGN_HOST):
+        taken = [address for address, row in rows.items() if row.reason == reason]
+        macs = (
+            (view.claim.mac, address) for address in taken for view in views[address].values() if view.claim
+        )
+        for mac, addresses in grouped(pair for pair in macs if pair[0]):
+            cause, remedy = _of_foreign_host(mac, owners(addresses), announced=reason == BOTH_ANSWER)
+            yield found("AddressConflict", addresses, cause, remedy, owners(addresses))
     if twice := [address for address, row in rows.items() if row.reason == _TWO_OWNERS]:
         nodes = sorted(
             {node for address in twice for node, view in views[address].items() if view.announcing}
@@ -296,6 +299,21 @@ def check_addresses(snapshot: Snapshot) -> Iterator[Finding]:
         yield found("AddressNotAnnounced", addresses, cause, f"see `vipring explain {addresses[0]}`", nodes)
     if moving := [address for address, row in rows.items() if row.state == "moving"]:
         yield found("AddressMoving", moving, "a new owner is taking over", WAIT, [])
+
+
+def _of_foreign_host(mac: str, nodes: list[str], *, announced: bool) -> tuple[str, str]:
+    """Return cause and remedy for addresses that the machine with this MAC has. `nodes` are their owners."""
+    machine = f"the machine with the MAC address {mac}"
+    remedy = "take the address out of the pool, or find that machine in your switch or DHCP server and change its address"
+    if announced:
+        return (
+            f"{machine} answers, and the cluster announces too (on {few(nodes)}), so clients can reach either",
+            remedy,
+        )
+    return (
+        f"{machine} answers, so the cluster waits and does not announce",
+        f"if the address is moving here, remove it from that machine; otherwise {remedy}",
+    )
 
 
 def _of_two_owners(nodes: list[str], views: list[dict[str, VipStatus]]) -> tuple[str, str]:

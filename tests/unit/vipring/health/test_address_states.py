@@ -99,7 +99,14 @@ def test_a_conflict_is_reported_only_for_a_mac_address_that_was_seen():
     conflict = owned(A, "n2", announcing=False, claim=claim("conflict", mac="02:00:00:00:00:01"))
     found = check_addresses(cluster(conflict, view("n1", A, "n2", announcing=False, claim=claim("held"))))
     assert fields_of(found, "cause") == [
-        "the machine with the MAC address 02:00:00:00:00:01 answers too, as n2 has seen"
+        "the machine with the MAC address 02:00:00:00:00:01 answers, so the cluster waits and does not announce"
+    ]
+
+
+def test_a_conflict_says_if_the_owner_announces_all_the_same():
+    both = owned(A, "n2", claim=claim("announcing", mac="02:00:00:00:00:01"))
+    assert fields_of(check_addresses(cluster(both)), "cause") == [
+        "the machine with the MAC address 02:00:00:00:00:01 answers, and the cluster announces too (on n2), so clients can reach either"
     ]
 
 

@@ -374,7 +374,7 @@ def test_by_url_a_dead_node_is_named_also_after_the_ring_has_forgotten_it(forgot
 
 def test_addresses_that_nobody_was_asked_about_do_not_count_as_unannounced() -> None:
     speakers = [SimpleNamespace(state=state) for state in ("ready", "notAsked")]
-    summary = _summary([], speakers, [SimpleNamespace(state="unknown")] * 6, uninformed=False)
+    summary = _summary([], speakers, [SimpleNamespace(state="unknown", reason="")] * 6, uninformed=False)
     assert summary == "All is well: 6 addresses not confirmed, 1 of 1 speaker ready, 1 more not asked."
 
 
