@@ -9,6 +9,7 @@ from itertools import chain, filterfalse, islice, product
 from typing_extensions import override
 
 from cluster.address import Address, by_number
+from cluster.remedies.allocation import Allocation
 from cluster.services.families import Version
 from cluster.text import NAMED
 from controller.errors import AllocationError, PendingCode
@@ -22,6 +23,7 @@ from controller.reasons import (
     nothing_beside,
     nothing_left,
     port_in_use,
+    remedy_for_none_left,
     used_by,
     why_none_fits,
 )
@@ -146,7 +148,11 @@ class Allocator(Ledger):
         address = self._first(service, state, version, terms)
         if address is None:
             raise AllocationError(
-                nothing_beside(state.pool, version, self.source) + self._hints([state], [version], terms)
+                nothing_beside(state.pool, version, self.source) + self._hints([state], [version], terms),
+                remedy=Allocation.POOL_EXHAUSTED
+                if has_family(state.pool, version)
+                else Allocation.POOL_LACKS_FAMILY,
+                pools=[state.pool.name],
             )
         self.hold(service, (*held, address), terms)
         return address
@@ -184,9 +190,12 @@ class Allocator(Ledger):
             if len(self._pools.refusals) >= _REFUSALS:
                 self._pools.refusals.clear()
             unfit = why_none_fits(pools, versions, asked, self.source)
-            self._pools.refusals[request] = why, PendingCode.OTHER if unfit else PendingCode.POOL_EXHAUSTED
-        why, code = self._pools.refusals[request]
-        return AllocationError(why + self._hints(states, versions, terms), code=code)
+            code = PendingCode.OTHER if unfit else PendingCode.POOL_EXHAUSTED
+            self._pools.refusals[request] = why, code, remedy_for_none_left(pools, names, versions, asked)
+        why, code, (remedy, named) = self._pools.refusals[request]
+        return AllocationError(
+            why + self._hints(states, versions, terms), code=code, remedy=remedy, pools=named
+        )
 
     def _hints(self, states: Sequence[PoolState], versions: Sequence[Version], terms: Terms) -> str:
         """Return a suffix for an allocation error, explaining why addresses that look free are unavailable."""

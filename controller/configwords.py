@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from cluster.config.reading import MISSING, Refusal
+from cluster.remedies.allocation import Allocation
 from controller.outcome import EventFact
 
 
@@ -18,12 +19,22 @@ def no_config(refusal: Refusal | None, config_name: str, no_pool: str = "") -> s
     return f"there is no configuration, ConfigMap {config_name} is refused: {refusal.error}"
 
 
+def no_config_remedy(refusal: Refusal | None, no_pool: str) -> Allocation:
+    """Return the remedy for a configuration that is missing or refused."""
+    if refusal not in (None, MISSING):
+        return Allocation.CONFIG_REFUSED
+    return Allocation.NO_POOL if no_pool else Allocation.NO_CONFIG_MAP
+
+
 def stale_pools(refusal: Refusal | None, config_name: str) -> str:
-    """Return a suffix for allocation errors if the latest pools are refused and older ones are active; else empty."""
+    """Return a suffix for allocation errors if the latest pools are refused and older ones are active; else empty.
+
+    A ConfigMap's error is left out, because it can name other tenants' Services.
+    """
     if refusal is None or refusal.bgp_only:
         return ""
     if refusal.source == "resources":
-        return "; the present IPAddressPools are refused"
+        return f"; the present IPAddressPools are refused: {refusal.error}"
     if refusal == MISSING:
         return f"; ConfigMap {config_name} is missing"
     return f"; the present text of ConfigMap {config_name} is refused"

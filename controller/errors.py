@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from enum import StrEnum
+
+from cluster.remedies.advice import Advice
+from cluster.remedies.allocation import Allocation
 
 
 class PendingCode(StrEnum):
@@ -19,15 +23,28 @@ class ControllerError(Exception):
 
 
 class AllocationError(ControllerError):
-    """An address cannot be assigned to a Service. The text is MetalLB's (internal/allocator)."""
+    """An address cannot be assigned to a Service. The text is MetalLB's (internal/allocator).
 
-    def __init__(self, *args: object, code: PendingCode = PendingCode.OTHER) -> None:
+    `remedy` says what cures it, and `pools` are the pools that the remedy names.
+    """
+
+    def __init__(
+        self,
+        *args: object,
+        code: PendingCode = PendingCode.OTHER,
+        remedy: Allocation = Allocation.OTHER,
+        pools: Iterable[str] = (),
+    ) -> None:
         super().__init__(*args)
         self.code = code
+        self.advice = Advice(remedy, pools=tuple(pools))
 
 
 class RequestError(AllocationError):
     """A Service's request for an address is malformed or ambiguous. It keeps the address that it has."""
+
+    def __init__(self, *args: object, code: PendingCode = PendingCode.OTHER) -> None:
+        super().__init__(*args, code=code, remedy=Allocation.INVALID_REQUEST)
 
 
 class IncompatiblePoolsError(ControllerError):

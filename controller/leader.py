@@ -40,10 +40,12 @@ from controller.conflicts import WriteConflicts
 from controller.lastvalid import LastValidWriter
 from controller.leaderelection import LeaderElection
 from controller.metrics import Counts
+from controller.notices import REMIND_S
 from controller.options import ControllerOptions
 from controller.outcome import LogFact, Step
 from controller.reconcile import Reconciler
 from controller.resourcestatus import BATCH_S, ResourceStatusWriter
+from controller.unservedwatch import UnservedWatch
 from controller.workqueue import WorkQueue
 
 log = structlog.get_logger()
@@ -68,8 +70,6 @@ RECALL_S: Final = 10.0
 Events record the addresses of Services whose status another controller has overwritten. While Events cannot be read, a
 higher value delays every new address.
 """
-REMIND_S: Final = 3000.0
-"""The interval at which lasting warnings are posted again. The API server deletes an Event after an hour by default."""
 TIMER_S: Final = 0.1
 """The interval at which grace periods are checked, while there are any. They can end this much too late."""
 OVERDUE_S: Final = 4.0
@@ -134,6 +134,7 @@ class Leader:
         self._services: Reflector[Service] | None = None
         self._undone: Callable[[], dict[str, list[str]]] = dict
         self.api_slice: ApiSliceWriter | None = None
+        self._unserved = UnservedWatch(self.core, options.lb_class, lease.leading)
 
     def undone(self) -> dict[str, list[str]]:
         """Return the objects that another program keeps overwriting, by kind. Services' statuses are not included."""
@@ -178,6 +179,7 @@ class Leader:
             tasks.start_soon(self._decide, events)
             tasks.start_soon(self._remind, events)
             tasks.start_soon(self._repeat_overdue)
+            tasks.start_soon(self._unserved.run, client, self._namespace, events)
             if name := self._options.api_service:
                 self.api_slice = ApiSliceWriter(
                     client, self._namespace, name, self._lease, self._rng, self._trouble
@@ -282,6 +284,7 @@ class Leader:
 
     def _config_watch(self, client: ApiClient, last_valid: LastValidWriter) -> ConfigWatch:
         self.core.config_name = f"{self._namespace}/{self._options.config_name}"
+        self.core.set_config_namespace(self._namespace)
         return ConfigWatch(
             client,
             namespace=self._namespace,
@@ -302,6 +305,7 @@ class Leader:
                 if change.old is not None and predates(change.obj, change.old):
                     self.contests.remove(change.obj.metadata.key)
                 self._log(self.core.set_service(change.obj))
+                self._unserved.service_changed(change.obj, change.old)
             case Deleted():
                 self._counts.updates += 1
                 self.contests.remove(change.obj.metadata.key)

@@ -11,6 +11,7 @@ from cluster.config.model import Config, Pool, Source
 from cluster.config.orphans import orphans, refusal_for
 from cluster.config.reading import Refusal
 from cluster.config.reservations import Reservations
+from cluster.remedies.allocation import Allocation
 from cluster.services.families import Version
 from cluster.services.uses import UsedAddress, Via
 from controller.errors import AllocationError, IncompatiblePoolsError, PendingCode
@@ -175,7 +176,9 @@ class Ledger:
             return
         if self._pools.find(address) is None:
             raise AllocationError(
-                f"{listed([address], self.source)} is not allowed in config", code=PendingCode.NOT_IN_POOL
+                f"{listed([address], self.source)} is not allowed in config",
+                code=PendingCode.NOT_IN_POOL,
+                remedy=Allocation.NOT_IN_POOL,
             )
         if assignment is not None:
             self._check_terms(assignment, service, address, terms)
@@ -193,16 +196,25 @@ class Ledger:
                 address, others, in_use(service, others, terms.keys, theirs.keys, self.source)
             )
         if (taken := assignment.clash(service, terms)) is not None:
-            raise self._refusal(address, [taken[1]], port_in_use(taken[0], address, taken[1]))
+            raise self._refusal(
+                address, [taken[1]], port_in_use(taken[0], address, taken[1]), Allocation.PORT_IN_USE
+            )
 
-    def _refusal(self, address: Address, others: Sequence[str], why: str) -> AllocationError:
+    def _refusal(
+        self,
+        address: Address,
+        others: Sequence[str],
+        why: str,
+        remedy: Allocation = Allocation.ADDRESS_IN_USE,
+    ) -> AllocationError:
         """Build the error for an address that the Services `others` occupy, with the message `why`.
 
         If all of them are being deleted, the message instead names the finalizers that delay the first one's deletion.
         """
         if all(other in self._deleted for other in others):
             why = held_while_deleted(address, others[0], self._deleted[others[0]])
-        return AllocationError(why)
+            remedy = Allocation.HOLDER_BEING_DELETED
+        return AllocationError(why, remedy=remedy)
 
     def assign(self, service: str, address: Address, terms: Terms) -> None:
         """Replace a Service's addresses with this single one. Raises AllocationError if the Service cannot have it."""

@@ -4,24 +4,34 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterator
+from typing import Final
 
 from cluster.objects import Service
+from cluster.remedies.advice import Advice
+from cluster.remedies.allocation import Allocation
 from cluster.services.families import other_version
 from controller.allocator import Allocator
+from controller.errors import PendingCode
 from controller.outcome import EventFact, Outcome, Pending
+from controller.request import request_field
+
+REMIND_S: Final = 3000.0
+"""The interval at which lasting warnings are posted again. The API server deletes an Event after an hour by default."""
 
 
 class Notices:
     """Tracks each Service's current problems, so that the same Event is not posted at every reconciliation.
 
     `pending` has the Services without an address, and `lacking` the dual-stack Services with only one. Both map keys
-    to reasons.
+    to reasons. `namespace` is that of the configuration, which remedies name.
     """
 
     def __init__(self, allocator: Allocator) -> None:
         self._allocator = allocator
         self.pending: dict[str, Pending] = {}
         self.lacking: dict[str, str] = {}
+        self.namespace = ""
+        self._lack_advice: dict[str, Advice] = {}
         self._reported: dict[str, frozenset[EventFact]] = {}
         """The Events about persistent problems from each Service's last reconciliation, to suppress repeats.
 
@@ -34,36 +44,63 @@ class Notices:
         """Return the keys of the Services to retry when an address becomes free."""
         return dict.fromkeys(self.pending) | self._hopeful
 
-    def news(self, service: Service, outcome: Outcome, stale: str) -> tuple[bool, tuple[EventFact, ...]]:
+    def news(
+        self, service: Service, outcome: Outcome, stale: str, stale_remedy: Allocation
+    ) -> tuple[bool, tuple[EventFact, ...]]:
         """Record a Service's outcome. Returns whether to log it, and those of its Events that were not posted before.
 
-        `stale` is a note about a refused configuration, which is appended to allocation errors.
+        `stale` is a note about a refused configuration, which is appended to allocation errors. `stale_remedy`
+        cures that refusal.
         """
         key = service.metadata.key
-        lasting = frozenset(event for event in outcome.events if event.lasting)
+        events = tuple(self._completed(service, event) for event in outcome.events)
+        lasting = frozenset(event for event in events if event.lasting)
         reported = self._reported.pop(key, frozenset())
-        self._note_lack(key, outcome)
+        self._note_lack(service, outcome)
         if outcome.error is None:
             self.pending.pop(key, None)
             if lasting:
                 self._reported[key] = lasting
-            return True, tuple(event for event in outcome.events if event not in reported)
-        if self._repeats(Pending(service, outcome.error + stale, outcome.error_code)):
+            return True, tuple(_with_remedy(event) for event in events if event not in reported)
+        # The refused pools may have what the Service lacks, and no other change of the pools would apply.
+        waits = stale and outcome.error_code is not PendingCode.OTHER
+        advice = self._about(service, Advice(stale_remedy) if waits else outcome.advice)
+        pending = Pending(service, outcome.error + stale, outcome.error_code, advice)
+        if self._repeats(pending):
             return False, ()
         return True, tuple(
-            dataclasses.replace(event, message=event.message + stale)
-            if event.reason == "AllocationFailed"
-            else event
-            for event in outcome.events
+            _failed(pending) if event.reason == "AllocationFailed" else _with_remedy(event)
+            for event in events
         )
 
-    def without_config(self, service: Service, why: str) -> tuple[EventFact, ...]:
+    def without_config(self, service: Service, why: str, remedy: Allocation) -> tuple[EventFact, ...]:
         """Mark a Service as pending for lack of a configuration. Returns the Event, unless it was posted before."""
-        return () if self._repeats(Pending(service, why)) else (_failed(service.metadata.key, why),)
+        pending = Pending(service, why, advice=self._about(service, Advice(remedy)))
+        return () if self._repeats(pending) else (_failed(pending),)
+
+    def remedies(self) -> dict[str, str]:
+        """The remedy for each Service in `pending` or `lacking`, by its key."""
+        advice = self._lack_advice | {key: pending.advice for key, pending in self.pending.items()}
+        return {key: advice[key].text for key in sorted(advice)}
+
+    def _completed(self, service: Service, event: EventFact) -> EventFact:
+        if event.advice is None:
+            return event
+        return dataclasses.replace(event, advice=self._about(service, event.advice))
+
+    def _about(self, service: Service, advice: Advice) -> Advice:
+        """Add the names of the Service and of the configuration to a remedy."""
+        return dataclasses.replace(
+            advice,
+            service=service.metadata.key,
+            field=request_field(service),
+            namespace=self.namespace,
+            source=self._allocator.source,
+        )
 
     def forget(self, key: str) -> None:
         """Drop the recorded problems of a deleted Service."""
-        for known in (self.pending, self.lacking, self._hopeful, self._reported):
+        for known in (self.pending, self.lacking, self._lack_advice, self._hopeful, self._reported):
             known.pop(key, None)
 
     @property
@@ -78,9 +115,9 @@ class Notices:
     def reminders(self) -> Iterator[tuple[str, EventFact]]:
         """The warnings that still hold, with the key of their service."""
         for key, pending in self.pending.items():
-            yield key, _failed(key, pending.error)
+            yield key, _failed(pending)
         for key, reported in self._reported.items():
-            yield from ((key, event) for event in reported if event.type == "Warning")
+            yield from ((key, _with_remedy(event)) for event in reported if event.type == "Warning")
 
     def _repeats(self, pending: Pending) -> bool:
         """Note that a service is pending. Returns whether it was so before, for the same reason."""
@@ -89,14 +126,24 @@ class Notices:
         self.pending[key] = pending
         return repeated
 
-    def _note_lack(self, key: str, outcome: Outcome) -> None:
+    def _note_lack(self, service: Service, outcome: Outcome) -> None:
+        key = service.metadata.key
         self.lacking.pop(key, None)
+        self._lack_advice.pop(key, None)
         self._hopeful.pop(key, None)
         if outcome.lacks is not None and outcome.address is not None:
             self.lacking[key] = outcome.lacks
+            self._lack_advice[key] = self._about(service, outcome.advice)
             if self._allocator.offers(outcome.pool or "", other_version(outcome.address.version)):
                 self._hopeful[key] = None
 
 
-def _failed(key: str, why: str) -> EventFact:
-    return EventFact("Warning", "AllocationFailed", f'Failed to allocate IP for "{key}": {why}')
+def _failed(pending: Pending) -> EventFact:
+    cause = f'Failed to allocate IP for "{pending.service.metadata.key}": {pending.error}'
+    return EventFact("Warning", "AllocationFailed", pending.advice.after(cause))
+
+
+def _with_remedy(event: EventFact) -> EventFact:
+    if event.advice is None:
+        return event
+    return EventFact(event.type, event.reason, event.advice.after(event.message))

@@ -4,22 +4,30 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Literal
+from typing import Final, Literal
 
 from cluster.address import Address
 from cluster.config.model import Source
 from cluster.objects import LoadBalancerIngress, Service
+from cluster.remedies.advice import Advice
+from cluster.remedies.allocation import Allocation
 from controller.errors import PendingCode
 from controller.reasons import listed
+
+_GENERAL: Final = Advice(Allocation.OTHER)
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class EventFact:
-    """A Kubernetes Event to post on the service; reason and message are MetalLB's."""
+    """A Kubernetes Event to post on the service; reason and message are MetalLB's.
+
+    `Notices` appends the text of `advice` to the message.
+    """
 
     type: Literal["Normal", "Warning"]
     reason: str
     message: str
+    advice: Advice | None = dataclasses.field(default=None, compare=False)
 
     @property
     def lasting(self) -> bool:
@@ -66,6 +74,8 @@ class Outcome:
     reserved: str | None = None
     error_code: PendingCode = PendingCode.OTHER
     former: str | None = None
+    advice: Advice = dataclasses.field(default=_GENERAL, compare=False)
+    """The remedy for `error`, or else for `lacks`."""
 
     @property
     def addresses(self) -> tuple[Address, ...]:
@@ -97,11 +107,12 @@ class Step:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Pending:
-    """A Service that wants an address and has none: the version of it that was reconciled, and the error."""
+    """A Service that wants an address and has none: the version of it that was reconciled, the error and its remedy."""
 
     service: Service
     error: str
     code: PendingCode = PendingCode.OTHER
+    advice: Advice = _GENERAL
 
     def repeats(self, other: Pending | None) -> bool:
         """Whether `other` is the same error for the same request. A change of the status alone makes no difference."""
@@ -131,6 +142,7 @@ class Findings:
         self._error: str | None = None
         self._error_code = PendingCode.OTHER
         self._lacks: str | None = None
+        self._advice = _GENERAL
         self.invalid = False
 
     def invalid_request(self, error: str) -> None:
@@ -138,11 +150,15 @@ class Findings:
         if not self.invalid:
             self.invalid = True
             text = f"invalid requested loadbalancer IPs: {error}"
-            self._events.append(EventFact("Warning", "LoadBalancerFailed", text))
+            self._events.append(
+                EventFact("Warning", "LoadBalancerFailed", text, Advice(Allocation.INVALID_REQUEST))
+            )
 
     def too_few_cluster_ips(self, error: str) -> None:
         """Record a warning that the Service requires dual stack, but has a clusterIP of only one family."""
-        self._events.append(EventFact("Warning", "not enough clusterips", error))
+        self._events.append(
+            EventFact("Warning", "not enough clusterips", error, Advice(Allocation.ONE_CLUSTER_IP))
+        )
 
     def lost(self, address: Address, reason: str, why: str) -> None:
         """Record that the Service loses an address. `reason` is a code, and `why` the explanation for users."""
@@ -154,9 +170,11 @@ class Findings:
         elif reason == "familyMismatch":
             self._events.append(EventFact("Normal", "ClearAssignment", f'Released IP "{address}": {why}'))
 
-    def failed(self, error: str, code: PendingCode = PendingCode.OTHER) -> None:
+    def failed(self, error: str, code: PendingCode, advice: Advice) -> None:
         """Record the error, log line and warning Event for a failed allocation."""
-        self._error, self._error_code = error, code
+        self._error = error
+        self._error_code = code
+        self._advice = advice
         self._facts.append(
             LogFact("allocation failed", {"service": self._key, "error": error}, op="allocateIP")
         )
@@ -176,18 +194,19 @@ class Findings:
         )
         self._events.append(EventFact("Normal", "IPAllocated", text))
 
-    def one_only(self, kept: Address, error: str, *, needs_both: bool) -> None:
+    def one_only(self, kept: Address, error: str, *, needs_both: bool, advice: Advice) -> None:
         """Record that a dual-stack Service keeps one address, but gets none of the other family.
 
         `needs_both` is true for RequireDualStack, and makes the resulting Event a warning.
         """
         self._lacks = error
+        self._advice = advice
         if needs_both:
             text = f'Failed to allocate IP for "{self._key}": {error}; it keeps "{kept}"'
-            self._events.append(EventFact("Warning", "AllocationFailed", text))
+            self._events.append(EventFact("Warning", "AllocationFailed", text, advice))
         else:
             text = f"cannot assign additional IP in PreferDualStack: {error}"
-            self._events.append(EventFact("Normal", "AdditionalAssignFailed", text))
+            self._events.append(EventFact("Normal", "AdditionalAssignFailed", text, advice))
 
     def outcome(self, addresses: Sequence[Address], pool: str | None) -> Outcome:
         """Build the Outcome from these addresses and the collected errors, Events and log lines."""
@@ -202,6 +221,7 @@ class Findings:
             second=second,
             lacks=self._lacks,
             error_code=self._error_code,
+            advice=self._advice,
         )
 
 

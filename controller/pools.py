@@ -8,6 +8,7 @@ from collections.abc import Container, Sequence
 from cluster.address import Address
 from cluster.config.lookup import Lookup
 from cluster.config.model import Pool
+from cluster.remedies.allocation import Allocation
 from cluster.services.portbits import Port as Port  # noqa: PLC0414 - released under this name
 from cluster.services.portbits import has_port, port_in_both
 from controller.errors import AllocationError, PendingCode
@@ -122,7 +123,7 @@ class Pools:
         self.states = {pool.name: PoolState(pool) for pool in pools}
         self.full: dict[int, set[str]] = {4: set(), 6: set()}
         """The names of the pools known to be exhausted, by IP version. A pool is removed when an address is freed."""
-        self.refusals: dict[object, tuple[str, PendingCode]] = {}
+        self.refusals: dict[object, tuple[str, PendingCode, tuple[Allocation, tuple[str, ...]]]] = {}
         """Caches the error message and code of failed allocation requests, because building a message reads all pools."""
         self._homes = Lookup(
             (network, state) for state in self.states.values() for network in state.pool.networks
@@ -133,7 +134,11 @@ class Pools:
         if asked is None:
             return [state for state in self.states.values() if state.pool.auto_assign]
         if asked not in self.states:
-            raise AllocationError(unknown_pool(asked, list(self.states)), code=PendingCode.UNKNOWN_POOL)
+            raise AllocationError(
+                unknown_pool(asked, list(self.states)),
+                code=PendingCode.UNKNOWN_POOL,
+                remedy=Allocation.UNKNOWN_POOL,
+            )
         return [self.states[asked]]
 
     def find(self, address: Address) -> PoolState | None:

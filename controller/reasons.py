@@ -7,6 +7,7 @@ from typing import Final
 
 from cluster.address import Address
 from cluster.config.model import Pool, Source
+from cluster.remedies.allocation import Allocation
 from cluster.services.uses import Via
 from cluster.text import few, shown
 
@@ -133,6 +134,24 @@ def why_none_fits(pools: Sequence[Pool], versions: Sequence[int], asked: str | N
     if not any(all(has_family(pool, version) for version in versions) for pool in usable):
         return f"no pool has both IPv4 and IPv6 addresses{automatic}"
     return ""
+
+
+def remedy_for_none_left(
+    pools: Sequence[Pool], tried: Sequence[str], versions: Sequence[int], asked: str | None
+) -> tuple[Allocation, tuple[str, ...]]:
+    """Return the remedy for the error of `nothing_left`, and the pools that it names. `tried` are the searched pools."""
+    if not pools:
+        return Allocation.NO_POOL, ()
+    usable = [pool for pool in pools if (pool.name == asked if asked else pool.auto_assign)]
+    if not usable:
+        return Allocation.NO_AUTOMATIC_POOL, tuple(pool.name for pool in pools)
+    fitting = tuple(pool.name for pool in usable if all(has_family(pool, version) for version in versions))
+    if not fitting:
+        return Allocation.POOL_LACKS_FAMILY, tuple(pool.name for pool in usable)
+    searched = set(tried)
+    if exhausted := tuple(name for name in fitting if name in searched):
+        return Allocation.POOL_EXHAUSTED, exhausted
+    return Allocation.POOL_RESERVED, fitting
 
 
 def _used_up(versions: Sequence[int], asked: str | None, gone: Sequence[tuple[str, int]]) -> str:

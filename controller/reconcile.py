@@ -20,7 +20,7 @@ from cluster.services.status import shows
 from cluster.services.uses import UseReader
 from controller.allocator import Allocator
 from controller.clashes import clash_warning, predates, seniority, set_uses, users_of_held
-from controller.configwords import no_config, stale_event, stale_pools, unused_event
+from controller.configwords import no_config, no_config_remedy, stale_event, stale_pools, unused_event
 from controller.errors import AllocationError
 from controller.former import former_addresses, with_former
 from controller.grace import AllocationGrace
@@ -108,6 +108,10 @@ class Reconciler:
     def busy(self) -> bool:
         """Whether `step` has work. Without a configuration, that work is to report why Services are pending."""
         return self.services_synced and self.config_seen and bool(self._queue)
+
+    def set_config_namespace(self, namespace: str) -> None:
+        """Set the namespace that the configuration is read from, which remedies name."""
+        self._notices.namespace = namespace
 
     def set_service(self, service: Service) -> list[LogFact]:
         """Store an added or changed Service, and queue it. A new UID under a known key replaces the earlier Service."""
@@ -273,7 +277,10 @@ class Reconciler:
             self._queue.update(dict.fromkeys(self.allocator.external_uses.examined(address)))
         if self.allocator.external_uses.by_address and (warning := clash_warning(key, self.allocator)):
             outcome = dataclasses.replace(outcome, events=outcome.events + warning)
-        to_log, events = self._notices.news(service, outcome, stale_pools(self.refusal, self.config_name))
+        stale = stale_pools(self.refusal, self.config_name)
+        to_log, events = self._notices.news(
+            service, outcome, stale, no_config_remedy(self.refusal, self.no_pool)
+        )
         if outcome.address is None:
             # The Service gets no address, so forget those last seen in its status. Otherwise, when we empty the status,
             # it would look as if another controller had removed them.
@@ -327,7 +334,9 @@ class Reconciler:
     def _wait(self, service: Service) -> Step:
         """Mark a Service as pending because there is no configuration, and return a Step with any new warning Event."""
         events = self._notices.without_config(
-            service, no_config(self.refusal, self.config_name, self.no_pool)
+            service,
+            no_config(self.refusal, self.config_name, self.no_pool),
+            no_config_remedy(self.refusal, self.no_pool),
         )
         return Step(service, Outcome(None, obstacle="noConfig"), events, (), write=False)
 
@@ -416,6 +425,10 @@ class Reconciler:
     def warnings(self) -> dict[str, list[str]]:
         """The current warning messages by Service key, except for Services that are still waiting for an address."""
         return self._notices.warnings
+
+    def remedies(self) -> dict[str, str]:
+        """The remedy for each Service in `pending` or `lacking`, by its key."""
+        return self._notices.remedies()
 
     def reminders(self) -> Iterator[tuple[Service | None, EventFact]]:
         """The warnings to post again, each with its Service, or with None for the configuration.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from cluster.address import Address, by_number, parsed
 from cluster.annotations import ADDRESS_ANNOTATIONS, first_annotation
 from cluster.objects import Service
+from cluster.remedies.allocation import Allocation
 from cluster.services.families import Version, needs_both, versions_of
 from cluster.text import shown
 from controller.errors import AllocationError, RequestError
@@ -38,9 +39,18 @@ def requested_addresses(service: Service) -> tuple[Address, ...]:
         raise RequestError(f'invalid {key}: "{shown(text)}" has more than one address of a family')
     if not set(versions_of(service)).issuperset(versions):
         raise AllocationError(
-            f'requested loadBalancer IP(s) "{shown(text)}" does not match the ipFamily of the service'
+            f'requested loadBalancer IP(s) "{shown(text)}" does not match the ipFamily of the service',
+            remedy=Allocation.WRONG_FAMILY,
         )
     return tuple(sorted(addresses, key=by_number))
+
+
+def request_field(service: Service) -> str:
+    """Name the place in which a Service requests its address, for messages. Empty if it requests none."""
+    key, text = first_annotation(service, ADDRESS_ANNOTATIONS)
+    if text:
+        return f"the annotation {key}"
+    return "spec.loadBalancerIP" if service.spec.load_balancer_ip else ""
 
 
 def _from_field(service: Service, field: str) -> Address:
@@ -49,6 +59,7 @@ def _from_field(service: Service, field: str) -> Address:
         raise RequestError(f'invalid spec.loadBalancerIP "{shown(field)}"')
     if address.version not in versions_of(service):
         raise AllocationError(
-            f'requested spec.loadBalancerIP "{shown(field)}" does not match the ipFamily of the service'
+            f'requested spec.loadBalancerIP "{shown(field)}" does not match the ipFamily of the service',
+            remedy=Allocation.WRONG_FAMILY,
         )
     return address

@@ -17,6 +17,7 @@ from cluster.annotations import (
     first_annotation,
 )
 from cluster.objects import Service
+from cluster.remedies.allocation import Allocation
 from cluster.services.families import missing_version, needs_both, version_in, versions_of
 from cluster.services.sharing import backend_key, sharing_key
 from cluster.services.slim import DEPRECATED_PREFIX
@@ -155,14 +156,19 @@ def converge(
         try:
             addresses = _allocate(service, terms, allocator, former)
         except AllocationError as error:
-            found.failed(str(error), error.code)
+            found.failed(str(error), error.code, error.advice)
             return found.outcome((), None)
         found.assigned(_in_order(service, addresses), allocator.pool_of(key))
     if not found.invalid:
         try:
             added = _complete(service, terms, allocator, former)
         except AllocationError as error:
-            found.one_only(allocator.addresses_of(key)[0], str(error), needs_both=needs_both(service))
+            found.one_only(
+                allocator.addresses_of(key)[0],
+                str(error),
+                needs_both=needs_both(service),
+                advice=error.advice,
+            )
         else:
             if added is not None:
                 found.assigned((added,), allocator.pool_of(key), additional=True)
@@ -375,7 +381,7 @@ def _allocate(
 ) -> tuple[Address, ...]:
     """Assign addresses to a Service that has none. If it requests an address, it gets no other of that family."""
     if needs_both(service) and len(versions_of(service)) < 2:
-        raise AllocationError(_not_enough(service))
+        raise AllocationError(_not_enough(service), remedy=Allocation.ONE_CLUSTER_IP)
     requested = requested_addresses(service)
     # Try to give the Service its former addresses back: first together, then each alone, because they might now be in
     # different pools.
@@ -399,11 +405,12 @@ def _allocate_with(
     if not pool:
         return allocator.choose(key, choices, terms, rounds=allocator.reservations.rounds(service))
     if closed := allocator.reservations.bar(pool, service):
-        raise AllocationError(closed)
+        raise AllocationError(closed, remedy=Allocation.POOL_RESERVED, pools=[pool])
     if asked and asked != pool:
         raise AllocationError(
             f"requested loadBalancer IP(s) {listed(requested, allocator.source)} is not compatible with "
-            f"requested address pool {shown(asked)}: it is in pool {pool}"
+            f"requested address pool {shown(asked)}: it is in pool {pool}",
+            remedy=Allocation.WRONG_POOL,
         )
     return allocator.choose(key, choices, terms, pool, requested)
 
@@ -421,7 +428,7 @@ def _complete(
     if missing is None or len(held) > 1:
         return None
     if missing not in versions_of(service):
-        raise AllocationError(_not_enough(service))
+        raise AllocationError(_not_enough(service), remedy=Allocation.ONE_CLUSTER_IP)
     same_pool = (each for each in former if allocator.pool_at(each) == allocator.pool_of(key))
     for address in (*requested_addresses(service), *same_pool):
         if address.version == missing:
@@ -442,5 +449,6 @@ def _check_pools(addresses: Sequence[Address], allocator: Allocator) -> None:
     if len(pools) > 1:
         names = ", ".join(f'"{address}"' for address in addresses)
         raise AllocationError(
-            f"{names} are in different pools, {' and '.join(pools)}: one pool must hold both"
+            f"{names} are in different pools, {' and '.join(pools)}: one pool must hold both",
+            remedy=Allocation.TWO_POOLS,
         )

@@ -81,6 +81,8 @@ class ControllerStatus(msgspec.Struct, frozen=True):
     """The objects that another program keeps overwriting, by kind. Services' statuses are listed in `contested`."""
     api_servers: ApiServers | None = None
     """The Service for the API servers' address, and the servers in its EndpointSlice. Null without --api-service."""
+    remedies: dict[str, str] = {}
+    """The remedy for each Service in `pending` or `lacking`. Empty before 0.10.0."""
 
 
 def controller_status(
@@ -130,5 +132,6 @@ def controller_status(
         blocked=blocked,
         pending_codes={key: pending.code for key, pending in sorted(core.pending.items())},
         undone=undone or {},
+        remedies=core.remedies(),
         api_servers=api_servers,
     )

@@ -87,7 +87,7 @@ from speaker.ring.shell import LEAVE_S, RingKeeper
 from speaker.ring.table import MemberTable
 from speaker.ring.unreachable import Reachability
 from speaker.ringevents import RingEventHandler
-from speaker.serviceevents import ServiceEvents
+from speaker.serviceevents import ServiceEvents, note_on
 from speaker.startgate import StartGate
 from speaker.state import SpeakerState, StatusPage, unwatched_service
 from speaker.statusobjects import StatusWriter
@@ -167,7 +167,7 @@ class Speaker:
             default_local_pref=options.default_local_pref,
         )
         decider.set_members((), "")
-        self._events = ServiceEvents(node, decider.services)
+        self._events = ServiceEvents(node, decider.services, lambda: decider.peer_objects)
         loop = Loop(put=self._put, emit=self._apply, record=self._events.record)
         pods = SpeakerPods(own_address=ring.bind_address if ring is not None else "")
         self._bgp = Bgp(
@@ -241,7 +241,7 @@ class Speaker:
         )
         self._health_checks = HealthChecks(decider, self._put)
         self._startup = StartupCheck(self.state, lambda: self._bgp.routers, skip=options.ready_without_bgp)
-        self._session_events = SessionEvents(self._events.record_on_node)
+        self._session_events = SessionEvents(decider, self._events)
         self._ring_events: RingEventHandler = RingEventHandler(options, self.state, _write, keeper)
         self._watches = KubernetesWatches(
             options=options,
@@ -467,9 +467,11 @@ class Speaker:
     def _post_announced(self, offer: Offer, arrival: Arrival | None) -> None:
         if offer.protocol not in ANYCAST:
             named = self.state.config_source == "resources"
-            self._events.announced(offer.service, offer.protocol if named else "", arrival)
+            self._events.announced(
+                offer.service, offer.protocol if named else "", arrival, note_on(self.state, offer)
+            )
         elif nodes := self.state.decider.tells_of(offer):
-            self._events.announced_by(offer.service, offer.protocol, nodes)
+            self._events.announced_by(offer.service, offer.protocol, nodes, note_on(self.state, offer))
 
     def _new_keys(self, keys: Sequence[bytes]) -> None:
         for responder in self.state.responders:

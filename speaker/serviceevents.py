@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Final
+from collections.abc import Callable, Collection, Mapping
+from typing import Final, NamedTuple
 
 from cluster.api.events import EventRecorder, ObjectReference, reference
+from cluster.config.model import Config
 from cluster.objects import Service
-from speaker.debounce import Debouncer
-from speaker.decide.changes import ServiceAddress
-from speaker.decide.diagnosis import address_problem, in_maintenance, pooled_addresses, why_nobody
+from cluster.remedies.announcement import Announcement
+from speaker.debounce import REPEAT_S, Debouncer
+from speaker.decide.changes import Offer, ServiceAddress
+from speaker.decide.diagnosis import address_problem, in_maintenance, pooled_addresses
+from speaker.decide.obstacles import obstacle
+from speaker.decide.placement import placement_note
 from speaker.journal.causes import in_words
 from speaker.journal.journal import Arrival
 from speaker.state import SpeakerState
@@ -21,34 +25,58 @@ With a lower value, the Event may be posted while they are still moving.
 """
 
 
-class ServiceEvents:
-    """Posts the Events of one node. `services` has the known Services by key. Without a `recorder` nothing is posted."""
+class _Unannounced(NamedTuple):
+    """What tells two reports apart. After an edit of the configuration, the cause and its remedy can be new."""
 
-    def __init__(self, node: str, services: Mapping[str, Service]) -> None:
+    matter: ServiceAddress
+    problem: str
+    edits: int
+
+
+class ServiceEvents:
+    """Posts the Events of one node. Without a `recorder` nothing is posted.
+
+    `services` has the known Services by key, and `peers` returns the BGPPeers.
+    """
+
+    def __init__(
+        self,
+        node: str,
+        services: Mapping[str, Service],
+        peers: Callable[[], Collection[ObjectReference]] = tuple,
+    ) -> None:
         self.recorder: EventRecorder | None = None
         self._node = node
         self._services = services
-        self._unannounced: Debouncer[ServiceAddress] = Debouncer()
+        self._unannounced: Debouncer[_Unannounced] = Debouncer(repeat_s=REPEAT_S)
+        self._without_pods: set[ServiceAddress] = set()
+        """The addresses that have had their Event for lack of Pods. It is not repeated, since a Service may be scaled to zero."""
+        self._config: Config | None = None
+        self._edits = 0
+        self._peers = peers
         self._over_nodes: Debouncer[str] = Debouncer()
         self._inside = False
         """Whether this node was in maintenance at the last tick."""
         self._maintenance: Debouncer[str] = Debouncer(settled_s=MOVED_S, again_s=0.0)
 
-    def announced(self, service: str, protocol: str = "", arrival: Arrival | None = None) -> None:
+    def announced(
+        self, service: str, protocol: str = "", arrival: Arrival | None = None, note: str = ""
+    ) -> None:
         """Post the Event `nodeAssigned`, which says that this node announces an address of the Service.
 
         Pass `protocol` only with CRD configuration, because MetalLB's ConfigMap versions omit it from the message.
+        `note` is a result of `note_on`.
         """
         how = f' with protocol "{protocol}"' if protocol else ""
         if arrival is not None and arrival.previous is not None:
             before = f'taken over from "{arrival.previous}"' if arrival.previous != self._node else "resumed"
             how += f", {before}: {in_words(arrival.cause, arrival.previous, self._node)}"
-        self.record(service, "Normal", "nodeAssigned", f'announcing from node "{self._node}"{how}')
+        self.record(service, "Normal", "nodeAssigned", f'announcing from node "{self._node}"{how}{note}')
 
-    def announced_by(self, service: str, protocol: str, nodes: int) -> None:
+    def announced_by(self, service: str, protocol: str, nodes: int, note: str = "") -> None:
         """Post the Event `nodeAssigned` with the number of nodes that announce an address of the Service."""
         count = "1 node" if nodes == 1 else f"{nodes} nodes"
-        self.record(service, "Normal", "nodeAssigned", f"announcing by {protocol.upper()} from {count}")
+        self.record(service, "Normal", "nodeAssigned", f"announcing by {protocol.upper()} from {count}{note}")
 
     def tick(self, state: SpeakerState, now: float) -> None:
         """Post Events about lasting conditions: unannounced addresses, pools that hold node addresses, and maintenance.
@@ -59,7 +87,8 @@ class ServiceEvents:
 
         ownerless = set(decider.ownerless())
 
-        def unannounced(matter: ServiceAddress) -> bool | None:
+        def unannounced(condition: _Unannounced) -> bool | None:
+            matter = condition.matter
             service, address = matter
             in_use = address in pooled_addresses(decider, service)
             problem = address_problem(decider, service, address) if in_use else None
@@ -67,9 +96,13 @@ class ServiceEvents:
                 return None
             if not decider.speaks_for_all(str(address)):
                 return True
-            why = why_nobody(problem, decider.endpoint_counts(service).total)
+            why, advice = obstacle(decider, service, address, problem)
+            if advice.remedy is Announcement.NO_PODS:
+                if matter in self._without_pods:
+                    return True
+                self._without_pods.add(matter)
             message = f'nobody announces "{address}"{" any more" if address in ownerless else ""}: {why}'
-            return self.record(service, "Warning", "notAnnounced", message)
+            return self.record(service, "Warning", "notAnnounced", advice.after(message))
 
         def over_nodes(sentence: str) -> bool:
             if source is None or self.recorder is None or not decider.speaks_for_all("poolOverNodes"):
@@ -79,7 +112,16 @@ class ServiceEvents:
         def maintenance(sentence: str) -> bool:
             return self.record_on_node("Normal", "maintenance", sentence)
 
-        self._unannounced.tick(state.unannounced.tick(decider, ownerless, now), now, unannounced)
+        present = state.unannounced.tick(decider, ownerless, now)
+        self._without_pods.intersection_update(present)
+        if decider.config is not self._config:
+            self._config = decider.config
+            self._edits += 1
+        conditions = (
+            _Unannounced(matter, problem, 0 if problem == "noReadyEndpoint" else self._edits)
+            for matter, problem in present.items()
+        )
+        self._unannounced.tick(dict.fromkeys(conditions), now, unannounced)
         self._over_nodes.tick(dict.fromkeys(decider.pools_over_nodes().values()), now, over_nodes)
         inside = decider.in_maintenance()
         if self._inside and not inside:
@@ -106,3 +148,19 @@ class ServiceEvents:
         # Use the node's name as the uid, as kubelets do, so that `kubectl describe node` finds the Event.
         about = ObjectReference("Node", self._node, uid=self._node)
         return self.recorder is not None and self.recorder.event(about, kind, reason, message)
+
+    def record_on_peer(self, name: str, kind: str, reason: str, message: str) -> bool:
+        """Record an Event on a BGPPeer. Return False if it will not be posted, as with a ConfigMap's peer."""
+        about = next((each for each in self._peers() if each.name == name), None)
+        return (
+            about is not None
+            and self.recorder is not None
+            and self.recorder.event(about, kind, reason, message)
+        )
+
+
+def note_on(state: SpeakerState, offer: Offer) -> str:
+    """Return the end of the Event `nodeAssigned` for an address that clients may not reach, or else an empty text."""
+    subnets = [subnet for each in state.responders for subnet in each.facts.subnets]
+    note = placement_note(state.decider, offer.service, offer.ip, subnets)
+    return f". {note}" if note else ""

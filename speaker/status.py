@@ -238,6 +238,10 @@ class PeerStatus(msgspec.Struct, frozen=True):
     """Whether the router's network has floating next hops: spare addresses that another node takes over at a death."""
     restart_refused: bool = False
     """Whether the router refused this session after a graceful restart, for about as long as it kept the old routes."""
+    name: str = ""
+    """The BGPPeer's name. Empty with a ConfigMap, and before 0.10.0."""
+    error_code: str = ""
+    """The code of the last BGP error, by which docs/trouble.md has its remedy. Empty without one, and before 0.10.0."""
 
 
 class ServiceDiagnosis(msgspec.Struct, frozen=True):
@@ -256,6 +260,12 @@ class ServiceDiagnosis(msgspec.Struct, frozen=True):
     endpoints: int = 0
     notes: tuple[str, ...] = ()
     missing_family: str | None = None
+    why: str = ""
+    """Why nobody announces its address, in more detail than `problem`. Empty for other problems, and before 0.10.0."""
+    why_code: str = ""
+    """The code of `why`."""
+    remedy: str = ""
+    """What cures `why`."""
 
 
 class ConfigStatus(msgspec.Struct, frozen=True):
@@ -687,6 +697,9 @@ def service_diagnosis(diagnosis: Diagnosis) -> ServiceDiagnosis:
         endpoints=diagnosis.endpoints,
         notes=diagnosis.notes,
         missing_family=diagnosis.missing_family,
+        why=diagnosis.why,
+        why_code=diagnosis.why_code,
+        remedy=diagnosis.remedy,
     )
 
 

@@ -266,6 +266,7 @@ class KubernetesWatches:
         state = self._state
         state.updates += reading.about is not None
         state.decider.configured_by = reading.about
+        state.decider.peer_objects = reading.peers
         state.config_source, state.config_unused = reading.source, reading.unused
         self._grace.advertisements = reading.advertisements
         if reading.source == "resources" and reading.found != MISSING:

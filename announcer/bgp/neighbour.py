@@ -13,6 +13,7 @@ from ipaddress import IPv4Address, IPv4Interface, IPv6Address
 from typing import Final
 
 from announcer.bgp import unnumbered
+from announcer.bgp.faults import ConnectError, Fault
 from announcer.bgp.wire.prefixes import Address
 
 ADVERTISE_S: Final = 10.0
@@ -60,12 +61,14 @@ class InterfaceRouter:
         except OSError as error:
             if error.errno not in (errno.EADDRNOTAVAIL, errno.ENETUNREACH):
                 raise
-            raise OSError(f"{self._interface} is down, or has no link-local IPv6 address") from None
+            raise ConnectError(
+                f"{self._interface} is down, or has no link-local IPv6 address", Fault.INTERFACE
+            ) from None
         with suppress(TimeoutError):
             async with asyncio.timeout(ANSWER_S):
                 await self._heard.wait()
         if self._address is None:
-            raise OSError(f"no router advertisement has come on {self._interface}")
+            raise ConnectError(f"no router advertisement has come on {self._interface}", Fault.INTERFACE)
         return self._address
 
     def close(self) -> None:

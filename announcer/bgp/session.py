@@ -14,8 +14,10 @@ from ipaddress import IPv4Address
 from random import Random
 from typing import Final, TypeAlias
 
+from announcer.bgp import faults
 from announcer.bgp.backoff import BUSY_S, Backoff
 from announcer.bgp.backoff import RETRY_S as RETRY_S  # noqa: PLC0414 - released under this name
+from announcer.bgp.faults import Fault
 from announcer.bgp.outgoing import Outgoing, Terms
 from announcer.bgp.ownaddresses import Missing
 from announcer.bgp.wire.framing import KEEPALIVE, Framer, Kind, encode_notification, kind_of
@@ -96,6 +98,8 @@ class Changed:
     reason: str = ""
     ending: Ending = field(default=Ending.OTHER, compare=False)
     """The machine-readable category of `reason`."""
+    fault: Fault = field(default=Fault.OTHER, compare=False)
+    """What `reason` asks an operator to correct."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,6 +171,7 @@ class Session:
         self.received: Final[Counter[Kind]] = Counter()
         """The number of messages received since this object was created, by message type."""
         self._notified_ending = Ending.OTHER
+        self._notified_fault = Fault.OTHER
         self._framer = Framer()
         self._outputs: list[Output] = []
         self._own: Mapping[Family, Address] = {}
@@ -276,21 +281,24 @@ class Session:
         self._expires_at = now + OPEN_WAIT_S
         self._enter(State.OPEN_SENT)
 
-    def refused(self, reason: str, now: float) -> None:
+    def refused(self, reason: str, now: float, fault: Fault = Fault.OTHER) -> None:
         """Record that the connection attempt failed for `reason`, and schedule a retry."""
         if self.state is State.CONNECT:
             self._notified_reason = ""
-            self._fail(reason, now, State.ACTIVE)
+            self._fail(reason, now, State.ACTIVE, fault=fault)
 
     def closed(self, reason: str, now: float) -> None:
         """End the session and schedule a retry, because the peer closed the TCP connection or it broke."""
-        ending, rejected = Ending.OTHER, self.state is State.OPEN_SENT
+        rejected = self.state is State.OPEN_SENT
+        ending = Ending.OTHER
+        fault = Fault.OTHER
         if rejected:
+            fault = self._notified_fault if self._notified_reason else Fault.UNKNOWN_NEIGHBOUR
             ending = self._notified_ending if self._notified_reason else Ending.REFUSED
             closed_at_once = "the peer closed the connection at once: it may not expect this node"
             reason = self._notified_reason or self._lasting(closed_at_once, now)
         if self.state in _CONNECTED:
-            self._end(reason, now, notify=None, ending=ending, rejected=rejected)
+            self._end(reason, now, notify=None, ending=ending, fault=fault, rejected=rejected)
 
     def receive(self, data: bytes, now: float) -> None:
         """Process bytes received from the peer. Malformed input never raises."""
@@ -344,7 +352,8 @@ class Session:
             # timeout.
             wants = "has another password or none" if self.config.signed else "wants a password"
             waited = f"no connection within {CONNECT_WAIT_S:.0f} s"
-            self.refused(f"{waited}: packets are lost, or the peer {wants}", now)
+            fault = Fault.WRONG_PASSWORD if self.config.signed else Fault.NO_ANSWER
+            self.refused(f"{waited}: packets are lost, or the peer {wants}", now, fault)
             return
         waited = "OPEN" if self.state is State.OPEN_SENT else "message"
         seconds = OPEN_WAIT_S if self.state is State.OPEN_SENT else silence_limit_s(self.hold_s)
@@ -371,15 +380,17 @@ class Session:
         if kind is Kind.NOTIFICATION:
             notification = Notification(body[0], body[1], body[2:])
             reason, ending = f"the peer said: {notification}", _ending_of(notification)
+            fault = faults.of_received(notification)
             if (notification.code, notification.subcode) == _UNACCEPTABLE_HOLD_TIME:
                 reason += f"; raise holdTime from {self.config.hold_time_s}s, or lower the router's minimum"
             if (notification.code, notification.subcode) == (Code.CEASE, Cease.COLLISION):
                 reason = self._lasting(reason, now)
             elif (notification.code, notification.subcode) == _UNSUPPORTED_CAPABILITY and self._offer_next():
-                self._notified_reason, self._notified_ending, reason = reason, ending, ""
+                self._note_notification(reason, ending, fault)
+                reason = ""
             else:
-                self._notified_reason, self._notified_ending = reason, ending
-            self._end(reason, now, notify=None, ending=ending)
+                self._note_notification(reason, ending, fault)
+            self._end(reason, now, notify=None, ending=ending, fault=fault)
             return True
         if self.state is State.OPEN_SENT and kind is Kind.OPEN:
             self._opened(decode_open(body), now)
@@ -496,6 +507,11 @@ class Session:
         """
         return reason if self._backoff.lasts(now) or self.state is State.ESTABLISHED else ""
 
+    def _note_notification(self, reason: str, ending: Ending, fault: Fault) -> None:
+        self._notified_reason = reason
+        self._notified_ending = ending
+        self._notified_fault = fault
+
     def _end(
         self,
         reason: str,
@@ -503,11 +519,13 @@ class Session:
         *,
         notify: Notification | None,
         ending: Ending = Ending.OTHER,
+        fault: Fault = Fault.OTHER,
         rejected: bool = False,
     ) -> None:
         """Send the NOTIFICATION `notify` if given, close the connection, and schedule a reconnect."""
         if notify is not None:
-            self._notified_reason, self._notified_ending = reason, ending
+            fault = faults.of_sent(notify)
+            self._note_notification(reason, ending, fault)
         if self.state in _CONNECTED and notify is not None:
             self._send([encode_notification(notify)])
         if self.state not in (State.IDLE, State.ACTIVE):
@@ -516,10 +534,17 @@ class Session:
             self.outgoing.begin(None)
             if now - self._established_at >= STEADY_S:
                 self._backoff.reset()
-        self._fail(reason, now, State.IDLE, ending, rejected=rejected)
+        self._fail(reason, now, State.IDLE, ending, fault=fault, rejected=rejected)
 
     def _fail(
-        self, reason: str, now: float, state: State, ending: Ending = Ending.OTHER, *, rejected: bool = False
+        self,
+        reason: str,
+        now: float,
+        state: State,
+        ending: Ending = Ending.OTHER,
+        *,
+        fault: Fault,
+        rejected: bool = False,
     ) -> None:
         self.peer = None
         self._expires_at = self._keepalive_at = self._update_at = self._missing_at = None
@@ -527,11 +552,13 @@ class Session:
         self._attempt_at = now + pause * self._rng.uniform(0.75, 1.0)
         if reason:
             self.last_error = reason
-        self._enter(state, reason, ending)
+        self._enter(state, reason, ending, fault)
 
-    def _enter(self, state: State, reason: str = "", ending: Ending = Ending.OTHER) -> None:
+    def _enter(
+        self, state: State, reason: str = "", ending: Ending = Ending.OTHER, fault: Fault = Fault.OTHER
+    ) -> None:
         if state is not self.state or reason:
-            self._outputs.append(Changed(state, self.state, reason, ending))
+            self._outputs.append(Changed(state, self.state, reason, ending, fault))
         self.state = state
 
 

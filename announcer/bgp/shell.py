@@ -16,6 +16,7 @@ from typing import Final
 from typing_extensions import override
 
 from announcer.bgp import interfaces
+from announcer.bgp.faults import ConnectError, Fault, of_error
 from announcer.bgp.neighbour import InterfaceRouter
 from announcer.bgp.outgoing import Route
 from announcer.bgp.ownaddresses import Interfaces, Own, is_link_local_v6, link_of
@@ -185,7 +186,10 @@ class Peering:
         plain, link = IPv6Address(remote.address.packed), remote.address.scope_id or remote.interface
         link = link or link_of(plain, remote.source, present or interfaces.read(), interfaces.gateways())
         if not link:
-            raise OSError(f"it is not clear on which interface the peer is: name it, as in {plain}%eth0")
+            raise ConnectError(
+                f"it is not clear on which interface the peer is: name it, as in {plain}%eth0",
+                Fault.INTERFACE,
+            )
         return replace(remote, address=plain, interface=interfaces.name_of(link))
 
     async def _dial(self) -> None:
@@ -212,7 +216,7 @@ class Peering:
                 raise
         except OSError as error:
             self._call = None
-            self.session.refused(_in_words(error, remote), self._loop.time())
+            self.session.refused(_in_words(error, remote), self._loop.time(), of_error(error))
         else:
             self._call, self._link, self.local = None, link, local
             own = self._own = Own(
@@ -329,8 +333,7 @@ def _local(opened: socket.socket) -> Address:
 
 def _socket_to(remote: Remote, address: Address) -> socket.socket:
     """Create an unconnected TCP socket with the binding, TTL and MD5 key for the peer. Raises OSError."""
-    if mistake := _mistake(remote, address):
-        raise OSError(mistake)
+    _check_settings(remote, address)
     six = isinstance(address, IPv6Address)
     caller = socket.socket(socket.AF_INET6 if six else socket.AF_INET, socket.SOCK_STREAM)
     try:
@@ -353,13 +356,14 @@ def _socket_to(remote: Remote, address: Address) -> socket.socket:
     return caller
 
 
-def _mistake(remote: Remote, address: Address) -> str:
-    """Describe the configuration error that makes connecting impossible, or return ""."""
+def _check_settings(remote: Remote, address: Address) -> None:
+    """Raise ConnectError if a configuration error makes connecting impossible."""
     if remote.source is not None and remote.source.version != address.version:
-        return f"the source address {remote.source} is of another IP version than the peer"
+        raise ConnectError(
+            f"the source address {remote.source} is of another IP version than the peer", Fault.SOURCE_ADDRESS
+        )
     if len(remote.password.encode()) > MAX_PASSWORD_BYTES:
-        return f"the password has more than {MAX_PASSWORD_BYTES} bytes"
-    return ""
+        raise ConnectError(f"the password has more than {MAX_PASSWORD_BYTES} bytes", Fault.WRONG_PASSWORD)
 
 
 def _md5_key(password: str, peer: Address) -> bytes:

@@ -123,8 +123,8 @@ def parse_config(text: str) -> Config:
     if (overlap := find_overlap(prefixes)) is not None:
         first, second = overlap
         raise ConfigError(
-            f'{second.path}: CIDR "{second.network}" in pool {quoted(second.pool)} overlaps with already '
-            f'defined CIDR "{first.network}" ({first.path}): pools must not share addresses'
+            f"{second.path}: CIDR {quoted(second.written)} in pool {quoted(second.pool)} overlaps with already "
+            f"defined CIDR {quoted(first.written)} ({first.path}): pools must not share addresses"
         )
     return Config(
         tuple(pools), peers, MappingProxyType(communities), (*remarks, *masked), host_bits=tuple(masked)
@@ -146,7 +146,7 @@ def _pool(raw: RawPool, path: str, communities: dict[str, int], prefixes: list[P
                 f"{entry}: invalid CIDR {one_word(text)} in pool {quoted(name)}: {error}"
             ) from None
         entries.append(found)
-        prefixes.extend(Prefix(network, name, entry) for network in found)
+        prefixes.extend(Prefix(network, name, entry, text) for network in found)
         if len(prefixes) > MAX_PREFIXES:
             raise ConfigError(
                 f"{entry}: too many addresses: all pools together must make at most {MAX_PREFIXES} CIDRs"

@@ -24,11 +24,12 @@ _ALLOWED = "must be a CIDR such as 192.168.1.0/24 or a range such as 192.168.1.2
 
 @dataclass(frozen=True, slots=True)
 class Prefix:
-    """One network of a pool, with the field path of its `addresses` entry for error messages."""
+    """One network of a pool. For error messages, it has the field path and the text of its entry in `addresses`."""
 
     network: Network
     pool: str
     path: str
+    written: str = ""
 
 
 def parse_address(text: str) -> Address | None:

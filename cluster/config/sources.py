@@ -42,7 +42,7 @@ class Reading:
     `found` is the configuration, or the reason why it is refused. If no configuration exists, `source` is the source
     that the user presumably intends. `unused` is a warning about the inactive source, if both exist. `about` is the
     object that gets Events about the configuration: the ConfigMap, or else the first pool. `advertisements` has all
-    valid advertisement resources.
+    valid advertisement resources. `peers` are the BGPPeers, which get Events about their sessions.
 
     The controller saves a snapshot of valid pools and L2Advertisements, as a fallback in case they become invalid.
     `valid` is the snapshot to save, while the cluster's current objects are in use. `copy` is the saved snapshot,
@@ -56,6 +56,7 @@ class Reading:
     advertisements: tuple[Attached[Advertisement], ...] = ()
     valid: lastvalid.LastValid | None = None
     copy: lastvalid.LastValid | None = None
+    peers: tuple[ObjectReference, ...] = ()
 
 
 class Sources:
@@ -229,7 +230,8 @@ class Sources:
         self._had_valid |= config is not None
         if self._last != "resources":
             return reading
-        reading = dataclasses.replace(reading, advertisements=self.verdict().advertisements)
+        peers = tuple(_reference(PEER, each) for each in self.resources[PEER].values())
+        reading = dataclasses.replace(reading, advertisements=self.verdict().advertisements, peers=peers)
         if config is not None:
             return dataclasses.replace(reading, valid=lastvalid.last_valid_of(self.resources, config))
         return reading if self._had_valid else self._with_stored(reading)
@@ -291,14 +293,8 @@ class Sources:
         if not pools:
             uses_resources = not self._had_config_map and self.has_crds
             return Reading(found, "resources" if uses_resources else source)
-        first = pools[min(pools)].metadata
         unused = self._unused(source, "the deleted ConfigMap") if source == "configmap" else ""
-        return Reading(
-            found,
-            source,
-            unused,
-            ObjectReference(POOL.name, first.name, first.namespace, first.uid, POOL.api_version),
-        )
+        return Reading(found, source, unused, _reference(POOL, pools[min(pools)]))
 
     def _guarded(self, found: Config | Refusal) -> Config | Refusal:
         """Return the ConfigMap's configuration, or a Refusal if a Service would lose its IPAddressPool address by it.
@@ -378,3 +374,9 @@ def _meaning(resource: Resource | None) -> object:
         return None
     # The stored snapshot of the last valid pools applies only to objects with the same UID.
     return resource.metadata.uid, resource.spec, resource.metadata.labels, resource.metadata.annotations
+
+
+def _reference(kind: Kind, resource: Resource) -> ObjectReference:
+    """Refer to a resource without its resourceVersion, so that a change of its status is no new `Reading`."""
+    metadata = resource.metadata
+    return ObjectReference(kind.name, metadata.name, metadata.namespace, metadata.uid, kind.api_version)

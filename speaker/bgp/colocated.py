@@ -16,6 +16,7 @@ from ipaddress import IPv6Address
 from pathlib import Path
 from typing import Final
 
+from announcer.bgp.faults import Fault
 from announcer.bgp.session import Changed, State
 from announcer.bgp.wire.notification import Cease, cease
 from cluster.address import Address
@@ -47,7 +48,7 @@ def explained(change: Changed, known: str, local: Address | None, peer: Address 
     # the error text could alternate, and be logged anew at each connection attempt.
     still = known == seen and change.previous is not State.ESTABLISHED
     if still or _is_there(local, peer, port):
-        return dataclasses.replace(change, reason=seen)
+        return dataclasses.replace(change, reason=seen, fault=Fault.OTHER_DAEMON)
     if str(cease(Cease.COLLISION)) in reason:
         return dataclasses.replace(change, reason=f"{reason}; {SUSPECTED}")
     return change

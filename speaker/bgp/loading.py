@@ -17,6 +17,7 @@ MODULES: Final = (
     "announcer.bgp.outgoing",
     "announcer.bgp.ownaddresses",
     "announcer.bgp.backoff",
+    "announcer.bgp.faults",
     "announcer.bgp.session",
     "announcer.bgp.interfaces",
     "announcer.bgp.unnumbered",

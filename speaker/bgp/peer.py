@@ -10,6 +10,7 @@ from collections.abc import Set as AbstractSet
 from ipaddress import IPv6Address
 from typing import Final
 
+from announcer.bgp.faults import Fault
 from announcer.bgp.outgoing import Outgoing, Route
 from announcer.bgp.ownaddresses import is_link_local_v6
 from announcer.bgp.session import RETRY_S, Changed, Ending, PeerConfig, Session, State
@@ -59,6 +60,8 @@ class PeerSession:
         """Why the last session or attempt ended, empty if none has."""
         self.last_ending = Ending.OTHER
         """The kind of `last_error`."""
+        self.last_fault = Fault.OTHER
+        """What `last_error` asks an operator to correct."""
         self.logged_error = ""
         """The last error that was logged, to suppress repeats. It is cleared when the session comes up."""
         self._on_news = on_news
@@ -191,6 +194,8 @@ class PeerSession:
             hold_time_s=session.hold_s if up else None,
             floating_next_hops=self.config.next_hops is not None,
             restart_refused=up and session.restart_refused,
+            name=self.config.name,
+            error_code=self.last_fault if self.last_error else "",
         )
 
     def carries(self, version: int) -> bool:
@@ -224,7 +229,9 @@ class PeerSession:
             if news.reason:
                 self.last_ending = news.ending
             news = explained(news, self.last_error, self._peering.local, self.address, self.config.peer_port)
-            self.last_error = news.reason or self.last_error
+            if news.reason:
+                self.last_error = news.reason
+                self.last_fault = news.fault
             if news.state is not news.previous:
                 self.since = time.monotonic()
         self._on_news(news)

@@ -19,13 +19,15 @@ STABLE_S: Final = 0.25
 class OwnSession(NamedTuple):
     """A session of this speaker. `up_s` is how long it has been established, None while it is down.
 
-    `versions` are the IP versions of the routes that its router gets.
+    `versions` are the IP versions of the routes that its router gets. `error_code` classifies `error`.
     """
 
     peer: str
     up_s: float | None
     error: str
     versions: tuple[int, ...] = VERSIONS
+    error_code: str = ""
+    config: Peer | None = None
 
 
 class OtherSession(NamedTuple):

@@ -50,6 +50,8 @@ def own_sessions(routers: Mapping[str, PeerSession], now: float) -> list[OwnSess
             now - each.since if each.state == ESTABLISHED else None,
             each.last_error,
             tuple(filter(each.config.gets, VERSIONS)),
+            each.last_fault,
+            each.config,
         )
         for name, each in routers.items()
     ]

@@ -12,17 +12,21 @@ from cluster.annotations import bad_values
 from cluster.config.orphans import GRACE_S
 from cluster.limits import past
 from cluster.objects import LoadBalancerIngress, Service
+from cluster.remedies.announcement import Announcement
 from cluster.services.families import missing_version, version_in
 from cluster.text import shown
 from election.model import Reason
 from speaker.decide.advertisements import matching
 from speaker.decide.changes import Offer
+from speaker.decide.obstacles import Obstacle, obstacle
 from speaker.decide.queries import DecisionState
 from speaker.decide.spreading import spread_notes
 from speaker.decide.views import MAINTENANCE_LABEL, addresses_of
 
 NAMED: Final = 3
 """The maximum number of addresses or nodes that a message lists. The rest appear as "and N more"."""
+UNANNOUNCED: Final = frozenset({"noMatchingAdvertisement", "noPeers", "noReadyEndpoint", "noCandidate"})
+"""The values of `Diagnosis.problem` for a Service that has an address from a pool."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +34,8 @@ class Diagnosis:
     """Why a Service is or is not announced, for `vipring explain`. `problem` is None if it is announced.
 
     `notes` describe anything unusual, even for an announced Service. `missing_family` is IPv4 or IPv6 if a dual-stack
-    Service has an address of only the other family.
+    Service has an address of only the other family. If nobody announces its addresses, `why` has the details,
+    `why_code` their code, and `remedy` the cure.
     """
 
     service: str
@@ -42,6 +47,9 @@ class Diagnosis:
     endpoints: int
     notes: tuple[str, ...] = ()
     missing_family: str | None = None
+    why: str = ""
+    why_code: str = ""
+    remedy: str = ""
 
 
 def diagnose(decider: DecisionState, key: str) -> Diagnosis:
@@ -51,9 +59,11 @@ def diagnose(decider: DecisionState, key: str) -> Diagnosis:
     found = [entry.ip for entry in ingress(service) if entry.ip]
     used = (*(address for text in found if (address := parse(text)) is not None), *decider.kept(key))
     pools = [pool.name for address in used if (pool := decider.pool_of(address)) is not None]
+    problem = _problem(decider, key, found)
+    first = _first_obstacle(decider, key) if problem in UNANNOUNCED else None
     return Diagnosis(
         service=key,
-        problem=_problem(decider, key, found),
+        problem=problem,
         type=service.spec.type if service is not None else "",
         addresses=tuple(found),
         pools=tuple(dict.fromkeys(pools)),
@@ -61,7 +71,17 @@ def diagnose(decider: DecisionState, key: str) -> Diagnosis:
         endpoints=counts.total,
         notes=tuple(_notes(decider, key, service, found, pools)),
         missing_family=_missing_family(decider, service, found),
+        why=first.why if first is not None else "",
+        why_code=first.advice.remedy.value if first is not None else "",
+        remedy=first.advice.text if first is not None else "",
     )
+
+
+def _first_obstacle(decider: DecisionState, key: str) -> Obstacle | None:
+    for address in pooled_addresses(decider, key):
+        if (problem := address_problem(decider, key, address)) is not None:
+            return obstacle(decider, key, address, problem)
+    return None
 
 
 def why_withdrawn(decider: DecisionState, offer: Offer) -> str:
@@ -93,14 +113,17 @@ def why_withdrawn(decider: DecisionState, offer: Offer) -> str:
 
 
 def why_nobody(problem: str | None, endpoints: int) -> str:
-    """Return the message for why no node announces a Service, from its `Diagnosis.problem` and endpoint count."""
+    """Return why no node announces a Service, from its `Diagnosis.problem` and endpoint count alone.
+
+    `obstacle` says more, but needs the Decider.
+    """
     if problem == "noReadyEndpoint":
-        return f"no ready endpoint ({endpoints} known); check the Service's selector and its pods"
+        return f"no ready endpoint ({endpoints} known)"
     if problem == "noMatchingAdvertisement":
-        return "no valid L2Advertisement or BGPAdvertisement selects its pool and the Service"
+        return Announcement.NO_ADVERTISEMENT.symptom
     if problem == "noPeers":
-        return "no BGP peer gets its route; check the peers' node selectors and address families, and the advertisement's peers"
-    return "no node with a live speaker may announce it"
+        return "no BGP peer gets its route"
+    return Announcement.NO_CANDIDATE.symptom
 
 
 def pooled_addresses(decider: DecisionState, key: str) -> list[Address]:
@@ -229,8 +252,8 @@ def _notes(
     problems = {each: address_problem(decider, key, each) for each in addresses} if len(addresses) > 1 else {}
     for address, problem in problems.items():
         if problem is not None and not all(problems.values()):
-            yield f"nobody announces {address}: {why_nobody(problem, decider.endpoint_counts(key).total)}"
-    yield from _pods_not_selected(decider, key)
+            why, advice = obstacle(decider, key, address, problem)
+            yield advice.after(f"nobody announces {address}: {why}")
     if (why := decider.why_no_next_hops()) and any(map(decider.goes_everywhere, addresses)):
         yield why
     for address in addresses:
@@ -250,27 +273,6 @@ def _names_other_class(decider: DecisionState, service: Service) -> bool:
     """Whether a LoadBalancer has a loadBalancerClass that this speaker does not serve."""
     spec = service.spec
     return spec.type == "LoadBalancer" and bool(spec.load_balancer_class) and not decider.is_ours(service)
-
-
-def _pods_not_selected(decider: DecisionState, key: str) -> Iterable[str]:
-    """Yield a message if a Service with policy Local has ready Pods only on nodes that no advertisement selects."""
-    service = decider.services.get(key)
-    if service is None or service.spec.external_traffic_policy != "Local":
-        return
-    ready = (each for each in decider.endpoint_kinds(key) if each.conditions.ready is not False)
-    nodes = sorted({each.node_name for each in ready if each.node_name})
-    for address in decider.announced_for(key):
-        if not nodes or address_problem(decider, key, address) != "noCandidate":
-            continue
-        excluded = (
-            decider.ranking(address).excluded if decider.is_elected(address) else decider.everywhere(address)
-        )
-        if all(excluded.get(node) == Reason.NO_MATCHING_ADVERTISEMENT for node in nodes):
-            yield (
-                f"externalTrafficPolicy is Local, and the advertisement's nodeSelectors select no node of its Pods ({_few(nodes)}). "
-                "Select one of them, run a Pod on a selected node, or use Cluster"
-            )
-            return
 
 
 def _announced_for_others(decider: DecisionState, key: str) -> list[str]:

@@ -46,6 +46,8 @@ class DecisionState:
         self.config: Config | None = None
         self.configured_by: ObjectReference | None = None
         """The Kubernetes object that holds the configuration. Events about the configuration are posted on it."""
+        self.peer_objects: Collection[ObjectReference] = ()
+        """The BGPPeers, on which Events about their sessions are posted."""
         self.in_grace: Collection[Address] = ()
         """The addresses that have lost their pool or advertisement, and stay announced only for a grace period."""
         self.election: Final = Election(order)
@@ -132,6 +134,13 @@ class DecisionState:
         if not self.goes_everywhere(offer.ip):
             return 0
         return self._anycast.count_if_first(offer.ip, self._services_of(offer.ip), offer.service)
+
+    def reports_sessions(self, offer: Offer) -> bool:
+        """Whether this node is the one that posts an Event about its sessions on an anycast address's Service.
+
+        It is chosen among the nodes that have a peer for the address.
+        """
+        return ranks_first(self.node, self.announcing(offer.ip, {}), offer.service)
 
     def gives_way(self) -> bool:
         """Whether this node is in maintenance or excluded. It still forwards, but leaves its addresses to other nodes."""

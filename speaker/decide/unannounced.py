@@ -30,10 +30,11 @@ class Unannounced:
 
     def tick(
         self, decider: DecisionState, ownerless: Collection[Address], now: float
-    ) -> dict[ServiceAddress, None]:
-        """Continue the scan, and return the unannounced Service addresses as an ordered set.
+    ) -> dict[ServiceAddress, str]:
+        """Continue the scan, and return the unannounced Service addresses, each with its problem code.
 
-        The addresses in `ownerless` were announced before, and are included without delay. `now` is monotonic seconds.
+        The addresses in `ownerless` were announced before, and are included without delay. Their code is empty until
+        the scan has reached them. `now` is monotonic seconds.
         """
         if not self._to_do and self._batches != decider.batches:
             self._batches = decider.batches
@@ -42,7 +43,7 @@ class Unannounced:
         for _ in range(min(SERVICES_PER_TICK, len(self._to_do))):
             self._check(decider, self._to_do.pop(), ownerless, now)
         lost = (ServiceAddress(key, address) for address in ownerless for key in decider.users(address))
-        return dict.fromkeys((*lost, *(each for each, _ in self.problems(now))))
+        return dict.fromkeys(lost, "") | dict(self.problems(now))
 
     def problems(self, now: float) -> Iterator[tuple[ServiceAddress, str]]:
         """Yield each unannounced Service address whose reporting delay has passed, with its problem code."""

@@ -18,6 +18,7 @@ from typing_extensions import override
 
 from announcer.errors import ResponderError
 from announcer.host.arp import answers_for_ipvs
+from announcer.layer2.conflicts import Contest, Who
 from announcer.layer2.gratuitous import FRAMES_PER_S
 from announcer.layer2.messages import Announced as AddressAnnounced
 from announcer.layer2.messages import (
@@ -41,6 +42,9 @@ from announcer.layer2.process.handle import Responder
 from announcer.layer2.segment.ports import PortState
 from cluster.address import Address
 from cluster.config.model import Config
+from cluster.remedies.advice import Advice
+from cluster.remedies.announcement import Announcement
+from cluster.text import few
 from gossip.diagnostics import PathQuality
 from gossip.member import MemberView
 from speaker.announcements import Announcements, Notice
@@ -227,8 +231,16 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
                 f'the interfaces specified by LB IP "{address}" doesn\'t exist in assigned node "{self._decider.node}" '
                 'with protocol "layer2"'
             )
+            message += f", which has {few(self.facts.interfaces) or 'none'}"
+            advice = self._advice(Announcement.INTERFACE_MISSING, address)
             for service in self._decider.users(address):
-                self._loop.record(service, "Warning", "announceFailed", message)
+                self._loop.record(service, "Warning", "announceFailed", advice.after(message))
+
+    def _advice(self, remedy: Announcement, address: Address) -> Advice:
+        config = self._decider.config or Config()
+        pool = config.pool_of(address)
+        pools = (pool.name,) if pool is not None else ()
+        return Advice(remedy, pools=pools, nodes=(self._decider.node,), source=config.source)
 
     def _is_needed(self) -> bool:
         """Whether this IP version's responder must run, because a ring member or a pool has an address of that version.
@@ -537,6 +549,7 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
         line = self.claims.foreign(event)
         if not self.claims.repeats(event):
             self._loop.emit([line])
-        self._conflicts.post(
-            event, self._decider.users(event.address), str(line.fields["msg"]), time.monotonic()
-        )
+        message = str(line.fields["msg"])
+        if event.who is Who.HOST and event.contest is not Contest.OVER:
+            message = self._advice(Announcement.ADDRESS_CONFLICT, event.address).after(message)
+        self._conflicts.post(event, self._decider.users(event.address), message, time.monotonic())

@@ -42,6 +42,16 @@ class ResponderFacts:
     views: tuple[InterfaceView, ...] = ()
     heard: Mapping[str, tuple[Address, ...]] = field(default_factory=dict)
 
+    @property
+    def subnets(self) -> list[Network]:
+        """The subnets of the responder's interfaces."""
+        return [
+            address.network
+            for view in self.views
+            for address in view.addresses
+            if address.version == self.version
+        ]
+
     def segments(self) -> tuple[SegmentStatus, ...]:
         """Return each interface's status, with this node's addresses and those of the members seen on it."""
         return tuple(

@@ -9,6 +9,7 @@ import yaml
 from chaos.stage import Stage, until
 from cluster.config.resources.kinds import KINDS, L2_STATUS
 from cluster.objects import Service
+from tests.contract.kubectl import Kubectl
 from tests.resources import NAMESPACE
 
 SOON_S = 30
@@ -42,6 +43,13 @@ class Cluster:
             return [read(each) for each in (await self.statuses(kind)).values() if each] == wanted
 
         await until(f"{kind.name} does not show {wanted}", there, SOON_S)
+
+    async def last_column(self, kind):
+        """The name and the cells of the last column that `kubectl get` prints."""
+        kubectl = Kubectl(self.lab.kubeconfig, self.lab.run_dir, NAMESPACE)
+        table = await anyio.to_thread.run_sync(kubectl, "get", kind.plural)
+        name, *cells = (line.split()[-1] for line in table.splitlines())
+        return name.title(), cells
 
     async def owned_by(self, node, address):
         """The status object names the node, and a client that asks anew gets its MAC."""

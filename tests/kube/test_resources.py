@@ -42,6 +42,7 @@ async def test_from_a_config_map_to_resources_and_through_their_changes():
         await cluster.shows(STATE, lambda each: "overlaps with" in each.get("errorSummary", ""), [True] * 4)
         print(f"all statuses had the error after {time.monotonic() - began:.2f} s")
         await cluster.event("ConfigurationError")
+        assert await cluster.last_column(POOL) == ("Valid", ["False", "False"])
         await cluster.owned_by(owner, address)
         await lab.api.delete(f"{POOL.path(NAMESPACE)}/second")
         await lab.api.delete(f"{STATE.path(NAMESPACE)}/controller")

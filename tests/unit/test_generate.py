@@ -23,6 +23,7 @@ def test_no_generated_file_is_stale():
 def test_a_changed_source_and_a_missing_file_are_written(tmp_path):
     shutil.copytree(ROOT / "manifests", tmp_path / "manifests")
     (tmp_path / "docs").mkdir()
+    shutil.copy(ROOT / "docs/trouble.md", tmp_path / "docs")
     (tmp_path / chart.VALUES).write_text(with_speaker_value("trial: true"))
     reporter = tmp_path / "manifests/reporter.yaml"
     reporter.write_text(reporter.read_text().replace("failurePolicy: Fail", "failurePolicy: Ignore"))

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from cluster.config.resources import crds
-from tools.generate import chart, cli_page
+from tools.generate import chart, cli_page, remedies
 
 ROOT: Final = Path(__file__).parents[2]
 
@@ -21,6 +21,7 @@ def generated(root: Path) -> dict[str, str]:
     values, definitions = read(chart.VALUES), crds.text()
     return {
         "docs/cli.md": cli_page.text(),
+        remedies.PAGE: remedies.filled(read(remedies.PAGE)),
         "manifests/crds.yaml": definitions,
         "manifests/chart/values.schema.json": chart.schema(values),
         # Helm lets templates read only files inside the chart, and not values.yaml.

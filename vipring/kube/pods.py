@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
 from cluster.objects import Container, Object, Pod, PodSpec, PodStatus
+from cluster.startfaults import SPEAKER_LABELS as SPEAKER_LABELS  # noqa: PLC0414 - released under this name
 from speaker.ring.compatibility import program_of, speaker_of
 from vipring.kube.objects import Ref
 from vipring.kube.scheduling import Affinity
@@ -15,7 +16,6 @@ from vipring.kube.scheduling import Affinity
 if TYPE_CHECKING:
     from cluster.api.client import ApiClient
 
-SPEAKER_LABELS: Final = "app=metallb,component=speaker"
 CONTROLLER_LABELS: Final = "app=metallb,component=controller"
 REPORTER_LABELS: Final = "app=metallb,component=reporter"
 """The three _LABELS constants select each component's Pods.

@@ -220,6 +220,7 @@ def plan(
     # shows the release. The exception is a fallback to the last valid pools (`stored`), which releases no such address.
     core = Reconciler(lb_class, GRACE_S if stored else 0.0)
     core.config_name = config_name
+    core.set_config_namespace(both.namespace)
     steps = _reconcile(core, objects, both)
     errors, remarks, refused = _configuration_messages(core, objects, chosen, both, lb_class)
     if core.config is not None:
@@ -245,6 +246,7 @@ def plan(
         lb_class=lb_class,
         default_local_pref=running.default_local_pref if default_local_pref is None else default_local_pref,
     )
+    decider.configured_by = both.reading.about
     decider.election.keeps_rankings = True
     decider.set_dialect(
         mode.order, serving_alike=mode.serving_alike, maintenance=mode.maintenance, cause="plan"

@@ -14,7 +14,8 @@ from cluster.text import few, shown
 from speaker.bgp.plan import BgpPlan, NodeSession, planned_bgp
 from speaker.decide.advertisements import interfaces_of
 from speaker.decide.decider import Decider
-from speaker.decide.diagnosis import Diagnosis, address_problem, parse, pooled_addresses, why_nobody
+from speaker.decide.diagnosis import Diagnosis, address_problem, parse, pooled_addresses
+from speaker.decide.obstacles import obstacle
 from speaker.decide.protocols import BGP, LAYER2
 from speaker.status import ESTABLISHED, SpeakerStatus
 from vipring.health.wording.subnets import USUAL_LENGTH, subnets_of, without_layer2
@@ -186,12 +187,14 @@ def _unannounced(
                 continue
             if problem is None or (problem == "noReadyEndpoint" and not known):
                 continue
-            why = why_nobody(problem, decider.endpoint_counts(key).total)
+            nobody = f"{shown(key)}: nobody announces {address}"
             if problem == NO_SESSION:
-                why = "all BGP sessions that would carry its route are down"
+                yield f"{nobody}: all BGP sessions that would carry its route are down"
             elif problem == NO_INTERFACE:
-                why = f"its owner {decider.owner(address)} has none of the L2Advertisement's interfaces up"
-            yield f"{shown(key)}: nobody announces {address}: {why}"
+                yield f"{nobody}: its owner {decider.owner(address)} has none of the L2Advertisement's interfaces up"
+            else:
+                why, advice = obstacle(decider, key, address, problem)
+                yield advice.after(f"{nobody}: {why}")
 
 
 def _in_node_subnets(decider: Decider, objects: Objects, seen: Observed) -> Iterator[str]:
@@ -219,7 +222,7 @@ def _in_node_subnets(decider: Decider, objects: Objects, seen: Observed) -> Iter
         if pool and subnet and LAYER2 in pool.protocols and not decider.is_elected(address):
             found.setdefault(pool.name, (str(address), subnet))
     for what, subnet in found.values():
-        yield "; ".join(without_layer2(what, subnet, config.source, assumed=subnet not in exact))
+        yield ". ".join(without_layer2(what, subnet, config.source, assumed=subnet not in exact))
 
 
 def _internal_addresses(objects: Objects) -> Iterator[Address]:

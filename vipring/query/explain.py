@@ -28,6 +28,7 @@ from vipring.health.render import report_with
 from vipring.health.snapshot import Snapshot
 from vipring.health.subjects import about_services
 from vipring.health.wording.relaylines import relay_lines, spread_lines, unknown_groups
+from vipring.health.wording.remedies import of_diagnosis
 from vipring.kube.client import SourceError, Where, fetch_status, survey
 from vipring.kube.installation import locate_service
 from vipring.query import findings, renderexplain
@@ -54,7 +55,7 @@ EXAMPLES: Final = examples(
 )
 
 
-_IN_DETAIL: Final = frozenset({"ServiceNotAnnounced", "AddressNotAnnounced", "ServiceStarting"})
+_IN_DETAIL: Final = frozenset({"ServiceNotAnnounced", "ServiceStarting"})
 _UNALLOCATED: Final = frozenset({"noIPAllocated", "ipNotAllowed", "noConfig", "noPools"})
 
 
@@ -124,9 +125,17 @@ def explain(
     layer2 = {vip.address: announcement(vip, heard.get(vip.owner or "")) for vip in vips}
     bgp = {route.address: routing(route, heard) for route in routes}
     samples = [_example(route, bgp[route.address], heard, status.node) for route in routes]
-    found = findings.of_service(key, where.namespace, status, heard, layer2, bgp, all_asked=url is None)
     lacks = status.service is not None and (
         status.service.problem in _UNALLOCATED or bool(status.service.missing_family)
+    )
+    # For a Service without an address, the controller's finding has the remedy.
+    remedy = (
+        of_diagnosis(snapshot, status.service)
+        if status.service is not None and status.service.problem not in _UNALLOCATED
+        else ""
+    )
+    found = findings.of_service(
+        key, where.namespace, status, heard, layer2, bgp, all_asked=url is None, remedy=remedy
     )
     causes = about_services(all_findings(snapshot), {key}, by_bgp=bool(routes), pending=lacks)
     cause = _first_cause(key, causes)
@@ -164,7 +173,7 @@ def explain(
         causes,
     )
     try:
-        # Omit findings that would only repeat the printed errors and suggest running `explain`.
+        # Omit findings that would only repeat the printed errors and their remedy.
         new = [each for each in causes if as_json or not found.errors or each.id not in _IN_DETAIL]
         report_with(new, document, show, where.advice, as_json=as_json)
     finally:

@@ -32,16 +32,18 @@ def of_service(
     bgp: Mapping[str, Routing],
     *,
     all_asked: bool,
+    remedy: str = "",
 ) -> Findings:
     """Return errors and warnings on whether clients can reach the Service `key`.
 
     `status` is from the first queried speaker, and `heard` has all statuses by node. `all_asked` means that announcing
-    speakers missing from `heard` were queried but did not respond.
+    speakers missing from `heard` were queried but did not respond. `remedy` is that of the Service's problem.
     """
     diagnosis = status.service or ServiceDiagnosis(key)
     found = Findings([], [f"{key}: {note}" for note in diagnosis.notes])
     if diagnosis.problem is not None:
-        found.errors.append(f"{key}: {missing(diagnosis, status, namespace)}")
+        cause = f"{key}: {missing(diagnosis, status, namespace)}"
+        found.errors.append(f"{cause}. {remedy}" if remedy else cause)
     else:
         answered = {vip.address for vip in status.vips if vip.announcing}
         for address, owner in layer2.items():

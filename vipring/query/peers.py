@@ -12,6 +12,7 @@ import msgspec
 import typer
 from rich.console import Console
 
+from cluster.remedies.announcement import Announcement
 from cluster.text import few
 from speaker.decide.diagnosis import why_nobody
 from speaker.status import ESTABLISHED as ESTABLISHED  # noqa: PLC0414 - released under this name
@@ -21,7 +22,10 @@ from vipring.health.announcements import metallb_nodes
 from vipring.health.catalog import Finding, Subject
 from vipring.health.collecting.collect import answers, collect
 from vipring.health.render import report_with
+from vipring.health.snapshot import Snapshot
 from vipring.health.subjects import about
+from vipring.health.wording.remedies import advice_in, of_diagnosis
+from vipring.health.wording.sentences import why_unannounced
 from vipring.kube.client import SourceError, Where, fetch_status
 from vipring.kube.installation import locate
 from vipring.query.renderexplain import show_route as show_route  # noqa: PLC0414 - released under this name
@@ -63,7 +67,7 @@ def peers(
         where = locate(Where(url=url, kubeconfig=kubeconfig, context=context, node=node), namespace)
         snapshot = collect(where, where.ask_s)
         heard, unanswered = answers(snapshot, where)
-        without_peer = _without_peer(where, snapshot.table) if snapshot.table else None
+        without_peer = _without_peer(where, snapshot, snapshot.table) if snapshot.table else None
     except SourceError as error:
         fail(str(error))
     statuses, found = list(heard.values()), about(snapshot, Subject.BGP, node)
@@ -78,7 +82,7 @@ def peers(
     for line, fails in _lacks(statuses, unanswered, snapshot.table):
         (document.errors if fails else document.remarks).append(where.advice(line))
     if without_peer:
-        document.errors.append(f"nobody announces {without_peer}: {why_nobody('noPeers', 0)}")
+        document.errors.append(without_peer)
     show = partial(show_peers, console, statuses, datetime.now(UTC))
     report_with(found, document, show, where.advice, as_json=as_json, shown=down)
 
@@ -107,8 +111,8 @@ def _lacks(
         yield line, not any(peer.routes for peer in sessions)
 
 
-def _without_peer(where: Where, table: SpeakerStatus) -> str | None:
-    """Name a Service whose address relies on BGP but has no peer to be advertised to, or return None.
+def _without_peer(where: Where, snapshot: Snapshot, table: SpeakerStatus) -> str | None:
+    """Return the error about a Service whose address relies on BGP but has no peer to be advertised to, or None.
 
     `table` is a speaker's status with the list of all addresses. Raises SourceError.
     """
@@ -121,9 +125,10 @@ def _without_peer(where: Where, table: SpeakerStatus) -> str | None:
     unsent = {key for row in rows if not row.nodes for key in row.services}
     for each in unserved:
         if each.problem == "noPeers":
-            return each.service
+            return f"nobody announces {each.service}: {why_unannounced(each)}. {of_diagnosis(snapshot, each)}"
         if not each.problem and each.ready_endpoints and each.service in unsent:
-            return f"one address of {each.service}"
+            cause = f"nobody announces one address of {each.service}: {why_nobody('noPeers', 0)}"
+            return advice_in(snapshot, Announcement.PEER_OF_OTHER_FAMILY, service=each.service).after(cause)
     return None
 
 

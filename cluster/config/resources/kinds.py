@@ -81,6 +81,9 @@ _POOLS: Final = (
     Column("IPAddressPool Selectors", ".spec.ipAddressPoolSelectors"),
 )
 _NODES: Final = Column("Node Selectors", ".spec.nodeSelectors", priority=10)
+_AGE: Final = Column("Age", ".metadata.creationTimestamp", "date")
+_VALID: Final = Column("Valid", '.status.conditions[?(@.type=="Valid")].status')
+"""The last column of each kind that users write, so that MetalLB's columns keep their places."""
 _SERVICE: Final = (
     Column("Service Name", ".status.serviceName"),
     Column("Service Namespace", ".status.serviceNamespace"),
@@ -95,19 +98,20 @@ POOL: Final = Kind(
         Column("Auto Assign", ".spec.autoAssign", "boolean"),
         Column("Avoid Buggy IPs", ".spec.avoidBuggyIPs", "boolean"),
         Column("Addresses", ".spec.addresses"),
+        _VALID,
     ),
 )
 L2_ADVERTISEMENT: Final = Kind(
     "L2Advertisement",
     "l2advertisements",
     specs.L2Spec,
-    columns=(*_POOLS, Column("Interfaces", ".spec.interfaces"), _NODES),
+    columns=(*_POOLS, Column("Interfaces", ".spec.interfaces"), _NODES, _VALID),
 )
 BGP_ADVERTISEMENT: Final = Kind(
     "BGPAdvertisement",
     "bgpadvertisements",
     Annotated[specs.BgpSpec, specs.BGP_RULES],
-    columns=(*_POOLS, Column("Peers", ".spec.peers"), _NODES),
+    columns=(*_POOLS, Column("Peers", ".spec.peers"), _NODES, _VALID),
 )
 PEER: Final = Kind(
     "BGPPeer",
@@ -118,6 +122,7 @@ PEER: Final = Kind(
         Column("ASN", ".spec.peerASN"),
         Column("BFD Profile", ".spec.bfdProfile"),
         Column("Multi Hops", ".spec.ebgpMultiHop"),
+        _VALID,
     ),
     versions=("v1beta1", "v1beta2"),
 )
@@ -130,9 +135,10 @@ BFD_PROFILE: Final = Kind(
         Column("Transmit Interval", ".spec.transmitInterval", "integer"),
         Column("Receive Interval", ".spec.receiveInterval", "integer"),
         Column("Multiplier", ".spec.detectMultiplier", "integer"),
+        _VALID,
     ),
 )
-COMMUNITY: Final = Kind("Community", "communities", specs.CommunitySpec)
+COMMUNITY: Final = Kind("Community", "communities", specs.CommunitySpec, columns=(_AGE, _VALID))
 L2_STATUS: Final = Kind(
     "ServiceL2Status",
     "servicel2statuses",
@@ -155,7 +161,7 @@ STATE: Final = Kind(
     (
         Column("Result", ".status.result"),
         Column("ErrorSummary", ".status.errorSummary"),
-        Column("Age", ".metadata.creationTimestamp", "date"),
+        _AGE,
     ),
 )
 

@@ -34,11 +34,15 @@ class WrittenPool(NamedTuple):
     """
     host_bits: tuple[str, ...] = ()
     """A warning for each CIDR in spec.addresses that has host bits set."""
+    written: tuple[str, ...] = ()
+    """The entries of spec.addresses as the user wrote them."""
 
     def prefixes(self) -> Iterator[Prefix]:
         """Yield each network of the pool, with the field path of its entry in spec.addresses."""
-        for number, entry in enumerate(self.entries):
-            yield from (Prefix(network, self.pool.name, f"spec.addresses[{number}]") for network in entry)
+        for number, (entry, text) in enumerate(zip(self.entries, self.written, strict=True)):
+            yield from (
+                Prefix(network, self.pool.name, f"spec.addresses[{number}]", text) for network in entry
+            )
 
 
 def pool_of(resource: Resource, last_good: Pool | None = None) -> WrittenPool:
@@ -66,7 +70,9 @@ def pool_of(resource: Resource, last_good: Pool | None = None) -> WrittenPool:
         spread=is_on(resource.metadata.annotations, SPREAD, last_good is not None and last_good.spread),
     )
     masked = tuple(host_bits(spec.addresses, "spec.addresses"))
-    return WrittenPool(pool, resource.metadata.labels, entries, largest_blocks(entries), masked)
+    return WrittenPool(
+        pool, resource.metadata.labels, entries, largest_blocks(entries), masked, spec.addresses
+    )
 
 
 def networks_in(resource: Resource) -> Iterator[Network]:

@@ -206,8 +206,12 @@ class _Reader:
                 pools[name], count = each, count + len(each.pool.networks)
         for older, younger in overlaps([prefix for each in pools.values() for prefix in each.prefixes()]):
             for one, other in ((younger, older), (older, younger)):
-                text = f"{one.network} overlaps with {other.network} of IPAddressPool {shown(other.pool)}"
-                self._conflict(POOL, one.pool, f"{one.path}: {text}: an address must be listed once")
+                text = f"{shown(one.written)} overlaps with {shown(other.written)} of IPAddressPool {shown(other.pool)}"
+                self._conflict(
+                    POOL,
+                    one.pool,
+                    f"{one.path}: {text}: an address must be listed once, so shrink one of the two entries",
+                )
             del pools[younger.pool]
         return pools
 

@@ -19,6 +19,7 @@ spec:
     - {name: Auto Assign, jsonPath: .spec.autoAssign, type: boolean}
     - {name: Avoid Buggy IPs, jsonPath: .spec.avoidBuggyIPs, type: boolean}
     - {name: Addresses, jsonPath: .spec.addresses, type: string}
+    - {name: Valid, jsonPath: '.status.conditions[?(@.type=="Valid")].status', type: string}
     schema:
       openAPIV3Schema:
         type: object
@@ -159,6 +160,7 @@ spec:
     - {name: IPAddressPool Selectors, jsonPath: .spec.ipAddressPoolSelectors, type: string}
     - {name: Interfaces, jsonPath: .spec.interfaces, type: string}
     - {name: Node Selectors, jsonPath: .spec.nodeSelectors, type: string, priority: 10}
+    - {name: Valid, jsonPath: '.status.conditions[?(@.type=="Valid")].status', type: string}
     schema:
       openAPIV3Schema:
         type: object
@@ -343,6 +345,7 @@ spec:
     - {name: IPAddressPool Selectors, jsonPath: .spec.ipAddressPoolSelectors, type: string}
     - {name: Peers, jsonPath: .spec.peers, type: string}
     - {name: Node Selectors, jsonPath: .spec.nodeSelectors, type: string, priority: 10}
+    - {name: Valid, jsonPath: '.status.conditions[?(@.type=="Valid")].status', type: string}
     schema:
       openAPIV3Schema:
         type: object
@@ -513,6 +516,7 @@ spec:
     - {name: ASN, jsonPath: .spec.peerASN, type: string}
     - {name: BFD Profile, jsonPath: .spec.bfdProfile, type: string}
     - {name: Multi Hops, jsonPath: .spec.ebgpMultiHop, type: string}
+    - {name: Valid, jsonPath: '.status.conditions[?(@.type=="Valid")].status', type: string}
     schema:
       openAPIV3Schema:
         type: object
@@ -656,6 +660,7 @@ spec:
     - {name: ASN, jsonPath: .spec.peerASN, type: string}
     - {name: BFD Profile, jsonPath: .spec.bfdProfile, type: string}
     - {name: Multi Hops, jsonPath: .spec.ebgpMultiHop, type: string}
+    - {name: Valid, jsonPath: '.status.conditions[?(@.type=="Valid")].status', type: string}
     schema:
       openAPIV3Schema:
         type: object
@@ -809,6 +814,7 @@ spec:
     - {name: Transmit Interval, jsonPath: .spec.transmitInterval, type: integer}
     - {name: Receive Interval, jsonPath: .spec.receiveInterval, type: integer}
     - {name: Multiplier, jsonPath: .spec.detectMultiplier, type: integer}
+    - {name: Valid, jsonPath: '.status.conditions[?(@.type=="Valid")].status', type: string}
     schema:
       openAPIV3Schema:
         type: object
@@ -864,6 +870,9 @@ spec:
     storage: true
     subresources:
       status: {}
+    additionalPrinterColumns:
+    - {name: Age, jsonPath: .metadata.creationTimestamp, type: date}
+    - {name: Valid, jsonPath: '.status.conditions[?(@.type=="Valid")].status', type: string}
     schema:
       openAPIV3Schema:
         type: object

@@ -96,7 +96,8 @@ def test_a_service_that_requires_both_keeps_the_one_that_it_has() -> None:
     assert status(core) == ["198.18.1.1"]
     text = f'Failed to allocate IP for "default/web": {NO_SIX}; it keeps "198.18.1.1"'
     assert core.warnings == {"default/web": [text]}
-    assert [event.message for _, event in core.reminders()] == [text]
+    ((_, reminder),) = core.reminders()
+    assert reminder.message.startswith(f"{text}. Add a range of each IP family")
 
 
 def test_a_family_that_runs_out_is_named_and_the_next_release_gives_it() -> None:

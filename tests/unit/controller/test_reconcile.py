@@ -7,6 +7,7 @@ from ipaddress import ip_address
 
 from cluster.objects import ConfigMap
 from controller.reconcile import Reconciler, Step
+from tests.remedies import cause_of
 from tests.unit.controller.builders import config_map, service
 from tests.unit.controller.settling import running, settle, write, written
 
@@ -332,7 +333,7 @@ def test_without_a_configuration_the_services_that_wait_are_told_once_for_each_r
     core.set_config(None)
     (step,) = settle(core)
     assert (step.service.metadata.name, step.write, step.outcome.obstacle) == ("a", False, "noConfig")
-    assert [event.message for event in step.events] == [
+    assert [cause_of(event.message) for event in step.events] == [
         'Failed to allocate IP for "default/a": there is no configuration, ConfigMap system/config is missing'
     ]
     core.set_service(service("a", version="2"))
@@ -354,14 +355,15 @@ def test_who_waits_is_told_that_a_newer_configuration_is_refused() -> None:
         "; the last good configuration stays in force until the controller is restarted"
     )
     (step,) = settle(core)
-    assert [event.message for event in step.events] == [
+    assert [cause_of(event.message) for event in step.events] == [
         'Failed to allocate IP for "default/b": no available IPs; the present text of ConfigMap config is refused'
     ]
     core.set_config(ConfigMap(data={"config": "address-pools: [8]"}))
     assert [step.events for step in settle(core)] == [()], "once, not per attempt"
     core.set_config(None)
     assert [event.message for step in settle(core) for event in step.events] == [
-        'Failed to allocate IP for "default/b": no available IPs; ConfigMap config is missing'
+        'Failed to allocate IP for "default/b": no available IPs; ConfigMap config is missing. Create an IPAddressPool '
+        "and an advertisement in namespace metallb-system, or a ConfigMap there whose key config has address-pools."
     ]
 
 
@@ -423,9 +425,9 @@ def test_an_overwritten_address_is_recalled_after_a_restart() -> None:
 
 def test_what_is_still_wrong_is_told_again_in_the_same_words() -> None:
     core = running(config_map("p: 198.18.1.0/32"), service("a"), service("b"))
-    assert [(about and about.metadata.name, event.message) for about, event in core.reminders()] == [
-        ("b", 'Failed to allocate IP for "default/b": no available IPs')
-    ]
+    assert [
+        (about and about.metadata.name, cause_of(event.message)) for about, event in core.reminders()
+    ] == [("b", 'Failed to allocate IP for "default/b": no available IPs')]
     (stale,) = core.set_config(ConfigMap(data={"config": "address-pools: 7"}))
     (step,) = settle(core)
     assert [event for _, event in core.reminders()] == [stale.event, *step.events]

@@ -1,6 +1,7 @@
 """Resources on the embedded API server: what is read of them, and what their statuses say."""
 
 import random
+from datetime import UTC, datetime
 
 import anyio
 import pytest
@@ -12,9 +13,10 @@ from cluster.api.client import ApiClient
 from cluster.config.resources.kinds import KINDS, L2_STATUS, POOL, STATE
 from cluster.config.resources.statuses import L2Status
 from cluster.statusobjects import Report, StatusObjects
+from controller import unserved, unservedwatch
 from controller.leaderelection import LeaderElection
 from tests.resources import l2, peer, pool
-from tests.unit.controller.api_bench import SYSTEM, controller, create, status, status_of, until
+from tests.unit.controller.api_bench import SYSTEM, Event, controller, create, status, status_of, until
 
 pytestmark = pytest.mark.system
 
@@ -55,6 +57,32 @@ async def test_a_service_without_any_pool_is_not_told_of_a_config_map(bench):
 
         await until(told)
         assert (await status(made)).config.source == "resources"
+
+
+async def test_a_service_learns_that_no_speaker_can_be_created(bench, monkeypatch):
+    monkeypatch.setattr(unserved, "LASTING_S", 0.0)
+    monkeypatch.setattr(unservedwatch, "UNSETTLED_S", 0.01)
+    refused = {
+        "metadata": {"name": "refused"},
+        "involvedObject": {"kind": "DaemonSet", "namespace": SYSTEM, "name": "speaker", "uid": "1"},
+        "reason": "FailedCreate",
+        "message": 'pods "speaker-x" is forbidden: violates PodSecurity "baseline:latest": host namespaces',
+        "lastTimestamp": datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
+    }
+    await bench.admin.create(f"/api/v1/namespaces/{SYSTEM}/events", refused, dict)
+    await create(bench, pool(), l2())
+    await bench.service("a")
+    found = []
+
+    async def warned():
+        found[:], _ = await bench.admin.list("/api/v1/events", Event, field_selector="reason=noSpeaker")
+        return bool(found)
+
+    async with controller(bench):
+        await until(warned)
+    (event,) = found
+    assert (event.involvedObject["name"], event.type) == ("a", "Warning")
+    assert f"namespace {SYSTEM} pod-security.kubernetes.io/enforce=privileged" in event.message
 
 
 async def test_a_pool_that_nobody_has_counted_shows_no_counts(bench):

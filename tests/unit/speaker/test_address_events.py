@@ -12,6 +12,8 @@ from announcer.layer2.claims.states import Reason, State
 from announcer.layer2.messages import Announced, ClaimChanged, ForeignAnswer, LeaseExpired, Stalled
 from cluster.api.events import EventRecorder
 from cluster.config.reading import Refusal
+from cluster.remedies.advice import Advice
+from cluster.remedies.announcement import Announcement
 from speaker.main import Speaker
 from speaker.ring.shell import RingKeeper
 from tests.unit.speaker.builders import VIP, node, service
@@ -56,6 +58,7 @@ def test_a_stranger_is_an_event_on_every_service_of_the_address_once(speaker: Sp
     for _ in range(3):
         layer2(speaker.state).heard(stranger)
     said = f"02:00:00:00:00:aa, no speaker's MAC, says by ARP that it has {VIP}"
+    said = Advice(Announcement.ADDRESS_CONFLICT, pools=("lan",), source="configmap").after(said)
     assert recorder.events == [
         (f"Service default/{name}", "Warning", "foreignAnswer", said) for name in ("api", "web")
     ]

@@ -14,12 +14,14 @@ from cluster.api.events import EventRecorder, reference
 from cluster.config.model import Config, Pool
 from cluster.objects import Node, NodeAddress, NodeStatus, ObjectMeta
 from election.order import Order
-from speaker.debounce import SETTLED_S
+from speaker.debounce import REPEAT_S, SETTLED_S
 from speaker.decide.decider import Decider
 from speaker.decide.unannounced import POD_START_S, SERVICES_PER_TICK, Unannounced
 from speaker.decide.views import MAINTENANCE_LABEL
 from speaker.serviceevents import MOVED_S, ServiceEvents
 from speaker.state import SpeakerState
+from tests.edits import edited
+from tests.remedies import cause_of
 from tests.resources import RACK, bgp, config, l2, peer, pool
 from tests.unit.speaker.builders import CONFIG, VIP, node, piece, service
 from tests.unit.speaker.fakes import Recorder
@@ -66,14 +68,15 @@ def test_one_event_says_that_nobody_announces_a_service_any_more() -> None:
     made = Cluster()
     for decider in made.deciders:
         decider.set_slice(piece("web", "node-a", ready=False))
-    for now in (1.0, 2.0, 1.0 + SETTLED_S, 60.0, 5000.0):
+    for now in (1.0, 2.0, 1.0 + SETTLED_S, 60.0, REPEAT_S):
         made.look(now)
     assert made.recorder.events == [
         (
             "Service default/web",
             "Warning",
             "notAnnounced",
-            'nobody announces "198.18.1.1" any more: no ready endpoint (1 known); check the Service\'s selector and its pods',
+            'nobody announces "198.18.1.1" any more: no ready endpoint, and no selector. '
+            "Add spec.selector to Service default/web, or give it an EndpointSlice with a ready endpoint.",
         )
     ]
 
@@ -84,9 +87,9 @@ def test_one_event_says_that_nobody_announces_a_service_any_more() -> None:
         ([], "no valid L2Advertisement or BGPAdvertisement selects"),
         (
             [l2("serviceSelectors: [{matchLabels: {app: other}}]")],
-            "no valid L2Advertisement or BGPAdvertisement selects",
+            "the advertisements of its pool select only other Services",
         ),
-        ([l2(RACK)], "no node with a live speaker may announce it"),
+        ([l2(RACK)], "nodeSelectors select no node that can announce"),
         ([bgp()], "no BGP peer gets its route"),
         ([bgp(), peer(RACK)], "no BGP peer gets its route"),
         ([bgp("peers: [another]"), peer()], "no BGP peer gets its route"),
@@ -99,11 +102,45 @@ def test_one_event_names_an_address_that_the_configuration_leaves_unannounced(ob
     made = Cluster()
     for decider in made.deciders:
         decider.set_config(config(pool(), *objects))
-    for now in (1.0, 1.0 + SETTLED_S, 60.0, 5000.0):
+    for now in (1.0, 1.0 + SETTLED_S, 60.0, REPEAT_S):
         made.look(now)
     assert [(kind, reason, why in message) for _, kind, reason, message in made.recorder.events] == (
         [("Warning", "notAnnounced", True)] if why else []
     )
+
+
+def test_an_event_is_repeated_before_kubernetes_deletes_it() -> None:
+    made = Cluster()
+    for decider in made.deciders:
+        decider.set_config(config(pool()))
+    for now in (1.0, 1.0 + SETTLED_S, 1.0 + SETTLED_S + REPEAT_S):
+        made.look(now)
+    first, second = made.recorder.events
+    assert first == second
+
+
+def test_a_service_that_is_scaled_to_zero_gets_no_repeated_event() -> None:
+    made = Cluster()
+    for decider in made.deciders:
+        decider.set_service(edited(service("web", "198.18.1.1"), {"spec selector": {"app": "web"}}))
+        decider.set_slice(piece("web"))
+    for now in (1.0, 1.0 + SETTLED_S, 60.0, 2 * REPEAT_S, 4 * REPEAT_S):
+        made.look(now)
+    ((*_, message),) = made.recorder.events
+    assert "Unless it is scaled to zero, correct spec.selector (now app=web)" in message
+
+
+def test_a_repair_that_reveals_the_next_mistake_gets_a_new_event() -> None:
+    made = Cluster()
+    for start, objects in ((1.0, [bgp()]), (20.0, [bgp("peers: [another]"), peer()])):
+        for decider in made.deciders:
+            decider.set_config(config(pool(), *objects))
+        made.look(start)
+        made.look(start + SETTLED_S)
+    assert [cause_of(message).partition("because ")[2] for *_, message in made.recorder.events] == [
+        "there is no BGP peer",
+        "the advertisement names no existing peer",
+    ]
 
 
 def test_a_new_service_gets_time_to_start_its_pods() -> None:

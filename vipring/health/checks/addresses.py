@@ -12,16 +12,18 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from cluster.remedies.advice import Advice, Remedy
+from cluster.remedies.announcement import Announcement, Owner
 from cluster.text import few
-from speaker.decide.diagnosis import why_nobody
 from speaker.decide.unannounced import POD_START_S
 from speaker.status import ESTABLISHED, AddressStatus, ServiceDiagnosis, SpeakerStatus, Unready, VipStatus
-from vipring.health.announcements import by_owner
+from vipring.health.announcements import INTERFACE_MISSING, by_owner
 from vipring.health.catalog import Finding, finding
 from vipring.health.checks.speakers import FIRST_S, WAITING_S, conditions
 from vipring.health.checks.spreading import shares_by_address
 from vipring.health.snapshot import ResourceFacts, Snapshot, seconds_between
-from vipring.health.wording.sentences import missing
+from vipring.health.wording.remedies import advice_in, of_diagnosis
+from vipring.health.wording.sentences import missing, why_unannounced
 from vipring.health.wording.words import WAIT, counted, grouped, named
 from vipring.kube import codes
 
@@ -34,6 +36,18 @@ _NO_SPEAKER: Final = "no speaker runs"
 _TWO_OWNERS: Final = "two owners"
 _FOREIGN_HOST: Final = "another machine answers"
 BOTH_ANSWER: Final = "announced, but another machine answers too"
+_OWNER_DOWN: Final = "its owner is down"
+_NOT_TAKEN: Final = {version: f"no router takes IPv{version} routes" for version in (4, 6)}
+_REMEDIES: Final[dict[str, Remedy]] = {
+    _NO_OWNER: Announcement.NO_CANDIDATE,
+    _NO_PEER: Announcement.PEER_ON_OTHER_NODES,
+    _OWNER_DOWN: Owner.DOWN,
+    INTERFACE_MISSING: Announcement.INTERFACE_MISSING,
+    "conflicted": Announcement.ADDRESS_CONFLICT,
+    **dict.fromkeys(_NOT_TAKEN.values(), Owner.ROUTES_NOT_TAKEN),
+    **{each.value: each for each in Owner},
+}
+"""The remedy for an unannounced row's reason: a text of this module, or an owner's code before its comma."""
 
 
 class AddressRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -111,7 +125,7 @@ class _Words:
             return "unknown", "no node has confirmed a session"
         if any(session.state != ESTABLISHED for each in heard for session in each.peers):
             return "unannounced", NO_SESSION
-        return "unannounced", f"no router takes IPv{version} routes"
+        return "unannounced", _NOT_TAKEN[version]
 
     def _age_s(self, node: str, moment: str) -> float:
         return self._answer_s[node] + seconds_between(moment, self.heard[node].now)
@@ -179,13 +193,14 @@ def address_rows(snapshot: Snapshot) -> list[AddressRow]:
     for each in table.addresses:
         row = _by_layer2(each, words, table) if each.elected else _by_bgp(each, words, table)
         if problem := next((unserved[key] for key in each.services if key in unserved), None):
-            reason = why_nobody(problem.problem, problem.endpoints).partition(";")[0]
-            row = replace(row, state="unannounced", reason=reason)
+            row = replace(row, state="unannounced", reason=why_unannounced(problem))
         rows.append(replace(row, shares=shares[row.address]) if row.address in shares else row)
     listed = {row.address for row in rows}
     unlisted = ((address, each.service) for each in table.unserved for address in each.addresses)
     others = (pair for pair in unlisted if pair[0] not in listed)
-    return rows + _unadvertised(others, "unannounced", "nothing advertises it")
+    pools = {address: each.pools[0] for each in table.unserved if each.pools for address in each.addresses}
+    unadvertised = _unadvertised(others, "unannounced", "nothing advertises it")
+    return rows + [replace(row, pool=pools.get(row.address, "")) for row in unadvertised]
 
 
 def _by_layer2(row: AddressStatus, words: _Words, table: SpeakerStatus) -> AddressRow:
@@ -218,7 +233,7 @@ def _state(owner: str | None, view: VipStatus | None, words: _Words, *, ring: bo
         return "unannounced", _NO_OWNER
     own = words.heard.get(owner)
     if own is None and (owner in words.gone or not (ring or words.unheard)):
-        return ("moving", "") if ring else ("unannounced", "its owner is down")
+        return ("moving", "") if ring else ("unannounced", _OWNER_DOWN)
     if own is None or (view is None and not own.view):
         return "unknown", "its owner has not confirmed that it announces"
     known = by_owner(owner, view, own)
@@ -262,7 +277,8 @@ def check_addresses(snapshot: Snapshot) -> Iterator[Finding]:
             "AddressNotAnnounced",
             named("address", [*rows]),
             _NO_SPEAKER,
-            f"see `kubectl get pods -n {snapshot.namespace}`",
+            # If speakers have Pods that do not run, their own finding replaces this one. So these are starting.
+            WAIT if snapshot.speakers else advice_in(snapshot, Owner.NO_SPEAKER).text,
             nodes=(each.node for each in snapshot.speakers),
             services=(key for row in rows.values() for key in row.services),
         )
@@ -276,13 +292,18 @@ def check_addresses(snapshot: Snapshot) -> Iterator[Finding]:
     def owners(addresses: list[str]) -> list[str]:
         return sorted({rows[address].owner or "" for address in addresses} - {""})
 
+    def cure(remedy: Remedy, addresses: list[str]) -> str:
+        pools = tuple(dict.fromkeys(rows[address].pool for address in addresses))
+        return advice_in(snapshot, remedy, pools=pools, nodes=tuple(owners(addresses))).text
+
     for reason in (BOTH_ANSWER, _FOREIGN_HOST):
         taken = [address for address, row in rows.items() if row.reason == reason]
         macs = (
             (view.claim.mac, address) for address in taken for view in views[address].values() if view.claim
         )
         for mac, addresses in grouped(pair for pair in macs if pair[0]):
-            cause, remedy = _of_foreign_host(mac, owners(addresses), announced=reason == BOTH_ANSWER)
+            cause = _of_foreign_host(mac, owners(addresses), announced=reason == BOTH_ANSWER)
+            remedy = cure(Announcement.ADDRESS_CONFLICT, addresses)
             yield found("AddressConflict", addresses, cause, remedy, owners(addresses))
     if twice := [address for address, row in rows.items() if row.reason == _TWO_OWNERS]:
         nodes = sorted(
@@ -296,24 +317,20 @@ def check_addresses(snapshot: Snapshot) -> Iterator[Finding]:
     for why, addresses in grouped((row.reason, row.address) for row in silent if row.reason != NO_SESSION):
         nodes = owners(addresses)
         cause = f"the owner {few(nodes)} does not announce ({why})" if nodes else why
-        yield found("AddressNotAnnounced", addresses, cause, f"see `vipring explain {addresses[0]}`", nodes)
+        remedy = cure(_REMEDIES.get(why.partition(",")[0], Owner.NOT_YET), addresses)
+        yield found("AddressNotAnnounced", addresses, cause, remedy, nodes)
     if moving := [address for address, row in rows.items() if row.state == "moving"]:
         yield found("AddressMoving", moving, "a new owner is taking over", WAIT, [])
 
 
-def _of_foreign_host(mac: str, nodes: list[str], *, announced: bool) -> tuple[str, str]:
-    """Return cause and remedy for addresses that the machine with this MAC has. `nodes` are their owners."""
+def _of_foreign_host(mac: str, nodes: list[str], *, announced: bool) -> str:
+    """Describe addresses that the machine with this MAC has. `nodes` are their owners."""
     machine = f"the machine with the MAC address {mac}"
-    remedy = "take the address out of the pool, or find that machine in your switch or DHCP server and change its address"
     if announced:
         return (
-            f"{machine} answers, and the cluster announces too (on {few(nodes)}), so clients can reach either",
-            remedy,
+            f"{machine} answers, and the cluster announces too (on {few(nodes)}), so clients can reach either"
         )
-    return (
-        f"{machine} answers, so the cluster waits and does not announce",
-        f"if the address is moving here, remove it from that machine; otherwise {remedy}",
-    )
+    return f"{machine} answers, so the cluster waits and does not announce"
 
 
 def _of_two_owners(nodes: list[str], views: list[dict[str, VipStatus]]) -> tuple[str, str]:
@@ -328,7 +345,7 @@ def _of_two_owners(nodes: list[str], views: list[dict[str, VipStatus]]) -> tuple
             f"{cause}; the handover from {few(former)} has not ended",
             f"if that lasts, check that the nodes share a segment, and delete the speaker Pod on {few(former)}",
         )
-    return cause, "the speakers disagree: `vipring doctor` compares their views"
+    return cause, Advice(Owner.OTHER_OWNER).text
 
 
 def check_services(snapshot: Snapshot) -> Iterator[Finding]:
@@ -341,7 +358,7 @@ def check_services(snapshot: Snapshot) -> Iterator[Finding]:
     # after that fetch, so the list's age stands in for the Service's age.
     unlisted_s = snapshot.age_s(snapshot.services_listed)
     patience_s = {"noIPAllocated": FIRST_S if leader is None else WAITING_S, "noReadyEndpoint": POD_START_S}
-    alike: dict[tuple[str, bool], list[ServiceDiagnosis]] = {}
+    alike: dict[tuple[str, bool, str], list[ServiceDiagnosis]] = {}
     for each in table.unserved:
         age_s = snapshot.age_s(created[each.service]) if each.service in created else unlisted_s
         problem = each.problem or ("" if each.ready_endpoints else "noReadyEndpoint")
@@ -350,8 +367,9 @@ def check_services(snapshot: Snapshot) -> Iterator[Finding]:
         in_grace = problem == "noIPAllocated" and leader is not None and each.service in leader.waiting
         if in_grace or age_s < patience_s.get(problem, -math.inf):
             problem = ""
-        alike.setdefault((problem, problem == "noReadyEndpoint" and not each.endpoints), []).append(each)
-    for (problem, empty), services in alike.items():
+        empty = problem == "noReadyEndpoint" and not each.endpoints
+        alike.setdefault((problem, empty, each.why_code if problem else ""), []).append(each)
+    for (problem, empty, _), services in alike.items():
         keys = [each.service for each in services]
         what, first = named("Service", keys), replace(services[0], problem=problem)
         if not problem:
@@ -361,37 +379,24 @@ def check_services(snapshot: Snapshot) -> Iterator[Finding]:
         kind = {"noReadyEndpoint": "NoEndpoints", "noIPAllocated": "ServicePending"}.get(
             problem, "ServiceNotAnnounced"
         )
-        remedy = _remedy(snapshot, first)
+        remedy = of_diagnosis(snapshot, first)
         if empty:
             cause = "it has no endpoint: it is scaled to zero, its selector is wrong or missing, or no Pod has started"
         elif problem == "noIPAllocated" and leader is not None and leader.waiting_writes:
             cause = f"no address: the controller has {counted(leader.waiting_writes, 'write')} waiting for the API server"
-            remedy = (
-                "read the controller's log, and check its right to services/status and any admission webhook"
-            )
+            remedy = "Give the controller the right to patch services/status, or repair the admission webhook that its log names."
         elif problem == "noMatchingAdvertisement" and (stray := _naming_unknown_pool(snapshot)):
             cause = (
                 f"{missing(first, table, snapshot.namespace)}; "
                 f"{stray.kind} {stray.name} names {few(stray.unknown_pools)}, but there is no such pool"
             )
-            remedy = f"put {few(first.pools) or 'its pool'} into spec.ipAddressPools of an advertisement"
         elif services[0].problem:
             cause = missing(first, table, snapshot.namespace)
         else:
-            cause = why_nobody(problem, first.endpoints)
+            cause = why_unannounced(first)
         example = f"for example {keys[0]}: " if len(keys) > 1 else ""
         yield finding(kind, what, example + cause, remedy, services=keys, severity="note" if empty else None)
 
 
 def _naming_unknown_pool(snapshot: Snapshot) -> ResourceFacts | None:
     return next((each for each in snapshot.resources if each.is_read and each.unknown_pools), None)
-
-
-def _remedy(snapshot: Snapshot, diagnosis: ServiceDiagnosis) -> str:
-    service = next((each for each in snapshot.services if each.key == diagnosis.service), None)
-    if diagnosis.problem != "noReadyEndpoint" or service is None:
-        return f"see `vipring explain {diagnosis.service}`"
-    if not service.selector:
-        return "it has no selector: add spec.selector, or give it an EndpointSlice with a ready endpoint"
-    labels = ",".join(f"{key}={value}" for key, value in service.selector.items())
-    return f"see what its selector finds: `kubectl get pods -n {service.key.partition('/')[0]} -l {labels}`"

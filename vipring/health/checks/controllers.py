@@ -5,12 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from cluster.remedies.allocation import Allocation
 from cluster.text import few, shown
 from controller.lease import TIMERS
 from controller.status import ControllerStatus
 from vipring.health.catalog import Finding, finding
+from vipring.health.checks.installation import waiting_for_refused_pools
 from vipring.health.checks.speakers import WAITING_S, Condition, State, down_nodes, is_ending, unanswered
 from vipring.health.snapshot import Controller, Difference, PodFacts, Snapshot
+from vipring.health.wording.remedies import advice_in, of_allocation
 from vipring.health.wording.words import WAIT, counted, grouped, named, of_services, pod_commands
 from vipring.kube import codes
 
@@ -19,16 +22,8 @@ ALMOST_FULL: Final = 0.9
 _NO_ADDRESS: Final = "no new Service gets an address"
 _UNKNOWN_PENDING: Final = "it does not know the pending {}"
 
-_PENDING: Final = {
-    "unknownPool": ("UnknownPool", "correct the annotation metallb.io/address-pool, or create the pool"),
-    "poolExhausted": ("PoolExhausted", "extend the pool, or free an address"),
-    "notInPool": (
-        "ServicePending",
-        "no pool gives out the address that it asks for: correct loadBalancerIP or metallb.io/loadBalancerIPs, or extend a pool",
-    ),
-}
-"""Maps the controller's reason for not allocating an address to a finding id and a remedy."""
-_OTHER: Final = ("ServicePending", "change what the Service asks for, or the pools")
+_PENDING: Final = {"unknownPool": "UnknownPool", "poolExhausted": "PoolExhausted"}
+"""The finding ids for the controller's reasons not to allocate an address. Any other is ServicePending."""
 
 
 def controller_conditions(snapshot: Snapshot) -> dict[str, Condition]:
@@ -92,7 +87,7 @@ def _absent(snapshot: Snapshot, known: dict[str, Condition]) -> Finding:
     pods, namespace = [each.pod for each in snapshot.controllers], snapshot.namespace
     cause = f"none runs, so {_NO_ADDRESS}"
     if not pods:
-        remedy = f"see `kubectl describe deployment -n {namespace}`"
+        remedy = f"Give the controller's Deployment in namespace {namespace} at least one replica. If it has, correct what the Event FailedCreate in `kubectl describe replicaset -n {namespace}` names."
         return finding("ControllerAbsent", "the controller", cause, remedy)
     names = [pod.name for pod in pods]
     first = next((pod for pod in pods if known[pod.name].state != "down"), pods[0])
@@ -138,13 +133,15 @@ def check_allocation(snapshot: Snapshot) -> Iterator[Finding]:
     if leader is None or not leader.pools:
         return
     exhausted = False
-    for why, keys in grouped((why, key) for key, why in leader.pending.items()):
-        kind, remedy = _PENDING.get(codes.pending(leader, keys[0]), _OTHER)
+    refused = waiting_for_refused_pools(snapshot)
+    for why, keys in grouped((why, key) for key, why in leader.pending.items() if key not in refused):
+        kind = _PENDING.get(codes.pending(leader, keys[0]), "ServicePending")
+        remedy = of_allocation(snapshot, leader, keys[0])
         exhausted |= kind == "PoolExhausted"
         yield of_services(kind, keys, f"no address: {why}", remedy)
     for why, keys in grouped((why, key) for key, why in leader.lacking.items()):
         cause = f"no address of the second family: {why}"
-        remedy = "unless one address is enough, give its pool free addresses of that family"
+        remedy = of_allocation(snapshot, leader, keys[0])
         yield of_services("ServicePending", keys, cause, remedy, severity="note")
     # Do not warn about pools with fewer than ten addresses, which are usually meant to be full.
     full = [
@@ -152,7 +149,8 @@ def check_allocation(snapshot: Snapshot) -> Iterator[Finding]:
     ]
     if full and not exhausted:
         cause = f"{full[0].name} has {counted(full[0].capacity - full[0].addresses, 'address')} left of {full[0].capacity}"
-        yield finding("PoolAlmostFull", named("pool", [each.name for each in full]), cause, "extend the pool")
+        remedy = advice_in(snapshot, Allocation.POOL_EXHAUSTED, pools=(full[0].name,)).text
+        yield finding("PoolAlmostFull", named("pool", [each.name for each in full]), cause, remedy)
 
 
 def check_staleness(snapshot: Snapshot) -> Iterator[Finding]:

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from cluster.remedies.advice import Advice
+from cluster.remedies.announcement import Announcement
 from cluster.text import few
 from speaker.status import SpeakerStatus, VipStatus
 from vipring.health.announcements import INTERFACE_MISSING, by_owner, missing_interfaces
 from vipring.health.catalog import Finding, finding
-from vipring.health.checks.interfaces import INTERFACE_REMEDY
 from vipring.health.snapshot import Snapshot, seconds_between
 from vipring.health.wording.words import named
 
@@ -59,5 +60,5 @@ def _why(name: str, view: VipStatus | None, status: SpeakerStatus | None) -> tup
         return "it does not take itself for the owner", ""
     known = by_owner(name, view, status)
     if known.reason == INTERFACE_MISSING:
-        return missing_interfaces(known), INTERFACE_REMEDY
+        return missing_interfaces(known), Advice(Announcement.INTERFACE_MISSING, nodes=(name,)).text
     return f"it is elected, but does not announce ({known.reason})", ""

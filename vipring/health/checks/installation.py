@@ -9,11 +9,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.remedies.allocation import Allocation
 from cluster.text import few
 from speaker.status import ServiceDiagnosis, Unready
 from vipring.health.catalog import Finding, finding
 from vipring.health.checks.speakers import NO_CONFIG, conditions
 from vipring.health.snapshot import INVENTORY, RESOURCES, Snapshot, seconds_between
+from vipring.health.wording.remedies import advice_in
 from vipring.health.wording.sentences import missing, refusal
 from vipring.health.wording.words import grouped, named, of_nodes, of_services
 from vipring.kube import codes
@@ -23,9 +25,8 @@ TABLE_S: Final = 30.0
 WRONG_CLOCK_S: Final = 120.0
 """The clock skew from this machine beyond which a speaker is suspected of rejecting valid certificates."""
 _BY_URL: Final = "ask a speaker with `vipring status --url http://NODE-IP:7472`"
-_CORRECT: Final = "correct it: a Pod that starts does not know the last valid version"
-_CORRECT_POOLS: Final = (
-    "correct it: no change applies until then, and `vipring plan --live` shows what a Pod starts with"
+_CORRECT: Final = (
+    "Correct the field that the error names, because a Pod that starts does not know the last valid version."
 )
 
 
@@ -163,12 +164,21 @@ def _minute(time: str) -> str:
     return f"{datetime.fromisoformat(time):%Y-%m-%d %H:%M} UTC"
 
 
+def waiting_for_refused_pools(snapshot: Snapshot) -> set[str]:
+    """Return the Services that ask for an unknown pool while the pools are refused, since it may be one of those."""
+    leader = snapshot.leader()
+    if leader is None or not codes.is_refused(leader.config) or leader.config.bgp_only:
+        return set()
+    return {key for key in leader.pending if codes.pending(leader, key) == "unknownPool"}
+
+
 def check_config(snapshot: Snapshot) -> Iterator[Finding]:
     """A configuration that is refused or missing."""
     heard, leader = snapshot.heard(), snapshot.leader()
     home = snapshot.config_namespace or snapshot.namespace
     unserved = snapshot.table.unserved if snapshot.table is not None else ()
     waiting = [each.service for each in unserved if each.problem in {"noConfig", "noPools"}]
+    waiting += waiting_for_refused_pools(snapshot)
     errors = {node: each.config.error for node, each in heard.items() if each.config.error}
     without = [node for node, each in heard.items() if codes.unready(each) in NO_CONFIG]
     refused = grouped((error, node) for node, error in errors.items() if codes.is_refused(heard[node].config))
@@ -181,7 +191,7 @@ def check_config(snapshot: Snapshot) -> Iterator[Finding]:
             "ConfigRefused",
             "the ConfigMap" if worst.source == "configmap" else "the metallb.io resources",
             f"it is refused{effect}; {refusal(worst)}",
-            _CORRECT_POOLS if of_pools else _CORRECT,
+            advice_in(snapshot, Allocation.CONFIG_REFUSED).text if of_pools else _CORRECT,
             nodes=unready or nodes,
             services=waiting,
             severity="error" if waiting or of_pools else None,
@@ -191,14 +201,21 @@ def check_config(snapshot: Snapshot) -> Iterator[Finding]:
     table = snapshot.table
     if leader is not None and codes.is_refused(leader.config) and not errors:
         cause = f"the controller refuses it: {leader.config.error}"
-        yield finding("ConfigRefused", "the configuration", cause, "correct it")
+        yield finding(
+            "ConfigRefused",
+            "the configuration",
+            cause,
+            advice_in(snapshot, Allocation.CONFIG_REFUSED).text,
+            services=waiting,
+            severity="error" if waiting else None,
+        )
     elif table is not None and table.api.connected and not table.config.pools:
         diagnosis = ServiceDiagnosis("", "noPools" if table.config.loaded else "noConfig")
         yield finding(
             "ConfigMissing",
             f"namespace {home}",
             missing(diagnosis, table, home),
-            "create an IPAddressPool and an advertisement (docs/resources.md)",
+            advice_in(snapshot, Allocation.NO_POOL).text,
             services=waiting,
             severity="error" if waiting else "warning" if without else "note",
         )

@@ -6,16 +6,15 @@ from collections.abc import Iterable, Iterator
 from ipaddress import ip_address, ip_network
 from typing import Final
 
+from cluster.remedies.announcement import Announcement
 from cluster.text import few
 from speaker.status import BlockedStatus, SpeakerStatus
 from vipring.health.announcements import INTERFACE_MISSING, by_owner, missing_interfaces
 from vipring.health.catalog import Finding, Severity, finding
 from vipring.health.snapshot import Snapshot
+from vipring.health.wording.remedies import advice_in
 from vipring.health.wording.words import named
 
-INTERFACE_REMEDY: Final = (
-    "correct the L2Advertisement's `interfaces`, or exclude the node with its `nodeSelectors`"
-)
 _LINK_REMEDY: Final = "check the cable, the switch port and the VLAN of {name}"
 _TEXTS: Final = {
     "down": ("{name} is down or has no carrier", _LINK_REMEDY),
@@ -56,7 +55,7 @@ def check_interfaces(snapshot: Snapshot) -> Iterator[Finding]:
             "InterfaceMissing",
             named("address", addresses),
             f"not announced: {causes[0]}",
-            INTERFACE_REMEDY,
+            advice_in(snapshot, Announcement.INTERFACE_MISSING, nodes=tuple(dict.fromkeys(nodes))).text,
             nodes=nodes,
             services=(key for keys in services for key in keys),
         )

@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from cluster.address import Network
+from cluster.remedies.allocation import Allocation
+from cluster.remedies.announcement import Announcement, Placement
 from cluster.text import few, shown
 from speaker.decide.diagnosis import parse
 from speaker.status import RelayPart
@@ -13,6 +15,7 @@ from vipring.health.catalog import Finding, finding
 from vipring.health.checks.interfaces import blocked
 from vipring.health.checks.speakers import FIRST_S
 from vipring.health.snapshot import ResourceFacts, Snapshot
+from vipring.health.wording.remedies import advice_in
 from vipring.health.wording.subnets import subnets_of, without_layer2
 from vipring.health.wording.words import grouped, of_nodes, of_services
 from vipring.kube import codes
@@ -60,11 +63,11 @@ def check_subnets(snapshot: Snapshot) -> Iterator[Finding]:
             f"pool {pool}",
             f"no node has a subnet with {few(address for address, _ in rows)}, so clients may never ask for it by "
             f"{'ARP' if version == 4 else 'NDP'}; the nodes have {few(map(str, by_version[version]))}",
-            "take the pool from a subnet of the nodes, unless the router has the pool's subnet on their link too",
+            advice_in(snapshot, Placement.OUTSIDE_SUBNET, pools=(pool,)).text,
             services=(key for _, keys in rows for key in keys),
         )
     for (pool, subnet), keys in inside.items():
-        cause, remedy = without_layer2("it", subnet, table.config.source)
+        cause, remedy = without_layer2("it", subnet, table.config.source, pool=pool)
         yield finding("BgpPoolInSubnet", f"pool {pool}", cause, remedy, services=keys)
 
 
@@ -92,7 +95,7 @@ def check_subnet_ends(snapshot: Snapshot) -> Iterator[Finding]:
                 "PoolOutsideSubnet",
                 f"pool {row.pool}",
                 f"{row.address} is {ends[row.address]}, which clients may not accept as a host's",
-                "write the pool as a range FIRST-LAST without that address",
+                advice_in(snapshot, Placement.SUBNET_END, pools=(row.pool,)).text,
                 services=row.services,
             )
 
@@ -106,7 +109,7 @@ def check_node_addresses(snapshot: Snapshot) -> Iterator[Finding]:
                 "NodeAddressInPool",
                 f"pool {row.pool}",
                 f"{row.address} is the own address of node {nodes[row.address]}, so it cannot fail over",
-                "unless that is meant, take the nodes' addresses out of the pool",
+                advice_in(snapshot, Announcement.NODE_ADDRESS, pools=(row.pool,)).text,
                 services=row.services,
             )
 
@@ -127,7 +130,7 @@ def check_classes(snapshot: Snapshot) -> Iterator[Finding]:
             "ClassNotServed",
             keys,
             f"no address: nothing seems to serve {has}; vipring serves {f'the class {ours}' if ours else 'Services without a class'}",
-            f"create the Service again {f'with the class {ours}' if ours else 'without the class'}, or check the load balancer that should serve it",
+            advice_in(snapshot, Allocation.OTHER_CLASS, service=keys[0]).text,
         )
 
 
@@ -144,7 +147,7 @@ def check_namespaces(snapshot: Snapshot) -> Iterator[Finding]:
             "WrongNamespace",
             few(f"{each.kind} {namespace}/{each.name}" for each in resources),
             f"nobody reads namespace {namespace}: controller and speakers read only {home}",
-            f"apply the file again with `namespace: {home}`, and delete what is in {namespace}",
+            f"Apply each of them again with metadata.namespace set to {home}, and delete the copy in {namespace}.",
             services=waiting,
             severity="error" if waiting else None,
         )

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
+from cluster.remedies.advice import Advice
+from cluster.remedies.announcement import Owner
+from cluster.remedies.sessions import Session, session_advice
 from cluster.text import few
 from speaker.status import ESTABLISHED, BfdFault, PeerStatus, SpeakerStatus
 from vipring.health.catalog import Finding, finding
@@ -18,11 +21,6 @@ from vipring.kube import codes
 _LONG_HOLD_S: Final = 30
 _ON_THE_NODE: Final = ("127.", "[::1]")
 """A peer on loopback dies with its node, so its hold time does not matter."""
-_REMEDIES: Final = {
-    "PodStarting": WAIT,
-    "BfdDown": "open UDP port 3784 (4784 for multihop), and enable BFD for the node on the router",
-    "BgpSessionDown": "check the router and the BGPPeer; `vipring peers` lists each session",
-}
 
 
 def check_sessions(snapshot: Snapshot) -> Iterator[Finding]:
@@ -31,17 +29,17 @@ def check_sessions(snapshot: Snapshot) -> Iterator[Finding]:
     reached = {
         codes.router(each) for status in heard.values() for each in status.peers if each.state == ESTABLISHED
     }
-    troubled: dict[tuple[str, str], dict[str, str]] = {}
+    troubled: dict[tuple[str, str], dict[str, PeerStatus]] = {}
     for node, status in heard.items():
         for session in status.peers:
             if kind := _trouble(status, session, reached=codes.router(session) in reached):
-                troubled.setdefault((kind, codes.router(session)), {})[node] = _why(session)
-    alike: dict[tuple[str, tuple[str, ...]], list[str]] = {}
-    for (kind, router), errors in troubled.items():
-        alike.setdefault((kind, tuple(errors)), []).append(router)
+                troubled.setdefault((kind, codes.router(session)), {})[node] = session
+    alike: dict[tuple[str, tuple[str, ...], str], list[str]] = {}
+    for (kind, router), by_node in troubled.items():
+        alike.setdefault((kind, tuple(by_node), _typical(by_node.values()).error_code), []).append(router)
     cut_off = _cut_off(snapshot) if alike else {}
-    for (kind, nodes), routers in alike.items():
-        error = Counter(troubled[kind, routers[0]].values()).most_common(1)[0][0]
+    for (kind, nodes, _), routers in alike.items():
+        typical = _typical(troubled[kind, routers[0]].values())
         what = (
             "BFD is not up"
             if kind == "BfdDown"
@@ -53,12 +51,26 @@ def check_sessions(snapshot: Snapshot) -> Iterator[Finding]:
         yield finding(
             kind,
             named("peer", routers),
-            f"{what} on {few(nodes)}: {error}",
-            _REMEDIES[kind],
+            f"{what} on {few(nodes)}: {_why(typical)}",
+            _remedy(kind, typical, nodes),
             nodes=nodes,
             services=lost,
             severity="error" if lost and kind != "PodStarting" else None,
         )
+
+
+def _typical(sessions: Iterable[PeerStatus]) -> PeerStatus:
+    """Return a session with the commonest fault."""
+    every = list(sessions)
+    faults = Counter(map(_why, every))
+    return max(every, key=lambda each: faults[_why(each)])
+
+
+def _remedy(kind: str, session: PeerStatus, nodes: Iterable[str]) -> str:
+    if kind == "PodStarting":
+        return WAIT
+    code = Session.BFD_DOWN.value if kind == "BfdDown" else session.error_code
+    return session_advice(code, session.name, (session.my_asn, session.peer_asn), nodes).text
 
 
 def _cut_off(snapshot: Snapshot) -> dict[tuple[str, ...], list[str]]:
@@ -106,7 +118,7 @@ def check_routes(snapshot: Snapshot) -> Iterator[Finding]:
             "AddressNotAnnounced",
             named("peer", routers),
             "some routes cannot be sent to it",
-            "`vipring explain SERVICE` says why",
+            Advice(Owner.ROUTES_NOT_TAKEN).text,
             severity="note" if any(each.routes for _, each in sessions) else None,
         )
 

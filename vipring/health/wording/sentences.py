@@ -6,7 +6,7 @@ from typing import Final
 
 from cluster.config.reading import no_pool
 from cluster.text import few
-from speaker.decide.diagnosis import why_nobody
+from speaker.decide.diagnosis import UNANNOUNCED, why_nobody
 from speaker.status import ConfigStatus, ServiceDiagnosis, SpeakerStatus
 
 WITHOUT_RING: Final = "nobody takes over the layer 2 addresses of a node that dies"
@@ -38,13 +38,18 @@ def refusal(config: ConfigStatus) -> str:
     return f"{effect}; what is wrong: {config.error}"
 
 
+def why_unannounced(diagnosis: ServiceDiagnosis) -> str:
+    """Return why nobody announces a Service's address. A speaker before 0.10.0 gives no details."""
+    return diagnosis.why or why_nobody(diagnosis.problem, diagnosis.endpoints)
+
+
 def missing(diagnosis: ServiceDiagnosis, status: SpeakerStatus, namespace: str = "metallb-system") -> str:
-    """One sentence that says what keeps a service from being announced, and what to do. `namespace` is the speakers'."""
+    """One sentence that says what keeps a service from being announced. `namespace` is the speakers'."""
     config = status.config
     pools = ", ".join(config.pools) or "none"
     addresses = ", ".join(diagnosis.addresses)
     home, _, name = diagnosis.service.partition("/")
-    nobody = f"nobody announces {addresses}: {why_nobody(diagnosis.problem, diagnosis.endpoints)}"
+    nobody = f"nobody announces {addresses}: {why_unannounced(diagnosis)}"
     no_pools = no_config = no_pool(namespace)
     if config.source != "resources":
         no_pools = "the configuration has no address-pools"
@@ -62,5 +67,5 @@ def missing(diagnosis: ServiceDiagnosis, status: SpeakerStatus, namespace: str =
         f"see the events in `kubectl describe service -n {home} {name}`",
         "ipNotAllowed": f"{addresses} is in no pool of the configuration (pools: {pools})",
         "protocolNotLayer2": f"{addresses} is in a pool of another protocol than layer2",
-    } | dict.fromkeys(("noMatchingAdvertisement", "noPeers", "noReadyEndpoint", "noCandidate"), nobody)
+    } | dict.fromkeys(UNANNOUNCED, nobody)
     return sentences.get(diagnosis.problem or "", diagnosis.problem or "nothing is missing")

@@ -8,6 +8,8 @@ from ipaddress import ip_network
 from typing import Final
 
 from cluster.address import Network
+from cluster.remedies.advice import Advice
+from cluster.remedies.announcement import Placement
 from speaker.status import SpeakerStatus
 
 USUAL_LENGTH: Final = {4: 24, 6: 64}
@@ -29,16 +31,22 @@ def question(version: int) -> str:
     return "ARP" if version == 4 else "NDP"
 
 
-def without_layer2(what: str, subnet: Network, source: str, *, assumed: bool = False) -> tuple[str, str]:
+def without_layer2(
+    what: str, subnet: Network, source: str, *, assumed: bool = False, pool: str = ""
+) -> tuple[str, str]:
     """Return cause and remedy for an address or pool (`what`) that is in the nodes' subnet but uses only BGP.
 
     The remedy is worded for custom resources if `source` is "resources", and otherwise for the ConfigMap. `assumed`
     means that the prefix length of `subnet` is a guess.
     """
-    cure = "add an L2Advertisement" if source == "resources" else "give the pool protocol: layer2"
+    advice = Advice(
+        Placement.BGP_INSIDE_SUBNET,
+        pools=(pool,) if pool else (),
+        source="resources" if source == "resources" else "configmap",
+    )
     return (
         f"{what} is advertised by BGP alone, but lies in the nodes' subnet {subnet}"
         f"{' (its prefix length is assumed)' if assumed else ''}. "
         f"Nobody answers {question(subnet.version)} for it, so hosts in that subnet cannot reach it",
-        f"{cure}, or use addresses outside the subnet",
+        advice.text,
     )

@@ -1,4 +1,4 @@
-"""A new speaker without the BGP sessions of the others, and the Events on sessions that stay down."""
+"""A new speaker without the BGP sessions of the others."""
 
 from dataclasses import replace
 from types import SimpleNamespace
@@ -12,7 +12,6 @@ from cluster.config.resources.statuses import BgpStatus
 from cluster.objects import Node, NodeAddress, NodeStatus, ObjectMeta
 from election.order import Order
 from speaker.bgp import startup
-from speaker.bgp.events import DOWN_S, RECOVERED_S, SessionEvents
 from speaker.bgp.metrics import bgp_metrics
 from speaker.bgp.names import place_of
 from speaker.bgp.peer import PeerSession
@@ -198,7 +197,11 @@ async def started(monkeypatch):
     made.take(1.0)
     state = SimpleNamespace(decider=made, config_error=None, why_not_ready=lambda: None, peers=pods)
     router = SimpleNamespace(
-        config=PEER, state=State.ACTIVE, since=float("-inf"), last_error="connection refused"
+        config=PEER,
+        state=State.ACTIVE,
+        since=float("-inf"),
+        last_error="connection refused",
+        last_fault="connectionRefused",
     )
     others = Others()
     with others.send, others.receive:
@@ -241,23 +244,3 @@ async def test_a_node_without_an_address_is_looked_up_in_the_api():
     survey = SessionScraper(SimpleNamespace(list_page=list_page), namespace="lb", port=1)
     assert await survey.first({"n2": ""}, bool) == OtherSession("n2", "tor", WEB)
     assert (asked, survey.silent) == (["metallb.io/node in (n2)"], ["n2"])
-
-
-def events_of(*looks):
-    posted = []
-    events = SessionEvents(lambda *event: posted.append(event) or True)
-    for now, up_s in looks:
-        events.tick([OwnSession(ROUTER, up_s, "connection refused")], now)
-    return posted
-
-
-def test_a_session_that_stays_down_gets_one_warning_and_its_return_is_noted():
-    assert events_of((0, None), (DOWN_S, None), (99, None), (100, 1), (110, RECOVERED_S), (120, 20)) == [
-        ("Warning", "bgpSessionDown", f"the BGP session with {ROUTER} stays down: connection refused"),
-        ("Normal", "bgpSessionUp", f"the BGP session with {ROUTER} is established"),
-    ]
-
-
-def test_a_short_outage_gets_no_event_but_flapping_does():
-    assert events_of((0, None), (DOWN_S - 1, RECOVERED_S), (DOWN_S + 1, None)) == []
-    assert len(events_of((0, None), (10, 0.5), (20, None), (DOWN_S, 0.5))) == 1

@@ -17,10 +17,7 @@ def test_who_shares_an_announced_address_and_has_no_endpoint_is_told_so() -> Non
     found = made.diagnose("default/none")
     assert (found.problem, found.notes) == (
         None,
-        (
-            "its address is announced for default/web, but it has itself no ready endpoint (0 known); "
-            "check the Service's selector and its pods",
-        ),
+        ("its address is announced for default/web, but it has itself no ready endpoint (0 known)",),
     )
     assert made.diagnose("default/web").notes == ()
     made.set_slice(piece("none", "node-b"))
@@ -37,8 +34,10 @@ def test_policy_local_with_pods_only_on_nodes_that_no_advertisement_selects() ->
     made.set_service(service("local", "198.18.1.9", policy="Local"))
     made.set_slice(piece("local", "node-b"))
     made.take(2.0)
-    (note,) = made.diagnose("default/local").notes
-    assert "nodeSelectors select no node of its Pods (node-b)" in note
+    assert (
+        "nodeSelectors select no node of its Pods (its Pods are on node-b)"
+        in made.diagnose("default/local").why
+    )
     made.set_slice(piece("local", "node-a", "node-b"))
     made.take(3.0)
-    assert made.diagnose("default/local").notes == ()
+    assert made.diagnose("default/local").why == ""

@@ -12,6 +12,7 @@ from election.order import Order
 from speaker.decide.diagnosis import in_maintenance, pooled_addresses
 from speaker.decide.spreading import spread_notes
 from tests.edits import edited, plus
+from tests.remedies import cause_of
 from tests.unit.speaker.decide.racks import (
     BGP,
     CONFIG,
@@ -45,11 +46,8 @@ from tests.unit.speaker.decide.racks import (
 HOSTNAME_ONLY = {"status load_balancer ingress": [LoadBalancerIngress(hostname="web.example")]}
 DUAL = {"spec ip_family_policy": "RequireDualStack"}
 MAINTAINED = {MAINTENANCE_LABEL: "true"}
-NOT_SELECTED = (
-    "externalTrafficPolicy is Local, and the advertisement's nodeSelectors select no node of its Pods (n2). "
-    "Select one of them, run a Pod on a selected node, or use Cluster"
-)
-NOBODY = "nobody announces 198.18.4.1: no node with a live speaker may announce it"
+NOT_SELECTED = "externalTrafficPolicy is Local, and the advertisement's nodeSelectors select no node of its Pods (its Pods are on n2)"
+NOBODY = "nobody announces 198.18.4.1: "
 
 
 def notes(made):
@@ -126,7 +124,8 @@ def test_only_a_load_balancer_of_another_class_is_told_that_its_address_was_left
 def test_a_second_address_that_nobody_announces_is_named():
     made = cluster()
     made.set_members(["n2", "n3"], "memberDead")
-    assert notes(serve(made, [WAN, EDGE])) == (NOBODY,)
+    (note,) = notes(serve(made, [WAN, EDGE]))
+    assert cause_of(note) == f"{NOBODY}the nodes that may announce it have no live speaker"
 
 
 @pytest.mark.parametrize(("addresses", "told"), [([LAN, WAN], True), ([LAN], False), ([], False)])
@@ -144,38 +143,36 @@ def test_an_owner_in_maintenance_is_named_for_the_second_address_too():
     )
 
 
-@pytest.mark.parametrize(
-    ("addresses", "on", "expected"),
-    [
-        ([EDGE], {"n2": READY, "n3": STARTING}, (NOT_SELECTED,)),
-        ([EDGE, EDGE + 1], {"n2": READY}, (NOT_SELECTED,)),
-        ([WAN, EDGE], {"n2": READY}, (NOBODY, NOT_SELECTED)),
-    ],
-    ids=["only ready Pods are named", "once for two addresses", "for the second address"],
-)
-def test_local_pods_that_no_advertisement_selects(addresses, on, expected):
-    assert notes(serve(cluster(), addresses, LOCAL, on=on)) == expected
+def test_only_ready_local_pods_that_no_advertisement_selects_are_named():
+    made = serve(cluster(), [EDGE], LOCAL, on={"n2": READY, "n3": STARTING})
+    assert made.diagnose(WEB).why == NOT_SELECTED
 
 
-@pytest.mark.parametrize(("on", "expected"), [({"n2": READY}, (NOT_SELECTED,)), ({}, ())])
+def test_local_pods_that_no_advertisement_selects_for_the_second_address():
+    (note,) = notes(serve(cluster(), [WAN, EDGE], LOCAL, on={"n2": READY}))
+    assert cause_of(note) == NOBODY + NOT_SELECTED
+
+
+@pytest.mark.parametrize(("on", "expected"), [({"n2": READY}, NOT_SELECTED), ({}, "no node may announce it")])
 def test_an_endpoint_without_a_node_is_not_blamed_on_the_selectors(on, expected):
     made = serve(cluster(), [EDGE], LOCAL)
     made.set_slice(edited(pods(**on), {"endpoints": plus(Endpoint(["198.19.64.9"], READY))}))
     settle(made)
-    assert notes(made) == expected
+    assert made.diagnose(WEB).why == expected
 
 
-def test_the_selectors_are_blamed_for_one_address_if_the_other_has_another_obstacle():
+def test_the_first_of_two_obstacles_is_named():
     made = cluster()
     made.set_node(machine("n3", addresses=[WAN]))
-    assert NOT_SELECTED in notes(serve(made, [WAN, EDGE], LOCAL, on={"n2": READY}))
+    assert serve(made, [WAN, EDGE], LOCAL, on={"n2": READY}).diagnose(WEB).why_code == "addressOfAnotherNode"
 
 
 def test_the_selectors_are_not_blamed_if_a_selected_node_with_a_pod_is_dead():
     made = cluster()
     made.set_members(["n2", "n3"], "memberDead")
     diagnosis = serve(made, [EDGE], LOCAL, on={"n1": READY, "n2": READY}).diagnose(WEB)
-    assert (diagnosis.problem, diagnosis.notes) == ("noCandidate", ())
+    assert diagnosis.problem == "noCandidate"
+    assert diagnosis.remedy.startswith("Start a speaker on node n1")
 
 
 @pytest.mark.parametrize(

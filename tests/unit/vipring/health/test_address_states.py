@@ -126,14 +126,14 @@ def test_nothing_is_called_unannounced_while_no_speaker_answers():
 
 def test_an_announced_service_without_a_ready_endpoint_is_not_called_unannounced():
     (found,) = check_services(cluster(service(), unserved(None, endpoints=2)))
-    assert found.cause == "no ready endpoint (2 known); check the Service's selector and its pods"
+    assert found.cause == "no ready endpoint (2 known)"
 
 
-def test_a_service_that_could_not_be_listed_is_referred_to_explain():
+def test_a_service_that_could_not_be_listed_gets_the_remedy_for_unready_pods():
     known = cluster(unserved("noReadyEndpoint", endpoints=2), {"services_listed": ""})
-    assert fields_of(check_services(known), "id", "remedy") == [
-        ("NoEndpoints", f"see `vipring explain {WEB}`")
-    ]
+    (found,) = check_services(known)
+    assert found.id == "NoEndpoints"
+    assert found.remedy.startswith(f"The selector of Service {WEB} finds Pods, but none is ready.")
 
 
 def test_only_an_advertisement_that_is_read_is_blamed_for_an_unknown_pool():
@@ -147,7 +147,7 @@ def test_only_an_advertisement_that_is_read_is_blamed_for_an_unknown_pool():
     )
     (found,) = check_services(known)
     assert found.cause.endswith("; L2Advertisement lan names ofice, but there is no such pool")
-    assert found.remedy == "put office into spec.ipAddressPools of an advertisement"
+    assert "with office in spec.ipAddressPools" in found.remedy
 
 
 def test_stuck_handovers_of_all_nodes_are_grouped_by_successor():

@@ -302,7 +302,7 @@ def test_a_typo_in_a_selector_is_shown_as_a_note_that_nothing_waits_for() -> Non
     seen = overview(unserved(snapshot(), "noReadyEndpoint", "a/b", endpoints=0))
     assert (seen.verdict, seen.settled, seen.findings[0].id) == ("well", True, "NoEndpoints")
     assert "scaled to zero, its selector is wrong" in seen.findings[0].cause
-    assert "`kubectl get pods -n a -l app=wbe`" in seen.findings[0].remedy
+    assert "correct spec.selector (now app=wbe) of Service a/b" in seen.findings[0].remedy
     assert (seen.addresses[-1].address, seen.addresses[-1].state) == ("198.19.9.9", "unannounced")
 
 

@@ -127,12 +127,12 @@ def test_an_advertisement_of_an_unknown_pool_is_named_when_a_service_lacks_one()
 def test_a_service_without_a_selector_is_told_so():
     known = unserved(snapshot(), "noReadyEndpoint", "a/b", endpoints=0)
     (found,) = findings(replace(known, services=tuple(replace(each, selector={}) for each in known.services)))
-    assert (found.id, "add spec.selector" in found.remedy) == ("NoEndpoints", True)
+    assert (found.id, "Add spec.selector" in found.remedy) == ("NoEndpoints", True)
 
 
 def test_a_requested_address_outside_the_pools_has_a_remedy():
     (found,) = findings(leader_says(snapshot(), pending={"a/b": "x"}, pending_codes={"a/b": "notInPool"}))
-    assert (found.id, "correct loadBalancerIP" in found.remedy) == ("ServicePending", True)
+    assert (found.id, "spec.loadBalancerIP of Service a/b" in found.remedy) == ("ServicePending", True)
 
 
 def test_a_nodes_own_address_cannot_fail_over():

@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from tests.remedies import cause_of
 from tests.unit.controller.dualstack_cases import CONFIGS, TABLE
 from vipring.plan.objectfiles import load
 from vipring.plan.planner import PlanResult, plan
@@ -43,7 +44,9 @@ def test_a_manifest_gets_what_the_controller_gives(policy, first, name, ips, why
     result = read(config(name), manifest(policy, f"IPv{first}"))
     allocation = result.allocations["default/web"]
     assert (allocation.ips, allocation.reason) == (ips, None if ips else why)
-    assert result.errors == ([f'Failed to allocate IP for "default/web": {why}'] if why and not ips else [])
+    assert [*map(cause_of, result.errors)] == (
+        [f'Failed to allocate IP for "default/web": {why}'] if why and not ips else []
+    )
     said = [remark for remark in result.remarks if "where two should be" in remark]
     assert said == ([f"default/web: one address, where two should be: {why}"] if why and ips else [])
 

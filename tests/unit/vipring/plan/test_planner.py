@@ -7,6 +7,7 @@ import pytest
 
 from controller.allocator import FamilyUsage
 from election.order import Order
+from tests.remedies import cause_of
 from tests.unit.vipring.plan.inputs import CONFIG, LAN, NODES, config, read, run, service
 from vipring.plan.planner import Allocation, OwnerPlan, PoolPlan
 
@@ -91,7 +92,7 @@ def test_failures_are_reasons_and_errors() -> None:
     assert result.allocations["default/c"] == Allocation([], None, "no available IPs")
     assert result.allocations["default/none"] == Allocation([], None, "noClusterIP")
     assert "default/other" not in result.allocations
-    assert result.errors == [
+    assert [*map(cause_of, result.errors)] == [
         'Failed to allocate IP for "default/c": no available IPs',
         "default/none: the API server refuses clusterIP None with type LoadBalancer: leave one of them out",
     ]
@@ -364,7 +365,7 @@ def test_every_line_about_a_service_names_it():
     )
     both = service("both", ", clusterIP: 10.0.0.2, clusterIPs: [10.0.0.2, 'fd00::2']", "node-a")
     result = read(f"{config(LAN)}{NODES}---\n{held}---\n{both}")
-    assert result.errors == [
+    assert [*map(cause_of, result.errors)] == [
         'default/bad: invalid requested loadbalancer IPs: invalid spec.loadBalancerIP "198.18.1.999"'
     ]
     assert result.remarks == [

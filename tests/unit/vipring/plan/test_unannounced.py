@@ -54,9 +54,9 @@ BROKEN = [
     ([pool()], "no valid L2Advertisement or BGPAdvertisement"),
     (
         [pool(), l2("serviceSelectors: [{matchLabels: {a: z}}]")],
-        "no valid L2Advertisement or BGPAdvertisement",
+        "the advertisements of its pool select only other Services",
     ),
-    ([pool(), l2(rack(9))], "no node with a live speaker may announce it"),
+    ([pool(), l2(rack(9))], "the advertisement's nodeSelectors select no node that can announce"),
     ([pool(), bgp()], "no BGP peer"),
     ([pool(), bgp(), peer(rack(9))], "no BGP peer"),
     ([pool(), bgp(rack(1)), peer(rack(2))], "no BGP peer"),
@@ -122,7 +122,7 @@ def test_a_pool_with_both_advertisements_shows_both(run):
 )
 def test_a_pool_in_the_nodes_subnet_needs_layer_2(run, objects, noted):
     said = run("plan", [*CLUSTER, bgp(), peer(), *objects])
-    assert ("Nobody answers ARP" in said, "add an L2Advertisement" in said) == (noted, noted)
+    assert ("Nobody answers ARP" in said, "with an L2Advertisement" in said) == (noted, noted)
 
 
 def test_routes_are_summarised_by_peer_unless_all_are_asked_for(run):

@@ -1,0 +1,138 @@
+"""Finds the setting that keeps every node from announcing an address, and its remedy. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from cluster.address import Address
+from cluster.config.model import BgpAdvertisement
+from cluster.objects import Service
+from cluster.remedies.advice import Advice, Remedy
+from cluster.remedies.announcement import Announcement
+from cluster.text import few
+from election.model import Reason
+from speaker.decide.advertisements import matching
+from speaker.decide.queries import DecisionState
+
+_OF_NODES: Final = {
+    Reason.NO_MATCHING_ADVERTISEMENT: Announcement.NO_NODE_SELECTED,
+    Reason.SPEAKER_NOT_ALIVE: Announcement.SPEAKER_NOT_ALIVE,
+    Reason.NODE_UNKNOWN: Announcement.NODE_UNKNOWN,
+    Reason.NODE_NETWORK_UNAVAILABLE: Announcement.NETWORK_UNAVAILABLE,
+    Reason.NODE_EXCLUDED: Announcement.NODE_EXCLUDED,
+    Reason.SEGMENT_LOST: Announcement.SEGMENT_LOST,
+    Reason.ADDRESS_OF_ANOTHER_NODE: Announcement.NODE_ADDRESS,
+    Reason.CONFLICTING_ADVERTISEMENTS: Announcement.CONFLICTING_ADVERTISEMENTS,
+}
+"""The remedy for each reason that can exclude all nodes. The other reasons concern endpoints, or leave a node."""
+_UNDER_LOCAL: Final = {
+    Announcement.NO_NODE_SELECTED: Announcement.POD_NODES_NOT_SELECTED,
+    Announcement.SPEAKER_NOT_ALIVE: Announcement.NO_SPEAKER_BESIDE_PODS,
+}
+
+
+class Obstacle(NamedTuple):
+    """Why no node announces an address, and the remedy."""
+
+    why: str
+    advice: Advice
+
+
+def advice_about(decider: DecisionState, remedy: Remedy, key: str, address: Address) -> Advice:
+    """Return a remedy with the names of a Service, of its address's pool, and of the configuration."""
+    pool = decider.pool_of(address)
+    return Advice(
+        remedy,
+        service=key,
+        pools=(pool.name,) if pool is not None else (),
+        namespace=decider.configured_by.namespace if decider.configured_by is not None else "",
+        source=decider.config.source if decider.config is not None else "resources",
+    )
+
+
+def obstacle(decider: DecisionState, key: str, address: Address, problem: str) -> Obstacle:
+    """Explain a code of `address_problem` in detail. For noCandidate, it costs one hash for each node."""
+    service = decider.services.get(key) or Service()
+    advice = advice_about(decider, Announcement.NO_CANDIDATE, key, address)
+    match problem:
+        case "noMatchingAdvertisement":
+            pool = decider.pool_of(address)
+            selective = pool is not None and pool.advertisements
+            return _plain(
+                advice, Announcement.SERVICE_NOT_SELECTED if selective else Announcement.NO_ADVERTISEMENT
+            )
+        case "noPeers":
+            return _of_peers(decider, service, address, advice)
+        case "noReadyEndpoint":
+            return of_endpoints(service.spec.selector, decider.endpoint_counts(key).total, advice)
+        case _:
+            return _of_nodes(decider, service, address, advice)
+
+
+def of_endpoints(selector: Mapping[str, str], endpoints: int, advice: Advice) -> Obstacle:
+    """Explain why none of a Service's `endpoints` is ready. The result has the names in `advice`."""
+    if not selector:
+        return _plain(advice, Announcement.NO_SELECTOR)
+    labels = ",".join(f"{name}={value}" for name, value in selector.items())
+    remedy = Announcement.PODS_NOT_READY if endpoints else Announcement.NO_PODS
+    return Obstacle(f"no ready endpoint ({endpoints} known)", replace(advice, remedy=remedy, now=labels))
+
+
+def _plain(advice: Advice, remedy: Remedy) -> Obstacle:
+    return Obstacle(remedy.symptom, replace(advice, remedy=remedy))
+
+
+def _of_peers(decider: DecisionState, service: Service, address: Address, advice: Advice) -> Obstacle:
+    peers = decider.config.peers if decider.config is not None else ()
+    routed = [
+        each for each in matching(decider.pool_of(address), service) if isinstance(each, BgpAdvertisement)
+    ]
+    named = [peer for peer in peers if any(each.goes_to(peer) for each in routed)]
+    of_family = [peer for peer in named if peer.gets(address.version)]
+    if not peers:
+        remedy = Announcement.NO_PEER
+    elif not named:
+        remedy = Announcement.PEER_NOT_NAMED
+    else:
+        remedy = Announcement.PEER_ON_OTHER_NODES if of_family else Announcement.PEER_OF_OTHER_FAMILY
+        advice = replace(advice, peer=(of_family or named)[0].name)
+    return Obstacle(f"no BGP peer gets its route, because {remedy.symptom}", replace(advice, remedy=remedy))
+
+
+def _of_nodes(decider: DecisionState, service: Service, address: Address, advice: Advice) -> Obstacle:
+    """Blame the commonest reason among the nodes that have the endpoints to announce.
+
+    The advertisement's selectors are blamed only if they select none of these nodes.
+    """
+    local = service.spec.external_traffic_policy == "Local"
+    endpoints = decider.endpoint_kinds(advice.service)
+    with_pods = {
+        each.node_name for each in endpoints if each.node_name and each.conditions.ready is not False
+    }
+    excluded = (
+        decider.ranking(address).excluded if decider.is_elected(address) else decider.everywhere(address)
+    )
+
+    def reason(node: str) -> Reason:
+        # The election names a dead speaker first, but starting it is no cure if no advertisement selects its node.
+        pool = decider.advertised(address, node)
+        if pool is None or not pool.advertisements:
+            return Reason.NO_MATCHING_ADVERTISEMENT
+        return excluded.get(node) or Reason.SPEAKER_NOT_ALIVE
+
+    candidates = sorted(with_pods if local else {*decider.node_names(), *excluded})
+    remedies = {node: remedy for node in candidates if (remedy := _OF_NODES.get(reason(node))) is not None}
+    if not remedies:
+        return _plain(advice, Announcement.NO_CANDIDATE)
+    counts = Counter(remedies.values())
+    remedy = max(counts, key=lambda each: (each is not Announcement.NO_NODE_SELECTED, counts[each]))
+    nodes = tuple(node for node, each in remedies.items() if each is remedy)
+    if local:
+        remedy = _UNDER_LOCAL.get(remedy, remedy)
+        why = f"externalTrafficPolicy is Local, and {remedy.symptom} (its Pods are on {few(nodes)})"
+    else:
+        why = remedy.symptom
+    return Obstacle(why, replace(advice, remedy=remedy, nodes=nodes))

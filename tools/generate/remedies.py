@@ -1,0 +1,28 @@
+"""Writes the tables of remedies into docs/trouble.md, between the page's markers."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from cluster.remedies.advice import Advice, Remedy
+from cluster.remedies.allocation import Allocation
+from cluster.remedies.announcement import Announcement, Owner, Placement
+from cluster.remedies.pods import Start
+from cluster.remedies.sessions import Session
+
+PAGE: Final = "docs/trouble.md"
+TABLES: Final[dict[str, type[Remedy]]] = {
+    each.__name__: each for each in (Allocation, Announcement, Owner, Placement, Session, Start)
+}
+_MARKED: Final = re.compile(r"(<!-- make generate writes: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
+
+
+def filled(page: str) -> str:
+    """Return the page with today's remedies in each marked table."""
+    return _MARKED.sub(lambda found: f"{found[1]}\n{_table(TABLES[found[2]])}\n\n{found[3]}", page)
+
+
+def _table(remedies: type[Remedy]) -> str:
+    rows = (f"| `{each.symptom}` | {Advice(each).text} |" for each in remedies)
+    return "\n".join(("| The message contains | What to do |", "|---|---|", *rows))
