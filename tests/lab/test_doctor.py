@@ -161,6 +161,7 @@ async def test_a_healthy_lab_gets_one_line_and_is_not_changed(lab, tmp_path):
     assert said == (0, "All is well: 3 of 3 addresses announced, 3 of 3 speakers ready.\n", "")
     said = await doctor(lab, "--connect", f"--bundle={tmp_path}/b", kubeconfig=kubeconfig)
     assert (said.code, said.text.count("\n"), "3 of 3 connections opened" in said.text) == (0, 1, True), said
+    assert "do not answer ping by default" in said.errors
     audit = await lab.api.get("/lab/requests", dict)
     asked = [each for each in audit["requests"] if each["user"].endswith(":almighty")]
     assert {"pods/log", "pods/proxy", "deployments.apps"} <= {each["resource"] for each in asked}

@@ -61,7 +61,7 @@ class Ending(NamedTuple):
 async def attempt(address: str, port: int) -> Ending:
     """Try a TCP connection and return its result. A plain socket is used, as anyio's connect_tcp hides the errno."""
     try:
-        opened = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET)
+        opened = socket.socket(_family(address))
     except OSError as error:
         return Ending(_OUTCOMES.get(error.errno, "unreachable"))
     with opened:
@@ -89,7 +89,7 @@ def _failure(opened: socket.socket, number: int | None) -> Ending:
         # The BSDs and macOS report failed ARP or NDP resolution as EHOSTDOWN.
         return Ending(outcome, "noNeighbour" if number == errno.EHOSTDOWN else "")
     reason, sender = icmp
-    if reason == "hostUnreachable" and _is_own(opened.family, sender):
+    if reason == "hostUnreachable" and source_towards(sender) == sender:
         return Ending(outcome, "noNeighbour")
     # After an ICMP error, the cause is not a missing local route, although the errno is the same: a router's "network
     # unreachable" gives ENETUNREACH, and ICMPv6 "prohibited" gives EACCES.
@@ -110,9 +110,13 @@ def _icmp_error(opened: socket.socket) -> tuple[Reason, str] | None:
     return None
 
 
-def _is_own(family: socket.AddressFamily, address: str) -> bool:
-    """Return whether the address is local, by checking which source the kernel picks for it. Nothing is sent."""
-    with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as asking:
+def source_towards(address: str) -> str:
+    """Return the source address that the kernel picks for `address`, or "" if it has no route. Nothing is sent."""
+    with suppress(OSError), socket.socket(_family(address), socket.SOCK_DGRAM) as asking:
         asking.connect((address, 9))
-        return bool(asking.getsockname()[0] == address)
-    return False
+        return str(asking.getsockname()[0])
+    return ""
+
+
+def _family(address: str) -> socket.AddressFamily:
+    return socket.AF_INET6 if ":" in address else socket.AF_INET

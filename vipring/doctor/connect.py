@@ -9,7 +9,7 @@ from typing import Final
 import anyio
 from msgspec.structs import replace
 
-from vipring.doctor.attempt import Ending, attempt
+from vipring.doctor.attempt import Ending, attempt, source_towards
 from vipring.health.inspection import Connection, NodeTrial
 
 AT_ONCE: Final = 100
@@ -21,7 +21,7 @@ async def connect_all(
 ) -> tuple[Connection, ...]:
     """Try all `wanted` connections, and return copies with the outcomes filled in.
 
-    If a load balancer address fails, the NodePort of the announcing node is tried for comparison.
+    If a load balancer address fails, the NodePort is tried for comparison, on the announcing node and on the `others`.
     """
     done = list(wanted)
     waiting = iter(enumerate(wanted))
@@ -38,6 +38,13 @@ async def connect_all(
     async def tried(share: NodeTrial, port: int) -> NodeTrial:
         return replace(share, failures=len(await failures(share.address, port, share.tries)))
 
+    async def compared(failed: Connection) -> Connection:
+        beside, others = await asyncio.gather(
+            limited(failed.node_address, failed.node_port),
+            asyncio.gather(*(tried(other, failed.node_port) for other in failed.others)),
+        )
+        return replace(failed, node_outcome=beside.outcome, others=tuple(others))
+
     async def work() -> None:
         for place, each in waiting:
             progress(f"connecting to address {place + 1} of {len(wanted)}")
@@ -47,15 +54,14 @@ async def connect_all(
             )
             outcome, reason, reported_by = failed[0] if failed else Ending("connected")
             needed = each.node_port and outcome not in {"connected", "noRoute"}
-            beside = (await limited(each.node_address, each.node_port)).outcome if needed else None
             done[place] = replace(
-                each,
+                await compared(each) if needed else replace(each, others=()),
                 outcome=outcome,
                 reason=reason,
                 reported_by=reported_by,
-                node_outcome=beside,
                 shares=tuple(shares),
                 failures=len(failed),
+                source=source_towards(each.address) if failed else "",
             )
 
     async with anyio.create_task_group() as tasks:

@@ -1,9 +1,10 @@
-"""The document of `vipring doctor --json`. Pure."""
+"""The document of `vipring doctor --json`, and the hint that follows its text. Pure."""
 
 from __future__ import annotations
 
 import msgspec
 
+from cluster.annotations import PING
 from vipring.health.catalog import CATALOG, Finding
 from vipring.health.inspection import Connection, Inspection
 from vipring.health.overview import Overview, Verdict, overview
@@ -36,6 +37,24 @@ def diagnosis(snapshot: Snapshot) -> Diagnosis:
         findings=known.findings,
         connections=seen.connections,
     )
+
+
+def ping_hint(snapshot: Snapshot) -> str:
+    """Say how addresses come to answer ping, if all test connections opened and some address is on layer 2.
+
+    People who test with ping take its silence for a fault. In IPVS mode, the kernel answers anyway.
+    """
+    seen = snapshot.inspection or Inspection()
+    connections = seen.connections or ()
+    pool = next((each.pool for each in connections if each.owner), "")
+    ipvs = seen.kube_proxy is not None and seen.kube_proxy.ipvs
+    if not pool or ipvs or any(each.outcome != "connected" for each in connections):
+        return ""
+    hint = "addresses do not answer ping by default; to turn that on"
+    if snapshot.table is not None and snapshot.table.config.source != "resources":
+        return f"{hint}, give the ConfigMap the annotation {PING}={pool}"
+    namespace = snapshot.config_namespace or snapshot.namespace
+    return f"{hint}, run `kubectl annotate ipaddresspool -n {namespace} {pool} {PING}=true`"
 
 
 def _judged(known: Overview, seen: Inspection, *, services_listed: bool) -> tuple[Verdict, str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace as replace_fields
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import anyio
 from msgspec.structs import replace
@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from cluster.text import few, shown
 from vipring import __version__
 from vipring.doctor.connect import connect_all
-from vipring.doctor.diagnosis import Diagnosis, diagnosis
+from vipring.doctor.diagnosis import Diagnosis, diagnosis, ping_hint
 from vipring.doctor.gather import gather
 from vipring.health import bundle
 from vipring.health.checks.datapath import wanted_connections
@@ -20,6 +20,7 @@ from vipring.health.checks.resilience import FLAPPING_S
 from vipring.health.collecting import facts
 from vipring.health.collecting.collect import Collector, collector, failed
 from vipring.health.collecting.inspector import inspect
+from vipring.health.collecting.targets import with_targets
 from vipring.health.collecting.topology.reader import read_topology
 from vipring.health.inspection import Inspection
 from vipring.health.overview import EXIT_STATUS
@@ -33,6 +34,9 @@ from vipring.kube.client import SourceError, Where
 from vipring.kube.installation import locate
 from vipring.kube.scale import Progress
 from vipring.terminal import console, fail, print_json, progress_line, tell
+
+_HINT: Final = 1000
+"""The most characters of a hint, whose command has the user's flags."""
 
 
 class Wanted(NamedTuple):
@@ -66,6 +70,8 @@ def from_cluster(where: Where, namespace: str | None, wanted: Wanted, *, as_json
     except SourceError as error:
         snapshot, report = failed(str(error)), None
     exit_status = _print(diagnosis(snapshot), where, as_json=as_json)
+    if not as_json and (hint := ping_hint(snapshot)):
+        tell(shown(where.advice(hint), _HINT))
     if wanted.bundle is not None:
         _save(wanted.bundle, report or bundle.Bundle(written_by=__version__, snapshot=snapshot))
     return exit_status
@@ -83,7 +89,8 @@ async def examine(where: Where, wanted: Wanted, progress: Progress) -> tuple[Sna
             journals = await _journals(where, opened, snapshot, progress)
             seen = _with_moves(seen, journals)
         if wanted.connect:
-            seen = replace(seen, connections=await connect_all(wanted_connections(snapshot), progress))
+            tried = await connect_all(wanted_connections(replace(snapshot, inspection=seen)), progress)
+            seen = replace(seen, connections=await with_targets(opened.client, snapshot, tried))
         snapshot = replace(snapshot, inspection=seen)
         if not wanted.bundle:
             return snapshot, None

@@ -75,12 +75,30 @@ class Flapping(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class NodeTrial(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The NodePort test of one node that shares an address's traffic: `failures` of `tries` connections failed."""
+    """The test of a Service's NodePort on one node: `failures` of `tries` connections failed."""
 
     node: str = ""
     address: str = ""
     tries: int = 0
     failures: int = 0
+
+
+class Target(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The Pods to which a tested port of a Service leads. `pod` is the name of one.
+
+    `port` is the number that the targetPort stands for, or 0 if it is a name that no Pod has. `declared` are the Pods'
+    TCP ports, each with its name.
+
+    `policies` are the NetworkPolicies that close `port` to clients outside the cluster, or null if none could be read.
+    They still admit the CIDRs `admitted`, without `excepted`.
+    """
+
+    pod: str = ""
+    port: int = 0
+    declared: tuple[tuple[int, str], ...] = ()
+    policies: tuple[str, ...] | None = None
+    admitted: tuple[str, ...] = ()
+    excepted: tuple[str, ...] = ()
 
 
 class Connection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -96,6 +114,9 @@ class Connection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     `failures` counts all failed connections. `outcome`, `reason` and `reported_by` (the sender of the ICMP error)
     describe the first failure.
+
+    After a failure, `others` has the NodePort's tests on further nodes, `source` is this machine's address towards the
+    Service, and `target` describes the Service's Pods if they could be read.
     """
 
     service: str = ""
@@ -115,6 +136,14 @@ class Connection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     reason: Reason = ""
     reported_by: str = ""
     dead_nodes: tuple[str, ...] = ()
+    others: tuple[NodeTrial, ...] = ()
+    source: str = ""
+    target: Target | None = None
+
+    @property
+    def network(self) -> tuple[str, bool]:
+        """The pool, and whether the address is IPv6: the key for addresses that share a path from the user's machine."""
+        return self.pool, ":" in self.address
 
     @property
     def opened(self) -> int:

@@ -64,6 +64,7 @@ class Speaker(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     `answered` is when the status arrived, by the snapshot's clock. `late` means that a newer request is still in
     flight, and `refused` that access was denied. `pod` is null for a speaker that was queried by URL.
+    `stranger` is the node whose speaker answered in this one's place, because it now has the same IP address.
     """
 
     node: str = ""
@@ -73,6 +74,7 @@ class Speaker(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     silence: str = ""
     late: bool = False
     refused: bool = False
+    stranger: str = ""
 
 
 class Controller(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -115,6 +117,8 @@ class PortFacts(msgspec.Struct, frozen=True, omit_defaults=True):
     port: int = 0
     protocol: str = "TCP"
     node_port: int = 0
+    target_port: int | str = 0
+    """A number or a name. 0 in a snapshot from before 0.10.0."""
 
 
 class ServiceFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -127,6 +131,8 @@ class ServiceFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     local: bool = False
     restricted: bool = False
     """Whether the Service has loadBalancerSourceRanges."""
+    source_ranges: tuple[str, ...] = ()
+    """Those ranges. Empty in a snapshot from before 0.10.0."""
     sticky: bool = False
     """Whether the Service has sessionAffinity ClientIP."""
     single_datagram_ports: tuple[int, ...] = ()

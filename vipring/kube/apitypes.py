@@ -14,6 +14,7 @@ from cluster.objects import (
     ObjectMeta,
     OwnerReference,
     Service,
+    ServicePort,
     ServiceSpec,
 )
 from vipring.kube.objects import Tree
@@ -26,7 +27,12 @@ class _Reference(Object, frozen=True):
     name: str = ""
 
 
+class _TargetedPort(ServicePort, frozen=True):
+    target_port: int | str = 0
+
+
 class _RangedSpec(ServiceSpec, frozen=True):
+    ports: tuple[_TargetedPort, ...] = ()  # type: ignore[assignment]  # safe override: frozen
     load_balancer_source_ranges: list[str] | None = None
     external_name: str = ""
 
@@ -80,12 +86,17 @@ class _Mount(Object, frozen=True):
     read_only: bool = False
 
 
-class _Port(Object, frozen=True):
+class ContainerPort(Object, frozen=True):
+    """A port that a container declares."""
+
+    name: str = ""
+    container_port: int = 0
     host_port: int = 0
+    protocol: str = "TCP"
 
 
 class _Container(Container, frozen=True):
-    ports: tuple[_Port, ...] = ()
+    ports: tuple[ContainerPort, ...] = ()
     readiness_probe: _Probe = _Probe()
     startup_probe: _Probe = _Probe()
     volume_mounts: tuple[_Mount, ...] = ()
@@ -96,6 +107,24 @@ class PlacedPod(Object, frozen=True):
 
     metadata: _OwnedMeta = _OwnedMeta()
     spec: Placement = Placement()
+
+
+class _ServingSpec(Object, frozen=True):
+    containers: tuple[_Container, ...] = ()
+    init_containers: tuple[_Container, ...] = ()
+
+
+class ServingPod(Object, frozen=True):
+    """An application's Pod, with its labels and ports."""
+
+    metadata: ObjectMeta = ObjectMeta()
+    spec: _ServingSpec = _ServingSpec()
+
+    @property
+    def tcp_ports(self) -> list[ContainerPort]:
+        """The declared TCP ports, with those of the init containers, which may be sidecars."""
+        containers = (*self.spec.containers, *self.spec.init_containers)
+        return [port for each in containers for port in each.ports if port.protocol == "TCP"]
 
 
 class _TemplateSpec(Placement, frozen=True):

@@ -239,13 +239,17 @@ async def ip_mode_proxy(lab):
 @fault("ConnectionFailed", "--connect", slow=8)
 async def wrong_target_port(lab):
     async with created(lab, tcp_service("deaf", ports=[{"port": 80, "targetPort": 8}])):
-        yield "default/deaf: refused", "targetPort"
+        yield "default/deaf: refused", "targetPort of Service default/deaf"
 
 
 @fault("ConnectionFailed", "--connect", slow=10)
 async def router_does_not_forward(lab):
     async with dropping(lab, "frr", "forward", f"ip daddr {ROUTED_POOL}"):
-        yield "pool wan: none of its addresses answers this machine", "NodePorts work"
+        yield (
+            "pool wan: none of its addresses answers this machine",
+            "NodePorts work",
+            "filters the nodes' routes",
+        )
 
 
 @fault("ConnectionFailed", "--connect", slow=5)

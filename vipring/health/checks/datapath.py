@@ -5,7 +5,7 @@ NodePort tests kube-proxy and the Pod without the address. Comparing both, and o
 address is spread over several nodes, a connection does not show which node got it, so the NodePorts of all those nodes
 are compared.
 
-A finding's cause states only observations. Likely explanations go into its remedy.
+A finding's cause states only observations. Its remedy has the likely explanations, which suspects.py ranks.
 """
 
 from __future__ import annotations
@@ -25,6 +25,8 @@ from vipring.health.checks.environment import not_checked
 from vipring.health.checks.ipmode import proxied_addresses
 from vipring.health.checks.remoteowners import remote_addresses
 from vipring.health.checks.spreading import shares_by_address
+from vipring.health.checks.suspectremedies import Suspicion, remedy_for, source_ranges_remedy
+from vipring.health.checks.suspects import OF_SERVICE, Failure, Suspect, covers, failures_in, suspects_of
 from vipring.health.inspection import Connection, NodeTrial
 from vipring.health.snapshot import ServiceFacts, Snapshot
 from vipring.health.wording.subnets import question
@@ -48,6 +50,8 @@ THOROUGH: Final = 10
 Beyond this number, an address gets them only if one of its nodes is still untested. A separate limit of the same size
 applies to addresses with endpoints on a dead node.
 """
+OTHER_NODES: Final = 2
+"""On how many further nodes the NodePort is tried after a failure, to tell a fault of one node from one of all."""
 _WORDS: Final = {
     "connected": "connected",
     "refused": "refused",
@@ -55,9 +59,8 @@ _WORDS: Final = {
     "unreachable": "host unreachable",
     "noRoute": "not sent",
 }
-_CHECK_PODS: Final = "check the Service's targetPort, its Pods and their network policies"
-_UNHEARD: Final = "Wi-Fi on {node} (use a cable, or promiscuous mode), a wrong VLAN, or anti-spoofing in the switch or hypervisor"
-"""The usual causes of a missing ARP or NDP answer from a node that announces."""
+_NOT_FORWARDED: Final = (Suspect.NODE_FIREWALL, Suspect.KUBE_PROXY, Suspect.POD_NETWORK)
+"""The suspects on a node that fails its share of a spread address."""
 
 
 def wanted_connections(snapshot: Snapshot) -> list[Connection]:
@@ -67,10 +70,19 @@ def wanted_connections(snapshot: Snapshot) -> list[Connection]:
     """
     hosts = {node.name: node.address for node in snapshot.nodes if parsed(node.address)}
     shares = shares_by_address(snapshot)
+    with_pods = snapshot.inspection.endpoint_nodes if snapshot.inspection else {}
+    running = [node for node in snapshot.heard() if node in hosts]
     found = []
     for row, service in _announced(snapshot):
         if port := next((each for each in service.ports if each.protocol == "TCP"), None):
             node = row.owner or row.nodes[0]
+            # With the policy Local, the NodePort of a node without a Pod fails by design.
+            able = (
+                *row.nodes,
+                *with_pods.get(service.key, ()),
+                *(() if service.local else running[: OTHER_NODES + 1]),
+            )
+            others = [each for each in dict.fromkeys(able) if each != node and each in running]
             found.append(
                 Connection(
                     service=service.key,
@@ -82,6 +94,9 @@ def wanted_connections(snapshot: Snapshot) -> list[Connection]:
                     node=node,
                     node_address=hosts.get(node, ""),
                     node_port=port.node_port if node in hosts else 0,
+                    others=tuple(
+                        NodeTrial(node=each, address=hosts[each], tries=1) for each in others[:OTHER_NODES]
+                    ),
                 )
             )
     return list(_with_dead_endpoints(_with_shares(found, shares, hosts), snapshot))
@@ -126,7 +141,7 @@ def _with_shares(
             NodeTrial(node=node, address=hosts.get(node, ""), tries=NODE_TRIES * (node in testable))
             for node in parts
         )
-        yield replace(each, shares=tuple(trials), repeats=repeats)
+        yield replace(each, shares=tuple(trials), repeats=repeats, others=())
 
 
 def _tries(share: float) -> int:
@@ -155,68 +170,83 @@ class _Fault(NamedTuple):
     """A suspected location of connection failures.
 
     `cause` is a format string, whose placeholder stands for the failed connections. Unless `certain` is true, the
-    user's machine may be at fault.
+    user's machine may be at fault. `nodes` are at fault, whereas `suspected` nodes are only named in the remedy.
     """
 
     what: str
     cause: str
-    remedy: str
+    suspects: tuple[Suspect, ...]
     nodes: tuple[str, ...] = ()
     certain: bool = True
+    suspected: tuple[str, ...] = ()
 
 
 class _Evidence:
     """Records which pools, owner nodes and NodePorts were reachable, to locate the cause of failed test connections."""
 
-    def __init__(self, connections: Sequence[Connection]) -> None:
-        good = [each for each in connections if each.opened]
+    def __init__(self, connections: Sequence[Connection], failures: Mapping[Connection, Failure]) -> None:
+        self.failures = failures
         self.blocked = {node for each in connections for node in _blocked(each)}
-        self.networks = {_network(each) for each in good}
-        self.owners = {each.owner for each in good}
         self.node_ports = {each.node for each in connections if each.node_outcome == "connected"}
+        self.suspects = {each: suspects_of(failure) for each, failure in failures.items()}
         self.owners_in: dict[tuple[str, bool], set[str]] = {}
         for each in connections:
-            self.owners_in.setdefault(_network(each), set()).add(each.owner)
+            self.owners_in.setdefault(each.network, set()).add(each.owner)
+        self.walled_in: dict[tuple[str, bool], set[str]] = {}
+        for each, suspects in self.suspects.items():
+            if suspects[0] is Suspect.NODE_FIREWALL and not (each.opened or each.restricted):
+                self.walled_in.setdefault(each.network, set()).update(failures[each].failing_nodes)
 
     def fault(self, failed: Connection) -> _Fault:
-        node, pool, owner = failed.node, failed.pool, failed.owner
-        arrives = _network(failed) in self.networks
+        """Locate the cause of a failed connection."""
+        failure, suspects = self.failures[failed], self.suspects[failed]
+        arrives = failure.pool_answers
         if failed.outcome == "noRoute":
-            remedy = "run doctor where the clients are"
-            return _Fault(
-                "this machine", "it has no route to {}, or forbids the connection", remedy, certain=False
-            )
+            cause = "it has no route to {}, or forbids the connection"
+            return _Fault("this machine", cause, suspects, certain=False)
         # Endpoints on a dead node are not the cause if every repeated connection fails while the NodePort works.
         by_chance = failed.opened or not failed.repeats or failed.node_outcome != "connected"
         if failed.dead_nodes and arrives and by_chance and not failed.unresolved:
             cause = f"connections to {{}} fail while it has ready endpoints on {few(failed.dead_nodes)}, where the speaker is down"
-            remedy = "try again when Kubernetes or the reporter has removed those endpoints"
-            return _Fault(named("node", failed.dead_nodes), cause, remedy, failed.dead_nodes)
+            return _Fault(named("node", failed.dead_nodes), cause, (Suspect.DEAD_NODE,), failed.dead_nodes)
         # An ARP failure points to the owner: only it answers ARP, even if connections are spread over several nodes.
-        alone = bool(owner) and len(self.owners_in[_network(failed)]) == 1
-        by_owner = failed.unresolved or (failed.node_outcome == "connected" and not failed.shares)
-        if owner and by_owner and (arrives or alone):
-            return _of_owner(failed, arrives=arrives)
-        if failed.shares and (spread := self._of_spread(failed, arrives=arrives)):
+        alone = len(self.owners_in[failed.network]) == 1
+        only_address = failed.node_outcome == "connected" and not failed.shares and not failure.is_elsewhere
+        by_owner = failed.unresolved or only_address
+        if failed.owner and by_owner and (arrives or alone):
+            return _of_owner(failed, suspects, arrives=arrives)
+        if failed.shares and (spread := self._of_spread(failed, suspects, arrives=arrives)):
             return spread
-        answered = failed.outcome == failed.node_outcome == "refused"
-        if not arrives and not answered:
+        certain = arrives or failed.outcome == failed.node_outcome == "refused"
+        return self._by_suspect(failure, suspects)._replace(certain=certain)
+
+    def _by_suspect(self, failure: Failure, suspects: tuple[Suspect, ...]) -> _Fault:
+        """Locate a failure where its likeliest cause is, which needs no working address to compare with."""
+        failed, first = failure.connection, suspects[0]
+        if first is Suspect.ROUTER_FILTER and failed.reported_by in failure.routers:
+            cause = "its BGP session is established and the nodes advertise the address, but it does not forward to {}"
+            return _Fault(f"router {failed.reported_by}", cause, suspects)
+        if first is Suspect.NODE_FIREWALL and not failure.node_forwards:
+            nodes = failure.failing_nodes
+            if not failure.pool_answers:
+                nodes = tuple(sorted(self.walled_in[failed.network]))
+            return _Fault(
+                named("node", nodes), f"no connection opens to {{}}{_beside(failure)}", suspects, nodes
+            )
+        if first not in OF_SERVICE and not failure.pool_answers:
             beside = "; NodePorts work" if self.node_ports else ""
             cause = f"none of its addresses answers this machine: {{}}{beside}"
-            remedy = "check the routes and firewalls between here and the pool, or run doctor where the clients are"
-            if failed.unresolved:
-                remedy += f"; without any {_question(failed)} answer, suspect a wrong VLAN, or nodes on Wi-Fi"
-            return _Fault(f"pool {pool}", cause, remedy, certain=False)
+            return _Fault(f"pool {failed.pool}", cause, suspects)
+        service = f"Service {failed.service}"
         if failed.node_outcome == "connected":
-            cause = f"{{}} does not answer, but the NodePort on {node} works"
-            return _Fault("BGP routes", cause, "check the router's table, and the firewall of each next hop")
-        if owner and not answered and owner not in self.owners | self.node_ports:
-            cause = f"nothing that {node} announces answers, while other nodes do: {{}}"
-            return _Fault(f"node {node}", cause, f"check the firewall and kube-proxy on {node}", (node,))
-        beside = f", nor does the NodePort on {node}" if failed.node_outcome else ""
-        return _Fault(f"Service {failed.service}", f"{{}} accepts no connection{beside}", _CHECK_PODS)
+            cause = f"{{}} does not answer, but the NodePort on {failed.node} works"
+            return _Fault(service if first in OF_SERVICE else "BGP routes", cause, suspects)
+        beside = f", nor does the NodePort on {failed.node}" if failed.node_outcome else ""
+        return _Fault(service, f"{{}} accepts no connection{beside}", suspects)
 
-    def _of_spread(self, failed: Connection, *, arrives: bool) -> _Fault | None:
+    def _of_spread(
+        self, failed: Connection, suspects: tuple[Suspect, ...], *, arrives: bool
+    ) -> _Fault | None:
         """Locate the cause of a failed connection to an address whose traffic is spread over several nodes.
 
         `arrives` is whether any test connection to the same pool and IP version succeeded. Returns None if none did
@@ -226,52 +256,41 @@ class _Evidence:
         compared = any(each.tries for each in failed.shares)
         if blocked := _blocked(failed) if compared else tuple(filter(self.blocked.__contains__, nodes)):
             cause = f"the NodePort fails on {few(blocked)} but works on other nodes with a share of {{}}"
-            return _Fault(named("node", blocked), cause, _check_forwarding(blocked), blocked)
+            return _Fault(named("node", blocked), cause, _NOT_FORWARDED, blocked)
         service = f"Service {failed.service}"
+        known = tuple(each for each in suspects if each in OF_SERVICE)
         if any(0 < each.failures < each.tries for each in failed.shares):
-            return _Fault(service, "some connections to {} fail, and some to its NodePorts", _CHECK_PODS)
+            cause = "some connections to {} fail, and some to its NodePorts"
+            return _Fault(service, cause, (*known, Suspect.SOME_PODS, Suspect.POD_NETWORK))
         if failed.outcome == failed.node_outcome == "refused":
-            return _Fault(service, "{} refuses connections, and so does its NodePort", _CHECK_PODS)
+            return _Fault(service, "{} refuses connections, and so does its NodePort", suspects)
         if not arrives:
             return None
-        suspects = nodes if failed.opened else sorted({failed.node, *nodes})
+        suspected = nodes if failed.opened else tuple(sorted({failed.node, *nodes}))
         cause = "{} is spread, and the NodePorts do not show on which node its connections end"
-        return _Fault(service, cause, _check_forwarding(suspects))
+        return _Fault(service, cause, (*known, *_NOT_FORWARDED), suspected=suspected)
 
 
-def _of_owner(failed: Connection, *, arrives: bool) -> _Fault:
+def _beside(failure: Failure) -> str:
+    """Describe the tests of the NodePort for a failure that is suspected on the nodes."""
+    if failure.working_nodes:
+        return "; the NodePort fails there too, but works on other nodes"
+    return "; the NodePort fails too" if failure.node_outcome not in {None, "connected"} else ""
+
+
+def _of_owner(failed: Connection, suspects: tuple[Suspect, ...], *, arrives: bool) -> _Fault:
     """Describe a connection failure at the node that owns the address.
 
     `arrives` is false if no connection to the pool succeeded. The path from this machine is then suspected too.
     """
-    node, pool, asked = failed.node, failed.pool, _question(failed)
-    cause, unheard = f"{node} announces {{}}", _UNHEARD.format(node=node)
+    node = failed.node
+    cause = f"{node} announces {{}}"
     if failed.node_outcome:
         cause += f"; the NodePort on {node} {'works' if failed.node_outcome == 'connected' else 'fails too'}"
-    firewall = f"look for the address in the firewall of {node}"
-    if failed.reason == "noNeighbour":
-        remedy = f"the usual causes are {unheard}"
-    elif failed.unresolved:
-        who = "a router" if failed.reported_by else "a router or this machine"
-        remedy = f"{who} says that when it gets no {asked} answer, whose usual causes are {unheard}"
-    elif failed.outcome == "refused":
-        remedy = f"{firewall}; or another machine has the address, which `arping` on its segment shows"
-    elif failed.outcome == "timeout":
-        remedy = (
-            f"{firewall}; an old {asked} entry looks the same, and behind a router so does a missing {asked} answer, "
-            "as from a node on Wi-Fi"
-        )
-    else:
-        remedy = (
-            firewall
-            if failed.reported_by == failed.address
-            else f"check the firewall and routes of {failed.reported_by or node}"
-        )
     if arrives:
-        return _Fault(f"node {node}", cause, remedy, (node,))
-    cause += f"; no other owner shows whether this machine reaches pool {pool}"
-    remedy += f"; then check the route from here to pool {pool}"
-    return _Fault(f"node {node} or the way to it", cause, remedy, (node,), certain=False)
+        return _Fault(f"node {node}", cause, suspects, (node,))
+    cause += f"; no other owner shows whether this machine reaches pool {failed.pool}"
+    return _Fault(f"node {node} or the way to it", cause, suspects, (node,), certain=False)
 
 
 def _question(connection: Connection) -> str:
@@ -293,21 +312,13 @@ def _blocked(connection: Connection) -> tuple[str, ...]:
     return blocked if len(tried) * rate**NODE_TRIES < _BY_CHANCE else ()
 
 
-def _check_forwarding(nodes: Sequence[str]) -> str:
-    return f"check that the firewall forwards clients' packets on {few(nodes)}, then kube-proxy and the Pods there"
-
-
-def _network(connection: Connection) -> tuple[str, bool]:
-    """Return (pool, is IPv6), the key for addresses that share a network path from the user's machine."""
-    return connection.pool, ":" in connection.address
-
-
 def check_connections(snapshot: Snapshot) -> Iterator[Finding]:
     """Report the failed test connections, with one finding for each suspected location."""
     connections = snapshot.inspection.connections if snapshot.inspection else None
     if connections is None:
         return
-    evidence, tried = _Evidence(connections), {each.service for each in connections}
+    failures = failures_in(snapshot, connections)
+    evidence, tried = _Evidence(connections, failures), {each.service for each in connections}
     # Skip addresses with ipMode Proxy or an owner outside their subnet, which have more specific findings.
     proxied = proxied_addresses(snapshot)
     remote = {each.address for each in remote_addresses(snapshot) if each.failed}
@@ -317,34 +328,63 @@ def check_connections(snapshot: Snapshot) -> Iterator[Finding]:
         if (each.service, each.address) not in proxied and each.address not in remote
     )
     failed = [each for each in connections if each.outcome != "connected"]
-    faults: dict[_Fault, list[Connection]] = {}
+    faults: dict[_Fault, list[Suspicion]] = {}
+
+    def add(fault: _Fault, connection: Connection) -> None:
+        """Failures with the same location and the same likeliest cause share a finding."""
+        alike = fault._replace(suspects=fault.suspects[:1])
+        faults.setdefault(alike, []).append(Suspicion(failures[connection], fault.suspects))
+
     for each in failed:
         if not each.restricted or each.opened:
-            faults.setdefault(evidence.fault(each), []).append(each)
+            add(evidence.fault(each), each)
     certain = {node for fault in faults if fault.certain for node in fault.nodes}
     for each in connections:
         # Report failing NodePorts even if the address worked: ClientIP affinity sends this machine to one node only.
         if each.outcome == "connected" and (blocked := tuple(n for n in _blocked(each) if n not in certain)):
             cause = f"{{}} is spread, and the NodePort fails on {few(blocked)}: other clients may fail there"
-            fault = _Fault(named("node", blocked), cause, _check_forwarding(blocked), blocked, certain=False)
-            faults.setdefault(fault, []).append(each)
+            add(_Fault(named("node", blocked), cause, _NOT_FORWARDED, blocked, certain=False), each)
     for fault, group in faults.items():
         yield finding(
             "ConnectionFailed",
             fault.what,
-            fault.cause.replace("{}", few(map(_named, group))),
-            fault.remedy,
+            fault.cause.replace("{}", few(_named(each.failure.connection) for each in group)),
+            remedy_for(group, fault.nodes or fault.suspected),
             nodes=fault.nodes,
-            services=(each.service for each in group),
+            services=(each.failure.connection.service for each in group),
             severity=None if fault.certain else "warning",
         )
-    if restricted := sorted({each.service for each in failed if each.restricted and not each.opened}):
-        why = "they fail, but loadBalancerSourceRanges may exclude this machine"
-        yield not_checked(f"connections to {few(restricted)}", why, "run doctor on an allowed machine")
+    yield from _restricted([failures[each] for each in failed if each.restricted and not each.opened])
     if udp := sorted({each.key for _, each in _announced(snapshot)} - tried):
-        yield not_checked(
-            f"connections to {few(udp)}", "there is no TCP port", "try a client of that protocol"
-        )
+        remedy = "Test it with a client of its own protocol, such as `dig` for DNS."
+        yield not_checked(f"connections to {few(udp)}", "there is no TCP port", remedy)
+
+
+def _restricted(failures: Sequence[Failure]) -> Iterator[Finding]:
+    """Report the failures of Services with loadBalancerSourceRanges as notes, because the ranges may be meant to do that.
+
+    Even a listed machine may be excluded, if a router translates its address.
+    """
+    listed: list[Suspicion] = []
+    unlisted: list[Failure] = []
+    for each in failures:
+        if covers(each.service.source_ranges, each.connection.source):
+            translated = () if each.is_near else (Suspect.SOURCE_TRANSLATED,)
+            listed.append(Suspicion(each, (*translated, *suspects_of(each))))
+        else:
+            unlisted.append(each)
+    if listed:
+        why = "they fail, although loadBalancerSourceRanges lists this machine"
+        yield not_checked(_connections_to(each.failure for each in listed), why, remedy_for(listed))
+    if unlisted:
+        source = unlisted[0].connection.source
+        ranges = f"does not list this machine's address {source}" if source else "may exclude this machine"
+        why = f"they fail, and loadBalancerSourceRanges {ranges}"
+        yield not_checked(_connections_to(unlisted), why, source_ranges_remedy(unlisted[0]))
+
+
+def _connections_to(failures: Iterable[Failure]) -> str:
+    return f"connections to {few(sorted({each.connection.service for each in failures}))}"
 
 
 def _named(connection: Connection) -> str:
@@ -363,7 +403,8 @@ def _ending(connection: Connection) -> str:
         return f"no {_question(connection)} answer"
     sender = connection.reported_by
     if connection.reason == "prohibited":
-        return f"rejected by the firewall of {sender}"
+        # After kube-proxy's translation, a node's error bears the Service's address.
+        return f"rejected by the firewall of {'a node' if sender == connection.address else sender}"
     of_network = sender and connection.outcome == "unreachable" and not connection.reason
     words = "unreachable" if of_network else _WORDS[connection.outcome]
     return f"{words}, says {sender}" if sender and sender != connection.address else words

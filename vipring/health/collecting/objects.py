@@ -90,9 +90,13 @@ def service_facts(service: DetailedService) -> ServiceFacts:
         key=service.metadata.key,
         created=service.metadata.creation_timestamp or "",
         addresses=tuple(each.ip for each in service.status.load_balancer.ingress if each.ip),
-        ports=tuple(PortFacts(each.port, each.protocol, each.node_port) for each in service.spec.ports),
+        ports=tuple(
+            PortFacts(each.port, each.protocol, each.node_port, each.target_port)
+            for each in service.spec.ports
+        ),
         local=service.spec.external_traffic_policy == "Local",
         restricted=bool(service.spec.load_balancer_source_ranges),
+        source_ranges=tuple(each.strip() for each in service.spec.load_balancer_source_ranges or ()),
         sticky=service.spec.session_affinity == "ClientIP",
         lb_class=service.spec.load_balancer_class,
         selector=service.spec.selector,

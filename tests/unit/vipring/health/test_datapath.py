@@ -20,7 +20,7 @@ ONE = next(each for each in WANTED if each.owner == "n2")
 
 def diagnosed(fails, outcome="timeout", node_outcome="connected", cluster=CLUSTER):
     connections = tuple(
-        replace(each, outcome=outcome, node_outcome=node_outcome)
+        replace(each, outcome=outcome, node_outcome=node_outcome, others=())
         if fails(each)
         else replace(each, outcome="connected")
         for each in wanted_connections(cluster)
@@ -59,7 +59,7 @@ def test_where_all_connect_there_is_no_finding():
             ("timeout", "timeout"),
             "affected",
             "node n2",
-            "nothing that n2 announces",
+            "the NodePort fails too",
         ),
         (
             lambda each: each == ONE,
@@ -69,7 +69,6 @@ def test_where_all_connect_there_is_no_finding():
             "nor does the NodePort",
         ),
         (lambda each: not each.owner, (), "affected", "BGP routes", "NodePort on n1 works"),
-        (lambda _: True, (), "unknown", "pool default", "NodePorts work"),
         (lambda _: True, ("timeout", "timeout"), "unknown", "pool default", "none of its addresses"),
         (lambda _: True, ("noRoute", None), "unknown", "this machine", "no route"),
     ],
@@ -82,13 +81,20 @@ def test_a_fault_is_located(fails, outcomes, verdict, what, words):
     assert set(only.services) == {each.service for each in WANTED if fails(each)}
 
 
+def test_where_only_node_ports_work_layer_2_and_bgp_get_their_own_remedies():
+    found = diagnosed(lambda _: True)
+    assert (found.verdict, [each.object for each in found.findings]) == ("unknown", ["pool default"] * 2)
+    assert ["filters the nodes' routes" in each.remedy for each in found.findings] == [True, False]
+    assert all(each.cause.endswith("NodePorts work") for each in found.findings)
+
+
 def test_the_only_address_blames_its_owner_with_a_doubt():
     found = diagnosed(lambda _: True, cluster=snapshot(3, 1))
     (only,) = found.findings
     assert (found.verdict, only.severity) == ("unknown", "warning")
     assert "no other owner shows whether this machine reaches pool default" in only.cause
     assert f"firewall of {only.node}" in only.remedy
-    assert "then check the route from here" in only.remedy
+    assert "(1) A firewall or a missing route stops the packets before the nodes" in only.remedy
 
 
 def test_without_the_list_of_services_nothing_was_tried():
@@ -126,20 +132,20 @@ ROUTER = "198.18.0.1"
         (
             ("unreachable", "hostUnreachable", ROUTER),
             f"host unreachable, says {ROUTER}",
-            "a router says that when it gets no ARP",
+            "A hypervisor or switch",
             "firewall",
         ),
-        (("unreachable", "", ""), "host unreachable", "a router or this machine", "firewall"),
+        (("unreachable", "", ""), "host unreachable", "another VLAN", "firewall"),
         (("unreachable", "hostUnreachable", ONE.address), "host unreachable", "firewall of n2", "ARP"),
         (
             ("unreachable", "prohibited", ROUTER),
             f"rejected by the firewall of {ROUTER}",
-            f"routes of {ROUTER}",
+            f"The firewall of {ROUTER} rejects",
             "n2",
         ),
-        (("unreachable", "", ROUTER), f"unreachable, says {ROUTER}", f"routes of {ROUTER}", "ARP"),
-        (("refused", "", ""), "refused", "another machine has the address", "Wi-Fi"),
-        (("timeout", "", ""), "timed out", "behind a router so does a missing ARP answer", "another machine"),
+        (("unreachable", "", ROUTER), f"unreachable, says {ROUTER}", f"{ROUTER} has no route", "ARP"),
+        (("refused", "", ""), "refused", "Another machine has the address", "Wi-Fi"),
+        (("timeout", "", ""), "timed out", "(1) The firewall of n2", "Wi-Fi"),
     ],
 )
 def test_the_cause_has_the_ending_and_the_remedy_its_usual_causes(ending, observed, usual, not_blamed):
@@ -243,7 +249,7 @@ def test_the_node_that_does_not_forward_is_named(walled, failures, verdict):
     found = tried(failures, {walled: NODE_TRIES})
     (only,) = found.findings
     assert (found.verdict, only.id, only.nodes) == (verdict, "ConnectionFailed", (walled,))
-    assert f"clients' packets on {walled}," in only.remedy
+    assert f"(1) The firewall of {walled} does not forward" in only.remedy
 
 
 @pytest.mark.parametrize(

@@ -65,7 +65,9 @@ def test_an_address_that_only_its_owner_serves_gets_no_trials_of_nodes():
 def test_without_the_sender_of_an_error_the_owners_firewall_is_suspected():
     sometimes = connection(outcome="unreachable", repeats=3, failures=1, node_outcome="connected")
     found = check_connections(cluster(doctor(connections=(sometimes,))))
-    assert fields_of(found, "remedy") == ["check the firewall and routes of n1"]
+    (remedy,) = fields_of(found, "remedy")
+    assert "The firewall of n1" in remedy
+    assert "route" not in remedy
 
 
 def test_a_mere_suspicion_of_a_node_does_not_hide_its_failing_node_port():
