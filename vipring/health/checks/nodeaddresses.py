@@ -1,9 +1,10 @@
-"""Reports speakers that still use their Node's former IP address. Pure."""
+"""Reports speakers that still use their Node's former IP address, or whose address another node has. Pure."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from cluster.text import shown
 from speaker.decide.diagnosis import parse
 from vipring.health.catalog import Finding
 from vipring.health.snapshot import Snapshot
@@ -30,6 +31,23 @@ def changed_addresses(snapshot: Snapshot, unheard: Iterable[str]) -> Iterator[Fi
                 f"restart the speaker with `kubectl delete pod -n {snapshot.namespace} {pods[node].name}`, "
                 "and give the node a fixed address",
             )
+
+
+def taken_addresses(snapshot: Snapshot, unheard: Iterable[str]) -> Iterator[Finding]:
+    """Report each `unheard` node at whose IP address the speaker of another node answers."""
+    strangers = {each.node: each.stranger for each in snapshot.speakers if each.stranger}
+    ours = {each.name for each in snapshot.nodes}
+    for node in filter(strangers.__contains__, unheard):
+        stranger = shown(strangers[node])
+        foreign = bool(ours) and strangers[node] not in ours
+        remedy = (
+            f"If the machine of {node} has become {stranger} for good, run `kubectl delete node {node}`. "
+            "Otherwise, give the two machines different addresses."
+        )
+        if foreign:
+            remedy += " Give each cluster its own Secret memberlist, so that their rings cannot merge."
+        whose = f"{stranger}, which is no Node of this cluster," if foreign else stranger
+        yield of_nodes("NodeDown", [node], f"the speaker of {whose} answers at its IP address", remedy)
 
 
 def _ring_addresses(snapshot: Snapshot, current: dict[str, str]) -> dict[str, str]:

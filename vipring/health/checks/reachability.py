@@ -74,7 +74,8 @@ def check_isolation(snapshot: Snapshot) -> Iterator[Finding]:
                 named("node", [node]),
                 f"it reaches no other node, not even by ARP or NDP, and takes {few(rest)} for dead; "
                 f"so both sides announce {few(vip.address for vip in taken)}",
-                "check its switch port for port isolation, a private VLAN or a filter; until then, shut the node down",
+                "Turn off port isolation, private VLANs and filters on its switch port, so that it reaches the other "
+                "nodes. Until then, shut the node down.",
                 nodes=[node],
                 services=(key for vip in taken for key in vip.services),
             )
@@ -148,7 +149,9 @@ def _of_network(failures: Collection[_Failure], port: int) -> Finding:
             f"{few(culprits)} are cut off from {others}" if culprits else f"{_pairs(failures)} are cut off"
         )
         cause = f"the ring is partitioned, and no single node explains it: {apart}"
-        remedy = f"check the switches and firewalls between these nodes for {_BOTH} port {port}"
+        remedy = (
+            f"Allow {_BOTH} port {port} in both directions on the switches and firewalls between these nodes."
+        )
         return of_nodes("RingPartitioned", nodes, cause, remedy)
     if not culprits:
         cause = f"{closed} is closed between {_pairs(failures)}; the views do not tell on which side"

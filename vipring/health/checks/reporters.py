@@ -18,23 +18,28 @@ from vipring.health.checks.speakers import (
     without_pod_avoidance,
 )
 from vipring.health.snapshot import Reporter, Snapshot
+from vipring.health.wording.nodes import restart_remedy
 from vipring.health.wording.words import WAIT, counted, grouped, named, pod_commands
 
 TURN_ON: Final = (
     "turn the reporter on with the chart value reporter.enabled=true, or with manifests/reporter.yaml"
 )
 _REMEDIES: Final[dict[str, str]] = {
-    Obstacle.API: "check the API server, the Pod's way to it, and the reporter's ClusterRole",
+    Obstacle.API: "Let its Pods reach the API server, also through NetworkPolicies, and restore the reporter's ClusterRole "
+    "from the chart or manifests/reporter.yaml.",
     Obstacle.POLICY: "restore its ValidatingAdmissionPolicy and the binding from the chart or manifests/reporter.yaml",
-    Obstacle.WRITES_REFUSED: "check its right to patch pods/status and EndpointSlices, and any admission webhook",
-    Obstacle.WRITES_FAIL: "check etcd and the API server, and exempt the reporter's account from other admission webhooks",
-    Obstacle.NO_SPEAKERS: "upgrade the speakers to 0.4.0, and let its Pods reach port 7472 of the nodes: "
-    "check firewalls, NetworkPolicies, its --speaker-labels and the speakers' --status-from",
-    Obstacle.NO_QUORUM: "restore the nodes or the network between them; with two nodes, check the way to the gateway",
-    Obstacle.NOT_IN_RING: "let these nodes' speakers join the ring; `vipring members` shows who is missing",
+    Obstacle.WRITES_REFUSED: "Give the reporter's ClusterRole the verb patch on pods/status and endpointslices again. "
+    "If an admission webhook refuses the writes, exempt the reporter's account in that webhook's matchConditions.",
+    Obstacle.WRITES_FAIL: "Exempt the reporter's account in the matchConditions of other admission webhooks. "
+    "If there is none, restore the missing members of etcd, or reduce the API server's load.",
+    Obstacle.NO_SPEAKERS: "Allow TCP port 7472 from its Pods to the nodes, in firewalls, NetworkPolicies and the "
+    "speakers' --status-from. Set its --speaker-labels to the labels of the speakers, which must be of 0.4.0 or later.",
+    Obstacle.NO_QUORUM: "Start the nodes that are down, or repair the network between them. "
+    "With two nodes, also let them reach their default gateway.",
+    Obstacle.NOT_IN_RING: "Start the speakers of these nodes, and allow TCP and UDP port 7946 between all nodes.",
     Obstacle.PROBES_INTERCEPTED: "take its Pods out of the service mesh",
-    Obstacle.NODE_UNREACHABLE: "let its Pods reach TCP port 7472 of these nodes: check firewalls and NetworkPolicies",
-    Obstacle.PODS_UNREACHABLE: "let its Pods reach the endpoint port of one Pod on each of these nodes: check NetworkPolicies",
+    Obstacle.NODE_UNREACHABLE: "Allow TCP port 7472 from its Pods to these nodes, in firewalls and NetworkPolicies.",
+    Obstacle.PODS_UNREACHABLE: "Let its Pods reach the endpoint port of one Pod on each of these nodes, by a rule in the NetworkPolicy that selects that Pod.",
 }
 _OF_A_SPEAKER: Final = (
     Obstacle.NO_SPEAKERS,
@@ -119,7 +124,7 @@ def check_marks(snapshot: Snapshot) -> Iterator[Finding]:
             "PodsMarked",
             named("node", nodes),
             f"the reporter has marked {counted(len(marked), 'Pod')} as not ready: {few(marked)}",
-            f"the marks go when the node is back; see `vipring timeline {nodes[0]}`",
+            f"Start {few(nodes)} again. The marks go by themselves when the node is back.",
             nodes=nodes,
         )
 
@@ -138,12 +143,14 @@ def check_reporters(snapshot: Snapshot) -> Iterator[Finding]:
     has_room = bool(_usable_nodes(snapshot) - occupied) or not any(occupied)
     broken = [name for name in having("absent", "notReady") if pods[name].scheduled or has_room]
     for why, names in grouped((known[name].reason, name) for name in broken):
-        state = "does not run" if known[names[0]].state == "absent" else "is not ready"
-        remedy = pod_commands(snapshot.namespace, pods[names[0]])
+        absent = known[names[0]].state == "absent"
+        state = "does not run" if absent else "is not ready"
+        remedy = (pod_commands if absent else restart_remedy)(snapshot.namespace, pods[names[0]])
         yield _cannot_work(names, f"its Pod {state}: {why}", remedy, _severity(snapshot))
     if silent := having("silent"):
         cause = f"it is ready, but does not answer through the API server: {known[silent[0]].reason}"
-        yield _cannot_work(silent, cause, "open its port 7472 to the API server, and check --status-from")
+        remedy = "Allow TCP port 7472 from the API servers to its Pods, in NetworkPolicies and in its --status-from."
+        yield _cannot_work(silent, cause, remedy)
     yield from _obstacles(
         snapshot, [each for each in snapshot.reporters if each.pod.name in having("ready", "blocked")]
     )
@@ -230,7 +237,7 @@ def _obstacles(snapshot: Snapshot, replicas: list[Reporter]) -> Iterator[Finding
         yield _cannot_work(
             list(dict.fromkeys(each.pod.name for each, _ in found)),
             f"{effect}: {shown(obstacle.message, 500)}",
-            _REMEDIES.get(code) or pod_commands(snapshot.namespace, first.pod),
+            _REMEDIES.get(code) or restart_remedy(snapshot.namespace, first.pod),
             "note" if follows else _severity(snapshot, *nodes),
             *nodes,
         )

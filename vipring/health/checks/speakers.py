@@ -12,8 +12,9 @@ from speaker.status import RelayPart, SpeakerStatus, Unready
 from vipring.health.catalog import Finding, Severity, finding
 from vipring.health.checks.heartbeats import packet_loss
 from vipring.health.checks.interfaces import unexplained
-from vipring.health.checks.nodeaddresses import changed_addresses
+from vipring.health.checks.nodeaddresses import changed_addresses, taken_addresses
 from vipring.health.snapshot import DaemonSetFacts, PodFacts, Snapshot, Speaker, seconds_between
+from vipring.health.wording.nodes import log_command, restart_remedy, retirement, unready_remedy
 from vipring.health.wording.sentences import WITHOUT_RING, lost_everywhere, why_not_ready
 from vipring.health.wording.words import WAIT, grouped, of_nodes, pod_commands
 from vipring.kube import codes
@@ -56,6 +57,11 @@ _WAITS: Final = frozenset(
 )
 _UNCORDON: Final = "kubectl uncordon {}"
 _UNLABEL: Final = "kubectl label node {} vipring.io/maintenance-"
+_START: Final = "Start the machine, or repair its network."
+_RELAY_NEEDS: Final = (
+    "Give the speakers the capability NET_ADMIN, and the node Linux 5.10 or later with the nftables modules that "
+    "docs/relay.md lists. To do without the relay, set --relay=off on the speakers."
+)
 _CREATING: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
 
 
@@ -234,35 +240,17 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
     for changed in changed_addresses(snapshot, (node for node in unheard if not speakers[node].refused)):
         del known[changed.node]
         yield changed
+    for taken in taken_addresses(snapshot, [node for node in unheard if node in known]):
+        del known[taken.node]
+        yield taken
 
     def nodes(state: State) -> list[str]:
         return [node for node, each in known.items() if each.state == state]
 
-    def log_hint(among: list[str], *, crashed: bool = True) -> str:
-        return pod_commands(snapshot.namespace, speakers[among[0]].pod, crashed=crashed)
+    def log_hint(among: list[str]) -> str:
+        return pod_commands(snapshot.namespace, speakers[among[0]].pod)
 
-    # Do not call a node with a lossy link frozen. There too, some pings get through although the speaker seems dead.
-    lossy, _ = packet_loss(snapshot)
-    pinged = kernel_answers(snapshot, set(nodes("down")).difference(lossy))
-    frozen = [node for node in nodes("down") if pinged.get(node) and snapshot.missed().get(node) != "left"]
-    if down := [node for node in nodes("down") if node not in frozen]:
-        yield of_nodes(
-            "NodeDown",
-            down,
-            f"the speaker does not answer, and {known[down[0]].reason}",
-            f"check the machine and its network; if it runs, {log_hint(down, crashed=False)}",
-        )
-    if frozen:
-        what = "the node" if lost_nodes(snapshot).issuperset(frozen) else "the node or its speaker"
-        yield of_nodes(
-            "NodeDown",
-            frozen,
-            f"{what} seems frozen: its kernel answers pings, but the speaker does not answer, and {known[frozen[0]].reason}",
-            f"check its disk and its memory; if its kubelet works, {log_hint(frozen, crashed=False)}",
-        )
-    for why, missed in grouped((why, node) for node, why in down_by_url(snapshot).items()):
-        remedy = "check the machine and its network; if it runs, ask its speaker with --url"
-        yield of_nodes("NodeDown", missed, f"the speaker on {few(speakers)} reports that {why}", remedy)
+    yield from _down(snapshot, {node: known[node].reason for node in nodes("down")})
     for why, absent in grouped((known[node].reason, node) for node in nodes("absent")):
         yield of_nodes("SpeakerAbsent", absent, f"the speaker's Pod does not run: {why}", log_hint(absent))
     if silent := [node for node in nodes("silent") if not speakers[node].refused]:
@@ -270,12 +258,15 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
             "SpeakerSilent",
             silent,
             f"the speaker does not answer through the API server: {known[silent[0]].reason}",
-            f"open its HTTP port (7472) to the API server, or {log_hint(silent)}",
+            "Allow TCP port 7472 from the API servers in the node's firewall. If that port is open, the speaker may hang. "
+            + restart_remedy(snapshot.namespace, speakers[silent[0]].pod),
         )
     heard = snapshot.heard()
     unreported = (node for node in nodes("notReady") if codes.unready(heard[node]) not in _REPORTED_ELSEWHERE)
     for why, unready in grouped((known[node].reason, node) for node in unreported):
-        yield of_nodes("SpeakerNotReady", unready, f"the speaker is not ready: {why}", log_hint(unready))
+        first = unready[0]
+        remedy = unready_remedy(codes.unready(heard[first]), snapshot.namespace, speakers[first].pod)
+        yield of_nodes("SpeakerNotReady", unready, f"the speaker is not ready: {why}", remedy)
     if starting := nodes("starting"):
         cause = f"the speaker is starting or being replaced: {known[starting[0]].reason}"
         # Starting speakers are a warning if no speaker is ready, because the addresses may then be unannounced.
@@ -291,6 +282,39 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
         )
 
 
+def _down(snapshot: Snapshot, reasons: dict[str, str]) -> Iterator[Finding]:
+    """Report the nodes that are down. `reasons` says for each how that is known."""
+    pods = {each.node: each.pod for each in snapshot.speakers}
+    # Do not call a node with a lossy link frozen. There too, some pings get through although the speaker seems dead.
+    lossy, _ = packet_loss(snapshot)
+    pinged = kernel_answers(snapshot, reasons.keys() - lossy)
+    powered = [node for node in reasons if pinged.get(node) and snapshot.missed().get(node) != "left"]
+    if down := [node for node in reasons if node not in powered]:
+        yield of_nodes(
+            "NodeDown",
+            down,
+            f"the speaker does not answer, and {reasons[down[0]]}",
+            f"{_START} If both work, correct the last error in "
+            f"{log_command(snapshot.namespace, pods[down[0]])}.{retirement(snapshot, down)}",
+        )
+    # From outside, a node whose network is up before its speaker looks the same as a frozen one.
+    if powered:
+        what = "it" if lost_nodes(snapshot).issuperset(powered) else "it or its speaker"
+        yield of_nodes(
+            "NodeDown",
+            powered,
+            f"the node is still booting, or {what} is frozen: its kernel answers pings, but the speaker does not "
+            f"answer, and {reasons[powered[0]]}",
+            "If it has just been started, wait for its speaker. Otherwise, start its kubelet, or reboot it if its disk "
+            f"hangs or its memory is used up.{retirement(snapshot, powered)}",
+        )
+    for why, missed in grouped((why, node) for node, why in down_by_url(snapshot).items()):
+        remedy = (
+            f"{_START} If both work, start its kubelet, and allow TCP and UDP port 7946 between the nodes."
+        )
+        yield of_nodes("NodeDown", missed, f"the speaker on {few(pods)} reports that {why}", remedy)
+
+
 def check_restarts(snapshot: Snapshot) -> Iterator[Finding]:
     """Report speakers that are crash-looping, although they respond at the moment."""
     pods = [
@@ -304,7 +328,8 @@ def check_restarts(snapshot: Snapshot) -> Iterator[Finding]:
             "SpeakerRestarting",
             nodes,
             f"the speaker keeps restarting: {worst.restarts} times on {worst.node}, last within {RECOVERED_S / 60:g} minutes",
-            f"see `kubectl logs --previous -n {snapshot.namespace} {worst.name}`",
+            f"Correct the last error in {log_command(snapshot.namespace, worst, previous=True)}. If there is none, "
+            "the speaker was probably killed. Then raise the memory limit in its DaemonSet, and remove any CPU limit.",
         )
 
 
@@ -348,7 +373,10 @@ def check_daemon_sets(snapshot: Snapshot) -> Iterator[Finding]:
     if not snapshot.speakers and not any(each.desired for each in snapshot.daemon_sets):
         for each in snapshot.daemon_sets:
             new = snapshot.age_s(each.created) < FIRST_S
-            remedy = f"check the nodeSelector and tolerations in `kubectl describe daemonset -n {snapshot.namespace} {each.name}`"
+            remedy = (
+                "Change the nodeSelector and affinity of its Pods to labels that the nodes have, and add tolerations "
+                f"for the nodes' taints. `kubectl describe daemonset -n {snapshot.namespace} {each.name}` shows them."
+            )
             kind, remedy = ("PodStarting", WAIT) if new else ("SpeakerAbsent", remedy)
             yield finding(
                 kind,
@@ -385,7 +413,10 @@ def check_links(snapshot: Snapshot) -> Iterator[Finding]:
         ):
             causes.append((f"it has no working link to {few(segments)}", node))
     everywhere = lost_everywhere(snapshot.table) if snapshot.table is not None else []
-    remedy = "check the switch port, the VLAN, and filters for ARP or ICMPv6"
+    remedy = (
+        "Connect the node's interface, and put its switch port into the VLAN of the other nodes. "
+        "Let the switch and the node's firewall pass ARP and ICMPv6."
+    )
     for cause, nodes in grouped(causes):
         yield of_nodes(
             "LinkCheckFailed",
@@ -431,7 +462,7 @@ def relay_remedy(snapshot: Snapshot, remedy: str) -> str:
     """
     if snapshot.reporters or len(snapshot.speakers) < 2:
         return remedy
-    return f"{remedy}; the reporter (reporter.enabled=true) shortens the failures after a death to about 2 s"
+    return f"{remedy.removesuffix('.')}. The reporter (reporter.enabled=true) shortens the failures after a death to about 2 s."
 
 
 def check_relay(snapshot: Snapshot) -> Iterator[Finding]:
@@ -445,9 +476,10 @@ def check_relay(snapshot: Snapshot) -> Iterator[Finding]:
         (each.reason, node) for node, each in relays.items() if each.state == "unavailable"
     ):
         remedy = (
-            "check kube-proxy's Pod, or see docs/ebpf.md if another proxy replaces it"
+            "Start kube-proxy on the node, or correct the error that its log names. "
+            "If another proxy replaces it, set --relay=off on the speakers; docs/ebpf.md says what you lose."
             if relays[nodes[0]].reason_code == Reason.NO_KUBE_PROXY
-            else "meet the requirements in docs/relay.md, or set --relay=off"
+            else _RELAY_NEEDS
         )
         yield of_nodes(
             "RelayUnavailable",

@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from cluster.api.client import ApiClient, without_password
 from cluster.errors import ClusterError
 from cluster.services.inventory import VIEW, Inventory
+from cluster.text import shown
 from cluster.times import timestamp
 from controller.status import ControllerStatus
 from reporter.status import ReporterStatus
@@ -445,6 +446,10 @@ class Collector:
         known = Speaker(node=before.node, pod=before.pod)
         if isinstance(answer, RequestFailure):
             self._speakers[pod.name] = replace(known, silence=answer.why, refused=answer.status in FORBIDDEN)
+            return
+        if answer.node != pod.node:
+            silence = f"the speaker of node {shown(answer.node)} answers at its address"
+            self._speakers[pod.name] = replace(known, silence=silence, stranger=answer.node)
             return
         self._speakers[pod.name] = replace(known, status=as_brief(answer, _now()), answered=_now())
         self._changed |= before.status is not None and has_changed(before.status, answer)

@@ -72,7 +72,7 @@ def test_a_dead_rack_is_one_finding() -> None:
 
 def test_only_a_speaker_that_may_have_crashed_is_asked_for_its_previous_log() -> None:
     (down,) = findings(speaker(snapshot(dead=["n3"]), "n3", pod={"restarts": 1}))
-    assert (down.id, down.remedy.endswith("speaker-n3`")) == ("NodeDown", True)
+    assert (down.id, down.remedy.endswith("speaker-n3`.")) == ("NodeDown", True)
     crashed = {"restarts": 1, "ready": False, "waiting": "CrashLoopBackOff"}
     (absent,) = findings(speaker(snapshot(dead=["n3"]), "n3", pod=crashed))
     assert (absent.id, absent.remedy.endswith("speaker-n3 --previous`")) == ("SpeakerAbsent", True)

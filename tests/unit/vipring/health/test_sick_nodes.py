@@ -18,14 +18,43 @@ def pinged(known, **states):
     return says(known, *known.heard(), relay=RelayStatus(mode="auto", state="on", neighbours=neighbours))
 
 
-@pytest.mark.parametrize(("ready", "what"), [("True", "the node or its speaker"), ("Unknown", "the node")])
-def test_a_frozen_node_is_told_from_a_dead_one(ready, what):
+@pytest.mark.parametrize(("ready", "what"), [("True", "it or its speaker"), ("Unknown", "it")])
+def test_a_booting_or_frozen_node_is_told_from_a_dead_one(ready, what):
     known = pinged(snapshot(5, dead=["n4", "n5"]), n4="silent", n5="alive")
     nodes = tuple(replace(each, ready=ready) if each.name == "n5" else each for each in known.nodes)
     dead, frozen = findings(replace(known, nodes=nodes))
     assert [(each.id, each.node) for each in (dead, frozen)] == [("NodeDown", "n4"), ("NodeDown", "n5")]
     assert "frozen" not in dead.cause
-    assert frozen.cause.startswith(f"{what} seems frozen")
+    assert frozen.cause.startswith(f"the node is still booting, or {what} is frozen")
+    assert frozen.remedy.startswith("If it has just been started, wait")
+
+
+def lost(known, *names):
+    nodes = (replace(each, ready="Unknown") if each.name in names else each for each in known.nodes)
+    return replace(known, nodes=tuple(nodes))
+
+
+def node_down(known):
+    (found,) = (each for each in findings(known) if each.id == "NodeDown")
+    return found
+
+
+def test_deleting_a_node_is_advised_only_once_it_is_lost_and_only_if_it_is_retired():
+    known = snapshot(5, dead=["n4", "n5"], reporters=("n1", "n2"))
+    assert "delete" not in node_down(known).remedy
+    assert node_down(lost(known, "n5")).remedy.endswith(
+        "Only if n5 will never return, run `kubectl delete node n5`, "
+        "because it counts against the reporter's majority until then."
+    )
+    without_reporter = lost(snapshot(5, dead=["n4", "n5"]), "n4", "n5")
+    assert node_down(without_reporter).remedy.endswith("will never return, run `kubectl delete node NODE`.")
+
+
+@pytest.mark.parametrize(("stranger", "foreign"), [("g1", True), ("n2", False)])
+def test_a_node_whose_address_another_speaker_has_is_not_called_frozen(stranger, foreign):
+    found = node_down(speaker(pinged(snapshot(dead=["n3"]), n3="alive"), "n3", stranger=stranger))
+    assert (found.node, stranger in found.cause, "frozen" in found.cause) == ("n3", True, False)
+    assert ("its own Secret" in found.remedy) == foreign
 
 
 def test_a_node_that_heavy_loss_has_silenced_is_not_called_frozen():

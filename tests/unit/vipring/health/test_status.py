@@ -47,6 +47,14 @@ def test_each_speaker_is_asked_once_and_only_one_for_all_addresses(tmp_path) -> 
     assert b"password" not in msgspec.json.encode(known)
 
 
+def test_the_answer_of_another_clusters_speaker_is_not_taken_for_our_own(tmp_path) -> None:
+    with served(cluster(), tmp_path) as api:
+        api.edit = lambda status: replace(status, node="g1") if status.node == "n3" else status
+        said = run(api, "status")
+    assert (said.exit_code, "2 of 3 speakers ready" in said.stdout) == (1, True)
+    assert "NodeDown: node n3: the speaker of g1, which is no Node of this cluster, answers" in said.stdout
+
+
 @pytest.mark.alone
 def test_many_silent_speakers_are_waited_for_together(tmp_path) -> None:
     async def seconds(count):

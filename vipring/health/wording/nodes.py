@@ -1,0 +1,53 @@
+"""The remedies for nodes that are down, and for speakers that are not ready. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from speaker.status import Unready
+from vipring.health.snapshot import PodFacts, Snapshot
+
+_UNREADY: Final[dict[str, str]] = {
+    Unready.LEAVING: "The speaker is shutting down. If its Pod stays in Terminating, restart the node's kubelet.",
+    Unready.FIRST_LIST: "Let the node reach the API server, and restore the speakers' ClusterRole and Role from the "
+    "chart or the manifests.",
+    Unready.NO_RING_PODS: "Set METALLB_ML_LABELS on the DaemonSet to the labels of the speakers' Pods, and remove "
+    "METALLB_ML_NAMESPACE there.",
+    Unready.RING: "Allow TCP and UDP port 7946 between this node and the others, in both directions.",
+    Unready.SERVICE_PROXY: "Start kube-proxy, or the proxy that replaces it, on this node.",
+    Unready.KUBE_PROXY: "Start kube-proxy on this node, or correct the error that its log names.",
+    Unready.POD_NETWORK: "Start the network plugin's Pod on this node, or correct the error that its log names.",
+}
+"""The remedy for each reason that has no finding of its own, unless a restart is all that helps."""
+
+
+def log_command(namespace: str, pod: PodFacts | None, *, previous: bool = False) -> str:
+    """Return the command that shows a Pod's log, in backticks."""
+    return f"`kubectl logs -n {namespace} {pod.name if pod else 'POD'}{' --previous' if previous else ''}`"
+
+
+def restart_remedy(namespace: str, pod: PodFacts | None) -> str:
+    """Return the remedy for a process whose fault only its log can name."""
+    return (
+        f"Correct the last error in {log_command(namespace, pod)}. If there is none, restart the Pod with "
+        f"`kubectl delete pod -n {namespace} {pod.name if pod else 'POD'}`."
+    )
+
+
+def unready_remedy(code: str, namespace: str, pod: PodFacts | None) -> str:
+    """Return the remedy for a speaker that is not ready for the reason `code`, which is an `Unready` value."""
+    return _UNREADY.get(code) or restart_remedy(namespace, pod)
+
+
+def retirement(snapshot: Snapshot, nodes: Sequence[str]) -> str:
+    """Return the advice to delete retired Nodes, with a space before it, or "" while Kubernetes hears from them all.
+
+    Nothing tells a retired node from one that is only down, so the advice states its condition first.
+    """
+    lost = [each.name for each in snapshot.nodes if each.name in nodes and each.ready == "Unknown"]
+    if not lost:
+        return ""
+    who, name = (lost[0], lost[0]) if len(lost) == 1 else ("one of them", "NODE")
+    why = ", because it counts against the reporter's majority until then" if snapshot.reporters else ""
+    return f" Only if {who} will never return, run `kubectl delete node {name}`{why}."
