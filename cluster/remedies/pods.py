@@ -54,8 +54,8 @@ class Start(Remedy):
     CRASH = (
         "crash",
         "CrashLoopBackOff",
-        "Correct the flag or the file that the last line of the Pod's log names. If that line says that a port is in "
-        "use, stop the program on port 7472 or 7946 of {nodes}, which is often an old MetalLB.",
+        "If port 7472 or 7946 is in use on {nodes}, stop that program, which is often an old MetalLB. Otherwise correct "
+        "the flag or the file that the last line of the Pod's log names.",
     )
     UNSCHEDULABLE = (
         "unschedulable",

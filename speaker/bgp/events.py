@@ -80,9 +80,7 @@ class SessionEvents:
         for peer in sorted(self._warned - down.keys()):
             self._warned.remove(peer)
             if peer in every:
-                self._post(
-                    every[peer], "Normal", "bgpSessionUp", f"the BGP session with {peer} is established"
-                )
+                self._note_recovery(every[peer])
         if self._posted or lasting:
             self._scan(every, lasting, now)
 
@@ -95,17 +93,21 @@ class SessionEvents:
         return advice.after(f"the BGP session with {session.peer} stays down: {session.error or 'no answer'}")
 
     def _warn(self, session: OwnSession) -> bool:
-        posted = self._post(session, "Warning", "bgpSessionDown", self._stays_down(session))
-        if posted:
-            self._warned.add(session.peer)
-        return posted
+        message = self._stays_down(session)
+        if not self._recorder.record_on_node("Warning", "bgpSessionDown", message):
+            return False
+        self._warned.add(session.peer)
+        self._on_peer(session, "Warning", "sessionDown", message)
+        return True
 
-    def _post(self, session: OwnSession, kind: str, reason: str, message: str) -> bool:
-        posted = self._recorder.record_on_node(kind, reason, message)
-        if posted and session.config is not None:
-            on_node = f'on node "{self._decider.node}", {message}'
-            self._recorder.record_on_peer(session.config.name, kind, reason, on_node)
-        return posted
+    def _note_recovery(self, session: OwnSession) -> None:
+        message = f"the BGP session with {session.peer} is established"
+        self._recorder.record_on_node("Normal", "bgpSessionUp", message)
+        self._on_peer(session, "Normal", "sessionUp", message)
+
+    def _on_peer(self, session: OwnSession, kind: str, reason: str, message: str) -> None:
+        name = session.config.name if session.config is not None else ""
+        self._recorder.record_on_peer(name, kind, reason, f'on node "{self._decider.node}", {message}')
 
     def _scan(self, sessions: Mapping[str, OwnSession], lasting: Mapping[str, _Fault], now: float) -> None:
         """Examine the next few addresses. A scan begins after each change, and every AGAIN_S to repeat its Events."""

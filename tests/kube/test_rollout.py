@@ -80,6 +80,11 @@ async def test_a_rolling_update_stops_after_one_node_and_goes_on_when_the_router
             (event,) = await events(lab, "bgpSessionDown")
             assert (event["type"], event["involvedObject"]["name"]) == ("Warning", first)
             assert "connection refused" in event["message"]
+            await until("the BGPPeer has no Event", lambda: events(lab, "sessionDown"), SOON_S)
+            (event,) = await events(lab, "sessionDown")
+            assert event["involvedObject"]["kind"] == "BGPPeer"
+            assert "Correct spec.peerAddress or spec.peerPort" in event["message"]
+            assert not await events(lab, "notAnnounced")
             await announced_by(lab, address, *others)
             pods = await stage.speaker_pods()
             assert [node for node in stage.nodes if pods[node].metadata.uid != old[node]] == [first]

@@ -123,8 +123,8 @@ CATALOG: Final[dict[str, Kind]] = {
         "warning", ("ServicePending", "ServiceStarting"), subject=_ALLOCATION, by_service=True
     ),
     "ControllerNotReady": Kind("warning", subject=_ALLOCATION),
-    "BfdDown": Kind("warning", subject=_BGP),
-    "BgpSessionDown": Kind("warning", subject=_BGP),
+    "BfdDown": Kind("warning", ("ConnectionFailed",), subject=_BGP, by_service=True),
+    "BgpSessionDown": Kind("warning", ("ConnectionFailed",), subject=_BGP, by_service=True),
     "BootWait": Kind("note", ("SpeakerNotReady", "PodStarting"), passing=True, subject=_SPEAKER),
     "SpeakerNotReady": Kind("warning", subject=_SPEAKER),
     "UpdateStuck": Kind("warning", subject=_SPEAKER),

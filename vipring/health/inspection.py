@@ -66,6 +66,19 @@ class Webhook(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     conversion: bool = False
 
 
+class MeantWorkload(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The Deployment or DaemonSet that a Service without endpoints probably means. `name` is its kind and key.
+
+    `labels` are those of its Pods, and are empty if the Service's selector matches them. `elsewhere` means that it is
+    in another namespace than the Service.
+    """
+
+    name: str = ""
+    labels: dict[str, str] = {}
+    elsewhere: bool = False
+    scaled_to_zero: bool = False
+
+
 class Flapping(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The recent unplanned moves of an address: for each, the node that lost it, and the cause."""
 
@@ -192,3 +205,5 @@ class Inspection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     ingress_controllers: tuple[IngressController, ...] = ()
     api_hosts: dict[str, str] = {}
     certified: tuple[str, ...] | None = None
+    meant: dict[str, MeantWorkload] = {}
+    """The likely workload of each Service that has no endpoints, if there is one."""

@@ -57,6 +57,8 @@ class PodFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     lb_class: str | None = None
     """The container's --lb-class. Null in a snapshot from before 0.3.0."""
     scheduled: bool = True
+    failed_mount: str = ""
+    """The message of the Pod's latest Event, if that is a FailedMount. It is read only if the Pod is slow to start."""
 
 
 class Speaker(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -216,6 +218,8 @@ class DaemonSetFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     updated: int = 0
     max_unavailable: int = 0
     """How many nodes without a ready Pod stop a rolling update. 0 under OnDelete, and in a snapshot from before 0.7.0."""
+    failed_create: str = ""
+    """The message of its latest Event, if that is a FailedCreate. It is read only while Pods are missing."""
 
 
 class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, dict=True):

@@ -16,6 +16,7 @@ from cluster.remedies.advice import Advice
 from cluster.remedies.announcement import Announcement
 from speaker.main import Speaker
 from speaker.ring.shell import RingKeeper
+from tests.remedies import cause_of
 from tests.unit.speaker.builders import VIP, node, service
 from tests.unit.speaker.fakes import Recorder
 from tests.unit.speaker.states import alone, layer2
@@ -64,7 +65,7 @@ def test_a_stranger_is_an_event_on_every_service_of_the_address_once(speaker: Sp
     ]
     recorder.events.clear()
     layer2(speaker.state).heard(stranger._replace(mac=bytes.fromhex("0200000000ab"), member=b"n2"))
-    assert {message for *_, message in recorder.events} == {
+    assert {cause_of(message) for *_, message in recorder.events} == {
         f"02:00:00:00:00:ab, the MAC of node n2, says by ARP that it has {VIP}"
     }
     layer2(speaker.state).heard(stranger._replace(address=VIP + 1))

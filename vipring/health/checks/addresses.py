@@ -14,13 +14,14 @@ from msgspec.structs import replace
 
 from cluster.remedies.advice import Advice, Remedy
 from cluster.remedies.announcement import Announcement, Owner
-from cluster.text import few
+from cluster.text import few, shown
 from speaker.decide.unannounced import POD_START_S
 from speaker.status import ESTABLISHED, AddressStatus, ServiceDiagnosis, SpeakerStatus, Unready, VipStatus
 from vipring.health.announcements import INTERFACE_MISSING, by_owner
 from vipring.health.catalog import Finding, finding
 from vipring.health.checks.speakers import FIRST_S, WAITING_S, conditions
 from vipring.health.checks.spreading import shares_by_address
+from vipring.health.inspection import MeantWorkload
 from vipring.health.snapshot import ResourceFacts, Snapshot, seconds_between
 from vipring.health.wording.remedies import advice_in, of_diagnosis
 from vipring.health.wording.sentences import missing, why_unannounced
@@ -358,6 +359,7 @@ def check_services(snapshot: Snapshot) -> Iterator[Finding]:
     # after that fetch, so the list's age stands in for the Service's age.
     unlisted_s = snapshot.age_s(snapshot.services_listed)
     patience_s = {"noIPAllocated": FIRST_S if leader is None else WAITING_S, "noReadyEndpoint": POD_START_S}
+    meant = snapshot.inspection.meant if snapshot.inspection is not None else {}
     alike: dict[tuple[str, bool, str], list[ServiceDiagnosis]] = {}
     for each in table.unserved:
         age_s = snapshot.age_s(created[each.service]) if each.service in created else unlisted_s
@@ -368,7 +370,10 @@ def check_services(snapshot: Snapshot) -> Iterator[Finding]:
         if in_grace or age_s < patience_s.get(problem, -math.inf):
             problem = ""
         empty = problem == "noReadyEndpoint" and not each.endpoints
-        alike.setdefault((problem, empty, each.why_code if problem else ""), []).append(each)
+        # A Service whose selector is probably wrong must not hide among those that are scaled to zero.
+        suspect = each.service in meant and bool(meant[each.service].labels or meant[each.service].elsewhere)
+        detail = each.service if suspect else each.why_code
+        alike.setdefault((problem, empty, detail if problem else ""), []).append(each)
     for (problem, empty, _), services in alike.items():
         keys = [each.service for each in services]
         what, first = named("Service", keys), replace(services[0], problem=problem)
@@ -381,7 +386,7 @@ def check_services(snapshot: Snapshot) -> Iterator[Finding]:
         )
         remedy = of_diagnosis(snapshot, first)
         if empty:
-            cause = "it has no endpoint: it is scaled to zero, its selector is wrong or missing, or no Pod has started"
+            cause = _without_pods(meant.get(first.service))
         elif problem == "noIPAllocated" and leader is not None and leader.waiting_writes:
             cause = f"no address: the controller has {counted(leader.waiting_writes, 'write')} waiting for the API server"
             remedy = "Give the controller the right to patch services/status, or repair the admission webhook that its log names."
@@ -396,6 +401,24 @@ def check_services(snapshot: Snapshot) -> Iterator[Finding]:
             cause = why_unannounced(first)
         example = f"for example {keys[0]}: " if len(keys) > 1 else ""
         yield finding(kind, what, example + cause, remedy, services=keys, severity="note" if empty else None)
+
+
+def _without_pods(meant: MeantWorkload | None) -> str:
+    """Say why a Service has no endpoint, as far as the workload that it probably means shows that."""
+    if meant is None:
+        why = "it is scaled to zero, its selector is wrong or missing, or no Pod has started"
+    elif meant.labels:
+        labels = shown(",".join(f"{key}={value}" for key, value in meant.labels.items()))
+        why = f"its selector matches no Deployment or DaemonSet, but the Pods of {meant.name} have the similar labels {labels}"
+    elif meant.elsewhere:
+        why = f"its selector matches {meant.name}, but a Service selects only Pods of its own namespace"
+    else:
+        why = (
+            f"{meant.name} is scaled to zero"
+            if meant.scaled_to_zero
+            else f"no Pod of {meant.name} has started"
+        )
+    return f"it has no endpoint: {why}"
 
 
 def _naming_unknown_pool(snapshot: Snapshot) -> ResourceFacts | None:

@@ -41,7 +41,7 @@ def check_boot_waits(snapshot: Snapshot) -> Iterator[Finding]:
                 "BootWait",
                 nodes,
                 f"the speaker waits for {awaited}, {effect}{detail}",
-                f"the wait ends within {BOOT_WAIT_S} s; check {suspect} there",
+                f"the wait ends within {BOOT_WAIT_S} s; if it takes that long, start {suspect} there",
             )
 
 

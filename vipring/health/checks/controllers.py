@@ -13,8 +13,9 @@ from vipring.health.catalog import Finding, finding
 from vipring.health.checks.installation import waiting_for_refused_pools
 from vipring.health.checks.speakers import WAITING_S, Condition, State, down_nodes, is_ending, unanswered
 from vipring.health.snapshot import Controller, Difference, PodFacts, Snapshot
+from vipring.health.wording.nodes import pod_remedy, restart_remedy
 from vipring.health.wording.remedies import advice_in, of_allocation
-from vipring.health.wording.words import WAIT, counted, grouped, named, of_services, pod_commands
+from vipring.health.wording.words import WAIT, counted, grouped, named, of_services
 from vipring.kube import codes
 
 ALMOST_FULL: Final = 0.9
@@ -70,7 +71,7 @@ def check_controllers(snapshot: Snapshot) -> Iterator[Finding]:
         return
     for name in having("absent", "notReady"):
         cause = f"it is not ready: {known[name].reason}"
-        remedy = pod_commands(snapshot.namespace, pods[name])
+        remedy = pod_remedy(snapshot.namespace, pods[name])
         yield finding(
             "ControllerNotReady", f"controller {name}", cause, remedy, nodes=filter(None, [pods[name].node])
         )
@@ -91,7 +92,7 @@ def _absent(snapshot: Snapshot, known: dict[str, Condition]) -> Finding:
         return finding("ControllerAbsent", "the controller", cause, remedy)
     names = [pod.name for pod in pods]
     first = next((pod for pod in pods if known[pod.name].state != "down"), pods[0])
-    remedy = pod_commands(namespace, first)
+    remedy = pod_remedy(namespace, first)
     if known[first.name].state == "down":
         remedy = f"start the node, or run `kubectl delete pod --force -n {namespace} {' '.join(names)}`"
     return finding(
@@ -120,7 +121,7 @@ def _without_leader(snapshot: Snapshot, known: dict[str, Condition]) -> Iterator
         yield finding("PodStarting", "the controller", cause, WAIT)
         return
     blamed = holder if holder is not None and not standby.status.api_errors else standby.pod
-    remedy = f"if this lasts, {pod_commands(snapshot.namespace, standby.pod)}"
+    remedy = f"Wait {TIMERS.duration_s} s for the Lease. {restart_remedy(snapshot.namespace, standby.pod)}"
     yield finding(
         "NoLeader", "the controller", f"{cause}; meanwhile {_NO_ADDRESS}", remedy, nodes=[blamed.node]
     )

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from cluster.remedies.advice import Advice
-from cluster.remedies.announcement import Announcement
+from cluster.remedies.announcement import Announcement, Owner
 from cluster.text import few
 from speaker.status import SpeakerStatus, VipStatus
 from vipring.health.announcements import INTERFACE_MISSING, by_owner, missing_interfaces
@@ -44,7 +44,7 @@ def check_handovers(snapshot: Snapshot) -> Iterator[Finding]:
             "HandoverPending",
             named("address", [vip.address for _, vip in group]),
             f"still announced by {few(former)}, because the successor {name} does not take over: {why}",
-            remedy or f"see `vipring explain {group[0][1].address} --node {name}`",
+            remedy or Advice(Owner.NOT_YET, nodes=(name,)).text,
             nodes=(*former, name),
             services=(key for _, vip in group for key in vip.services),
         )

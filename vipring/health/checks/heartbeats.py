@@ -38,15 +38,15 @@ def check_packet_loss(snapshot: Snapshot) -> Iterator[Finding]:
     if not suspects:
         return
     cause = f"up to {worst} % of the heartbeats to or from other nodes are lost, so requests on that network are slow or fail"
-    remedy = "check the cable, the switch port and the errors in `ip -s link`"
+    remedy = "find the interface with errors in `ip -s link`, and replace its cable or switch port"
     if moved := sorted(yielding.intersection(nodes)):
         cause += f"; {few(moved)} leaves its addresses to other nodes"
     if evidence:
         cause += f"; {evidence}"
         where = f"on the uplink of {few(nodes)}" if nodes else "on the cables and switches between the nodes"
-        remedy = f"look for loss or a full queue {where}, and do not drain {few(suspects)}"
+        remedy = f"repair the link that loses packets or has a full queue {where}, and do not drain {few(suspects)}"
     elif len(nodes) > 1:
-        remedy += " on each; only one of them may be at fault"
+        remedy += "; only one of these nodes may be at fault"
     yield of_nodes("PacketLoss", nodes or suspects, cause, remedy)
 
 
@@ -76,7 +76,7 @@ def check_round_trips(snapshot: Snapshot) -> Iterator[Finding]:
             "LongRoundTrip",
             nodes,
             f"heartbeats to or from other nodes take up to {worst:.0f} ms, so requests may be slow, and a failover takes longer",
-            "look for a full queue in `tc -s qdisc`, as during a backup, and check the node's CPU load",
+            "Limit the rate of the traffic that fills a queue in `tc -s qdisc`, such as a backup, or reduce the node's CPU load.",
         )
 
 

@@ -36,9 +36,9 @@ def check_access(snapshot: Snapshot) -> Iterator[Finding]:
     states = {each.state for each in known.values()}
     if snapshot.failure:
         remedy = (
-            "check the URL and the port"
+            "Give --url a node's address and the speaker's port, as in http://NODE-IP:7472."
             if snapshot.by_url
-            else f"check the kubeconfig and your rights, or {_BY_URL}"
+            else f"Choose the cluster with --kubeconfig or --context, as a user with the roles of manifests/viewer.yaml. If its API server is down, {_BY_URL}."
         )
         yield finding("ClusterUnreachable", snapshot.source or "the cluster", snapshot.failure, remedy)
     elif not snapshot.speakers and not snapshot.daemon_sets:
@@ -99,7 +99,9 @@ def check_gaps(snapshot: Snapshot) -> Iterator[Finding]:
     optional = {"table", INVENTORY} if snapshot.inspection is not None else {"table", INVENTORY, RESOURCES}
     if unread := {kind: why for kind, why in snapshot.unread.items() if kind not in optional}:
         cause = f"they could not be listed: {next(iter(unread.values()))}"
-        yield finding("NotChecked", few(unread), cause, "check your rights")
+        yield finding(
+            "NotChecked", few(unread), cause, "Use an account that has the roles of manifests/viewer.yaml."
+        )
 
 
 def check_api(snapshot: Snapshot) -> Iterator[Finding]:
@@ -116,7 +118,7 @@ def check_api(snapshot: Snapshot) -> Iterator[Finding]:
             "ApiServerUnreachable",
             sorted(errors),
             f"{' and '.join(who)} cannot read from the API server, so changes wait: {next(iter(errors.values()))}",
-            "check the API server, the way to it and the roles; do not restart speakers meanwhile",
+            "start the API server, repair the way to it, or restore vipring's roles if the error is a 403; do not restart speakers meanwhile",
         )
         yield _with_wrong_clock(snapshot, found)
 
@@ -135,7 +137,7 @@ def check_starts(snapshot: Snapshot) -> Iterator[Finding]:
             "StartedWithoutApi",
             [*errors],
             f"the speaker has started without the API server, so it announces nothing: {next(iter(errors.values()))}",
-            "check the node's kube-proxy or its replacement, which serves the API server's ClusterIP, then the API server and the roles; "
+            "start the node's kube-proxy or its replacement, which serves the API server's ClusterIP, or else start the API server or restore the roles; "
             "do not restart other speakers meanwhile",
             severity="error" if all_blind else None,
         )

@@ -15,7 +15,7 @@ from vipring.health.snapshot import Snapshot
 from vipring.health.wording.remedies import advice_in
 from vipring.health.wording.words import named
 
-_LINK_REMEDY: Final = "check the cable, the switch port and the VLAN of {name}"
+_LINK_REMEDY: Final = "repair the cable, the switch port or the VLAN of {name}"
 _TEXTS: Final = {
     "down": ("{name} is down or has no carrier", _LINK_REMEDY),
     "lost": ("{name} has lost its carrier or hears no other node", _LINK_REMEDY),

@@ -126,7 +126,7 @@ def check_flapping(snapshot: Snapshot) -> Iterator[Finding]:
             named("address", addresses),
             f"{worst.address} has failed over {len(worst.losses)} times in {FLAPPING_S / 60:g} minutes, "
             f"away from {few(node for node, _ in nodes.most_common())} ({causes})",
-            f"`vipring timeline {worst.address}` shows each move; check the node's load and network",
+            f"Reduce the load of the node that loses it, or repair its network. `vipring timeline {worst.address}` shows each move.",
             nodes=nodes,
             services=(key for each in often for key in each.services),
         )

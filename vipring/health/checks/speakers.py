@@ -7,6 +7,9 @@ from collections.abc import Iterable, Iterator
 from typing import Final, Literal, NamedTuple, TypeAlias
 
 from announcer.relay.messages import Reason
+from cluster.remedies.advice import Advice
+from cluster.remedies.pods import Start
+from cluster.startfaults import of_daemon_set
 from cluster.text import few
 from speaker.status import RelayPart, SpeakerStatus, Unready
 from vipring.health.catalog import Finding, Severity, finding
@@ -14,9 +17,16 @@ from vipring.health.checks.heartbeats import packet_loss
 from vipring.health.checks.interfaces import unexplained
 from vipring.health.checks.nodeaddresses import changed_addresses, taken_addresses
 from vipring.health.snapshot import DaemonSetFacts, PodFacts, Snapshot, Speaker, seconds_between
-from vipring.health.wording.nodes import log_command, restart_remedy, retirement, unready_remedy
+from vipring.health.wording.nodes import (
+    log_command,
+    pod_remedy,
+    restart_remedy,
+    retirement,
+    start_fault,
+    unready_remedy,
+)
 from vipring.health.wording.sentences import WITHOUT_RING, lost_everywhere, why_not_ready
-from vipring.health.wording.words import WAIT, grouped, of_nodes, pod_commands
+from vipring.health.wording.words import WAIT, grouped, of_nodes
 from vipring.kube import codes
 
 SPEAKER_START_S: Final = 120.0
@@ -133,13 +143,15 @@ def is_starting(snapshot: Snapshot, pod: PodFacts) -> bool:
     if pod.terminating:
         return is_ending(snapshot, pod)
     untroubled = not pod.ready and not pod.restarts and pod.waiting in _CREATING and pod.phase != "Failed"
-    return untroubled and snapshot.age_s(pod.created) < SPEAKER_START_S
+    return untroubled and not pod.failed_mount and snapshot.age_s(pod.created) < SPEAKER_START_S
 
 
 def why_not_running(pod: PodFacts) -> str:
     """Return why a Pod is not running, such as ImagePullBackOff. Empty if Kubernetes reports it as running."""
     if pod.terminating:
         return "it is stuck in Terminating"
+    if pod.failed_mount and (fault := start_fault("", pod)) is not None:
+        return fault.cause
     return pod.waiting or ("" if pod.phase == "Running" else pod.phase or "Pending")
 
 
@@ -247,12 +259,14 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
     def nodes(state: State) -> list[str]:
         return [node for node, each in known.items() if each.state == state]
 
-    def log_hint(among: list[str]) -> str:
-        return pod_commands(snapshot.namespace, speakers[among[0]].pod)
-
     yield from _down(snapshot, {node: known[node].reason for node in nodes("down")})
     for why, absent in grouped((known[node].reason, node) for node in nodes("absent")):
-        yield of_nodes("SpeakerAbsent", absent, f"the speaker's Pod does not run: {why}", log_hint(absent))
+        yield of_nodes(
+            "SpeakerAbsent",
+            absent,
+            f"the speaker's Pod does not run: {why}",
+            pod_remedy(snapshot.namespace, speakers[absent[0]].pod),
+        )
     if silent := [node for node in nodes("silent") if not speakers[node].refused]:
         yield of_nodes(
             "SpeakerSilent",
@@ -393,8 +407,15 @@ def check_daemon_sets(snapshot: Snapshot) -> Iterator[Finding]:
             if any(one.state == "starting" for one in conditions(snapshot).values()):
                 continue
             yield finding("PodStarting", f"DaemonSet {each.name}", cause, WAIT)
+        elif each.failed_create:
+            why, advice = of_daemon_set(each.failed_create, namespace=snapshot.namespace, name=each.name)
+            yield finding("SpeakerAbsent", f"DaemonSet {each.name}", f"{cause}: {why}", advice.text)
         else:
-            remedy = f"see `kubectl describe daemonset -n {snapshot.namespace} {each.name}`"
+            usual = Advice(Start.POD_SECURITY, namespace=snapshot.namespace, name=each.name)
+            remedy = (
+                f"Its Event FailedCreate in `kubectl describe daemonset -n {snapshot.namespace} {each.name}` names the "
+                f"policy or quota to change. Usually it is Pod Security: {usual.text}"
+            )
             yield finding("SpeakerAbsent", f"DaemonSet {each.name}", cause, remedy)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from cluster.annotations import SPREAD
 from speaker.status import RelayStatus, SpeakerStatus
 from vipring.health.announcements import metallb_nodes
 from vipring.health.catalog import Finding, finding
@@ -42,7 +43,7 @@ def check_spreading(snapshot: Snapshot) -> Iterator[Finding]:
             "NotSpread",
             named("node", sorted(nodes)),
             f"left out of spreading, because {why}",
-            f"see the requirements in docs/spread.md, and `vipring explain {min(keys or addresses)}`",
+            f"Let those nodes meet the requirements in docs/spread.md, or remove the annotation {SPREAD}. `vipring explain {min(keys or addresses)}` shows each node's share.",
             nodes=nodes,
             services=keys,
         )

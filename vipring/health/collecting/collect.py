@@ -31,6 +31,7 @@ from vipring.health.checks.speakers import down_nodes
 from vipring.health.collecting import objects
 from vipring.health.collecting.answers import as_brief, as_table, current_pods, has_changed, table_source
 from vipring.health.collecting.comparison import compare
+from vipring.health.collecting.failures import start_failures
 from vipring.health.collecting.resources import read_resources
 from vipring.health.snapshot import (
     INVENTORY,
@@ -150,6 +151,7 @@ class Collector:
         That check compares the controller's Services with the API server's, and is repeated when either value changes.
         """
         self._daemon_sets: list[Workload] = []
+        self._start_failures: dict[str, str] = {}
         self._resources: tuple[ResourceFacts, ...] = ()
         self._config_namespace = ""
 
@@ -239,7 +241,10 @@ class Collector:
             comparison=self._comparison,
             endpoints=self._endpoints,
             endpoints_listed=self._endpoints_listed,
-            daemon_sets=tuple(map(objects.daemon_set_facts, self._daemon_sets)),
+            daemon_sets=tuple(
+                objects.daemon_set_facts(each, self._start_failures.get(each.metadata.uid, ""))
+                for each in self._daemon_sets
+            ),
             resources=self._resources,
             config_namespace=self._config_namespace,
             unread=dict(self._unread),
@@ -289,11 +294,17 @@ class Collector:
         began = anyio.current_time()
         daemon_sets = await self._list_daemon_sets(speakers)
         self._fanout.round_trip_s = anyio.current_time() - began
+        self._start_failures = await start_failures(self.client, namespace, speakers, daemon_sets, _now())
         self.pods, self.reporters, self._daemon_sets = speakers, reporters, daemon_sets
         self._place_nodes()
         self._speakers = {
             pod.name: replace(self._speakers.get(pod.name) or Speaker(), node=pod.node, pod=pod)
-            for pod in current_pods(objects.pod_facts(each, speaker=True) for each in speakers)
+            for pod in current_pods(
+                objects.pod_facts(
+                    each, speaker=True, failed_mount=self._start_failures.get(each.metadata.uid, "")
+                )
+                for each in speakers
+            )
         }
         kinds: dict[type[Controller | Reporter], list[pods.RunningPod]] = {
             Controller: controllers,

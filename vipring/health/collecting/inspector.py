@@ -19,6 +19,7 @@ from cluster.objects import ConfigMap, EndpointSlice, Pod
 from vipring.health.checks.apiaddress import api_address_row
 from vipring.health.checks.environment import BALANCERS, STRICT_ARP, WEBHOOKS_CHECK
 from vipring.health.collecting import apiaddress, facts
+from vipring.health.collecting.selectors import meant_workloads
 from vipring.health.inspection import Balancer, Inspection, KubeProxy, Webhook
 from vipring.health.snapshot import Snapshot
 from vipring.kube.apitypes import Ingress, Workload
@@ -71,6 +72,7 @@ async def inspect(
         reader.seen,
         endpoint_nodes=facts.endpoint_nodes(reader.slices, services),
         ingress_controllers=tuple(facts.ingress_controllers(reader.deployments, snapshot.services)),
+        meant=meant_workloads(snapshot, {"Deployment": reader.deployments, "DaemonSet": reader.daemon_sets}),
         unchecked=dict(sorted(unchecked.items())),
     )
 
@@ -108,7 +110,7 @@ async def read_kube_proxy(client: ApiClient) -> KubeProxy | None:
 
 
 class _Reader:
-    """Reads the data for doctor's checks into `seen`, `slices` and `deployments`.
+    """Reads the data for doctor's checks into `seen`, `slices`, `deployments` and `daemon_sets`.
 
     The methods can raise ClusterError. They store partial results at once, so that those survive an error.
     """
@@ -118,6 +120,7 @@ class _Reader:
         self.seen = seen
         self.slices: list[EndpointSlice] = []
         self.deployments: list[Workload] = []
+        self.daemon_sets: list[Workload] = []
 
     async def version(self) -> None:
         version = await self._client.get("/version", Tree)
@@ -128,8 +131,8 @@ class _Reader:
         self.seen = replace(self.seen, kube_proxy=found)
 
     async def balancers(self) -> None:
-        daemon_sets, _ = await self._client.list(Ref("DaemonSet").path, Workload)
-        self._add_balancers(*facts.balancers("DaemonSet", daemon_sets))
+        self.daemon_sets, _ = await self._client.list(Ref("DaemonSet").path, Workload)
+        self._add_balancers(*facts.balancers("DaemonSet", self.daemon_sets))
         self.deployments, _ = await self._client.list(Ref("Deployment").path, Workload)
         self._add_balancers(*facts.balancers("Deployment", self.deployments))
         for version in ("v2", "v2alpha1"):

@@ -29,7 +29,7 @@ from vipring.kube.pods import ContainerState, RunningPod
 from vipring.kube.scheduling import TOLERATED, PlacedNode
 
 
-def pod_facts(pod: RunningPod, *, speaker: bool) -> PodFacts:
+def pod_facts(pod: RunningPod, *, speaker: bool, failed_mount: str = "") -> PodFacts:
     """Extract the fields that a snapshot keeps of a speaker's, controller's or reporter's Pod."""
     ours = next((each for each in pod.spec.containers if each.role), None)
     container = ours or speaker_of(pod) or next(iter(pod.spec.containers), None)
@@ -55,6 +55,7 @@ def pod_facts(pod: RunningPod, *, speaker: bool) -> PodFacts:
         metallb=speaker and pod.runs_metallb,
         port=pod.http_port,
         scheduled=bool(pod.spec.node_name),
+        failed_mount=failed_mount,
         lb_class=(container.flags.get("lb-class") or "") if container is not None else None,
     )
 
@@ -133,7 +134,7 @@ def endpoint_facts(
     )
 
 
-def daemon_set_facts(daemons: Workload) -> DaemonSetFacts:
+def daemon_set_facts(daemons: Workload, failed_create: str = "") -> DaemonSetFacts:
     """Extract the fields that a snapshot keeps of a DaemonSet."""
     status = daemons.status
     return DaemonSetFacts(
@@ -143,6 +144,7 @@ def daemon_set_facts(daemons: Workload) -> DaemonSetFacts:
         scheduled=status.current_number_scheduled,
         updated=status.updated_number_scheduled,
         max_unavailable=_max_unavailable(daemons),
+        failed_create=failed_create,
     )
 
 

@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from cluster.remedies.advice import Advice
+from cluster.remedies.pods import Start
+from cluster.startfaults import CREATING, UNSCHEDULABLE, StartFault, of_pod
 from speaker.status import Unready
 from vipring.health.snapshot import PodFacts, Snapshot
 
@@ -33,6 +36,34 @@ def restart_remedy(namespace: str, pod: PodFacts | None) -> str:
         f"Correct the last error in {log_command(namespace, pod)}. If there is none, restart the Pod with "
         f"`kubectl delete pod -n {namespace} {pod.name if pod else 'POD'}`."
     )
+
+
+def start_fault(namespace: str, pod: PodFacts) -> StartFault | None:
+    """Return why Kubernetes cannot start a Pod, or None if that is not known."""
+    waiting = pod.waiting if pod.scheduled else UNSCHEDULABLE
+    return of_pod(waiting, pod.failed_mount, namespace=namespace, node=pod.node, image=pod.image)
+
+
+def pod_remedy(namespace: str, pod: PodFacts | None) -> str:
+    """Return the remedy for a Pod of vipring that does not run, or does not work."""
+    if pod is None:
+        return restart_remedy(namespace, pod)
+    if pod.terminating:
+        return (
+            "Restart the kubelet of its node. If that node is switched off, run "
+            f"`kubectl delete pod --force -n {namespace} {pod.name}`."
+        )
+    fault = start_fault(namespace, pod)
+    if fault is not None and fault.advice.remedy is not Start.CRASH:
+        return fault.advice.text
+    if fault is not None or (pod.restarts and pod.phase == "Running"):
+        crash = Advice(Start.CRASH, nodes=(pod.node,))
+        return f"{crash.text} That log is {log_command(namespace, pod, previous=True)}."
+    if pod.waiting == CREATING:
+        return Advice(Start.CREATING, namespace=namespace).text
+    if pod.phase != "Running":
+        return f"Start the kubelet of its node, or correct what the last Event in `kubectl describe pod -n {namespace} {pod.name}` names."
+    return restart_remedy(namespace, pod)
 
 
 def unready_remedy(code: str, namespace: str, pod: PodFacts | None) -> str:

@@ -7,7 +7,6 @@ from typing import Final
 
 from cluster.text import few
 from vipring.health.catalog import Finding, Severity, finding
-from vipring.health.snapshot import PodFacts
 
 WAIT: Final = "wait with `vipring status --wait`"
 """The remedy text for transient states."""
@@ -34,23 +33,6 @@ def counted(count: int, noun: str) -> str:
 def named(noun: str, names: Sequence[str]) -> str:
     """Format a noun with a short list of names, such as `node n1` or `nodes n1, n2, n3 and 4 more`."""
     return f"{plural(noun, len(names))} {few(names)}"
-
-
-def pod_commands(namespace: str, pod: PodFacts | None, *, crashed: bool = True) -> str:
-    """Suggest the kubectl command for investigating a Pod.
-
-    With `crashed` false, restarts are attributed to earlier reboots, so `logs --previous` is not suggested.
-    """
-    if pod is None:
-        return "read the speaker's log"
-    where = f"-n {namespace} {pod.name}"
-    if pod.restarts and crashed:
-        return f"see `kubectl logs {where} --previous`"
-    return (
-        f"see `kubectl describe pod {where}`"
-        if pod.waiting or pod.phase != "Running"
-        else f"see `kubectl logs {where}`"
-    )
 
 
 def of_nodes(

@@ -84,7 +84,7 @@ def test_a_session_that_stays_down_is_reported_with_its_remedy_and_its_return_is
     made.recorder.events.clear()
     made.up_s["n1", "first"] = RECOVERED_S
     made.look(110, 120)
-    assert made.counts() == {("Node", "bgpSessionUp"): 1, ("BGPPeer", "bgpSessionUp"): 1}
+    assert made.counts() == {("Node", "bgpSessionUp"): 1, ("BGPPeer", "sessionUp"): 1}
 
 
 @pytest.mark.parametrize(("up_s", "warnings"), [(RECOVERED_S, 0), (0.5, 1)])
@@ -102,7 +102,7 @@ def test_a_service_gets_no_event_while_one_router_of_two_lives():
     made = Cluster(bgp(), FIRST, SECOND)
     made.up_s = {(name, "second"): 99 for name in made.nodes}
     made.look(0, DOWN_S, 99)
-    assert made.counts() == {("Node", "bgpSessionDown"): 3, ("BGPPeer", "bgpSessionDown"): 3}
+    assert made.counts() == {("Node", "bgpSessionDown"): 3, ("BGPPeer", "sessionDown"): 3}
 
 
 def test_a_living_router_that_does_not_get_the_route_does_not_count():
@@ -133,7 +133,7 @@ def test_the_events_grow_with_the_sum_of_sessions_and_services():
     made.look(*range(0, int(2 * AGAIN_S), 10))
     assert made.counts() == {
         ("Node", "bgpSessionDown"): 10,
-        ("BGPPeer", "bgpSessionDown"): 10,
+        ("BGPPeer", "sessionDown"): 10,
         ("Service", "noBgpSession"): services,
     }
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from msgspec.structs import replace
 
 from speaker.status import ServiceDiagnosis, SpeakerStatus
@@ -23,7 +25,14 @@ def described(found):
         yield f"{each.severity} {each.id} {each.object} [{where}]: {cause} -> {each.remedy}"
 
 
-findings = recording(checks.findings, described)
+def _with_real_remedies(known):
+    found = checks.findings(known)
+    pointers = [each.remedy for each in found if re.match(r"(?i)(see|check|look for) |`vipring", each.remedy)]
+    assert not pointers, "a remedy says what to change, and does not just point elsewhere"
+    return found
+
+
+findings = recording(_with_real_remedies, described)
 diagnosis = recording(doctor.diagnosis, lambda found: described(found.findings))
 
 

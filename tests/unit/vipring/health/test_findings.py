@@ -75,7 +75,7 @@ def test_only_a_speaker_that_may_have_crashed_is_asked_for_its_previous_log() ->
     assert (down.id, down.remedy.endswith("speaker-n3`.")) == ("NodeDown", True)
     crashed = {"restarts": 1, "ready": False, "waiting": "CrashLoopBackOff"}
     (absent,) = findings(speaker(snapshot(dead=["n3"]), "n3", pod=crashed))
-    assert (absent.id, absent.remedy.endswith("speaker-n3 --previous`")) == ("SpeakerAbsent", True)
+    assert (absent.id, absent.remedy.endswith("speaker-n3 --previous`.")) == ("SpeakerAbsent", True)
 
 
 def test_a_dead_leader_is_part_of_its_node() -> None:

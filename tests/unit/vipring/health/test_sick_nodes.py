@@ -104,8 +104,8 @@ def test_a_node_that_yields_is_named_during_the_loss_and_after_it():
 @pytest.mark.parametrize(
     ("own", "others", "named", "advice"),
     [
-        ("lossy", "clean", ("n3",), "check the cable"),
-        ("", "", ("n3",), "check the cable"),
+        ("lossy", "clean", ("n3",), "replace its cable"),
+        ("", "", ("n3",), "replace its cable"),
         ("clean", "lossy", ("n1", "n2"), "on the uplink of n1, n2, and do not drain n3"),
         ("clean", "", ("n3",), "between the nodes, and do not drain n3"),
         ("clean", "clean", ("n3",), "between the nodes, and do not drain n3"),
