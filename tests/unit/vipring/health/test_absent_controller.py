@@ -24,4 +24,6 @@ def test_a_pod_on_a_node_that_is_down_is_to_be_deleted() -> None:
 
 def test_a_pod_that_fails_on_a_live_node_comes_first() -> None:
     failing = replace(Cluster().pod("controller", "n1"), ready=False, waiting="ImagePullBackOff")
-    assert advice(LOST, failing) == f"see `kubectl describe pod -n metallb-system {failing.name}`"
+    assert advice(LOST, failing).startswith(
+        f"Set the container's image (now {failing.image}) to one that node n1"
+    )
