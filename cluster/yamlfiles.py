@@ -5,9 +5,11 @@ from __future__ import annotations
 import contextlib
 import re
 import sys
-from typing import ClassVar, Final
+from typing import Any, ClassVar, Final
 
 import yaml
+from typing_extensions import override
+from yaml.composer import Composer, ComposerError
 
 from cluster.yamlbounds import BoundError, bounded
 
@@ -44,7 +46,56 @@ class _Values:
             ) from None
 
 
-class FileLoader(_Values, _LOADER):  # type: ignore[misc, valid-type]  # whichever PyYAML was built with
+class _Nodes(Composer):
+    """A mixin that builds a document's nodes like kubectl: an anchor may be defined again, and the latest one counts.
+
+    PyYAML's own composers refuse that. This one does not recurse, so that it reaches every allowed depth.
+    """
+
+    @override
+    def compose_node(self: Any, parent: object, index: object) -> yaml.Node:
+        """Build the root node of a document from the parser's events."""
+        anchors: dict[str, yaml.Node] = {}
+        unfinished: list[yaml.CollectionNode] = []
+        while True:
+            event = self.get_event()
+            mark = event.start_mark
+            if isinstance(event, yaml.CollectionEndEvent):
+                node: yaml.Node = _finished(unfinished.pop())
+            elif isinstance(event, yaml.AliasEvent):
+                if event.anchor not in anchors:
+                    raise ComposerError(None, None, "found undefined alias", mark)
+                node = anchors[event.anchor]
+            else:
+                node = self._begun(event)
+                if event.anchor is not None:
+                    anchors[event.anchor] = node
+                if isinstance(node, yaml.CollectionNode):
+                    unfinished.append(node)
+                    continue
+            if not unfinished:
+                return node
+            unfinished[-1].value.append(node)
+
+    def _begun(self: Any, event: Any) -> yaml.Node:
+        """Return the node of a scalar, or the empty node of a list or mapping that begins with this event."""
+        tag = None if event.tag == "!" else event.tag
+        marks = event.start_mark, event.end_mark
+        if isinstance(event, yaml.ScalarEvent):
+            tag = tag or self.resolve(yaml.ScalarNode, event.value, event.implicit)
+            return yaml.ScalarNode(tag, event.value, *marks, style=event.style)
+        kind = yaml.SequenceNode if isinstance(event, yaml.SequenceStartEvent) else yaml.MappingNode
+        return kind(tag or self.resolve(kind, None, event.implicit), [], *marks)
+
+
+def _finished(node: yaml.CollectionNode) -> yaml.CollectionNode:
+    """Pair the keys and values of a mapping, which were collected in turns."""
+    if isinstance(node, yaml.MappingNode):
+        node.value = list(zip(node.value[::2], node.value[1::2], strict=True))
+    return node
+
+
+class FileLoader(_Values, _Nodes, _LOADER):  # type: ignore[misc, valid-type]  # whichever PyYAML was built with
     """A YAML loader that raises yaml.YAMLError for any invalid input, and enforces `cluster.yamlbounds`.
 
     The error may quote the input, which could leak a token. `cluster.yamlerrors.yaml_problem` gives a safe message.
@@ -52,10 +103,10 @@ class FileLoader(_Values, _LOADER):  # type: ignore[misc, valid-type]  # whichev
 
     def __init__(self, stream: str | bytes) -> None:
         _check_bounds(stream, _LOADER)
-        super().__init__(stream)
+        _LOADER.__init__(self, stream)
 
 
-class _SlowLoader(_Values, yaml.SafeLoader):
+class _SlowLoader(_Values, _Nodes, yaml.SafeLoader):
     """A variant of `FileLoader` that uses PyYAML's pure-Python parser."""
 
     def __init__(self, stream: str | bytes) -> None:

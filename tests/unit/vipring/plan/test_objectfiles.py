@@ -274,3 +274,24 @@ def test_the_stated_depth_can_be_read(pair):
     deep = pair[0] * 499 + "1" + pair[1] * 499
     objects = load([("x", f"kind: Node\nmetadata: {{name: n1}}\nother: {deep}")])
     assert (objects.errors, list(objects.nodes)) == ([], ["n1"])
+
+
+@pytest.mark.parametrize("first", ["&a other", "&a [&a other]", "&a {b: &a other}"])
+def test_an_anchor_may_be_defined_again_as_with_kubectl(first):
+    text = f"""
+kind: Service
+x: {first}
+metadata: {{name: &a web, labels: {{before: *a, own: &a shop, after: *a}}}}
+"""
+    objects = load([("x.yaml", text)])
+    assert objects.errors == []
+    assert objects.services["default/web"].metadata.labels == {
+        "before": "web",
+        "own": "shop",
+        "after": "shop",
+    }
+
+
+def test_an_anchor_does_not_reach_the_next_document():
+    (error,) = load([("x.yaml", "kind: &a Other\n---\nkind: *a\n")]).errors
+    assert error.startswith("x.yaml: line 3: is not YAML: a value that begins with * is read as an alias")
