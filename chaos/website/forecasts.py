@@ -15,7 +15,16 @@ from chaos.lab.tools import run_tool
 from chaos.website.clients import Outage
 from chaos.website.results import Time
 
-LIMITS_S: Final = {"none": 0, "2s": 2, "10s": 10, "30s": 30, "90s": 90, "7m": 420, "untilRepair": math.inf}
+LIMITS_S: Final = {
+    "none": 0,
+    "2s": 2,
+    "10s": 10,
+    "30s": 30,
+    "90s": 90,
+    "7m": 420,
+    "15m": 900,
+    "untilRepair": math.inf,
+}
 """The classes, as docs/forecast.md defines them."""
 _ATTEMPTS: Final = 3
 

@@ -12,13 +12,13 @@ from msgspec.structs import replace
 
 from speaker.status import ESTABLISHED
 from vipring.forecast.installation import TAKEOVER_S, Installation
-from vipring.forecast.outages import Outage, Risk, unknown, within
+from vipring.forecast.outages import Outage, Risk, undetected, unknown, within
 from vipring.forecast.steps import Steps
 from vipring.health.checks.addresses import routing_nodes
 from vipring.health.checks.resilience import candidates, only_node
 from vipring.health.checks.sessions import is_long_hold, is_on_the_node
 from vipring.health.snapshot import Snapshot
-from vipring.health.topology import Announcement, Topology
+from vipring.health.topology import Announcement, Eligible, Topology
 from vipring.kube import codes
 
 
@@ -56,17 +56,18 @@ class Addresses:
             if row.address in rankings or not row.owner:
                 yield row.address, replace(plan, candidates=ranking[:2], routing_nodes=nodes)
 
-    def risks(self, address: str, follows: str, after: tuple[str, ...] = ()) -> Iterator[Risk]:
+    def risks(
+        self, address: str, follows: str, after: tuple[str, ...] = (), *, local: bool = True
+    ) -> Iterator[Risk]:
         """Yield the risks of the announcement of `address`.
 
         Under policy Local, `follows` is the node that runs all the Service's Pods, or "". If it dies, the address moves
-        to their replacements. `after` are the nodes that would run those Pods after a suggested step.
+        to their replacements. `after` are the nodes that would run those Pods after a suggested step, and `local`
+        is whether the Service would then have that policy.
         """
         found = self.announced.get(address, Announcement())
-        if after and not found.restricted:
-            found = replace(
-                found, candidates=found.candidates and after, routing_nodes=found.routing_nodes and after
-            )
+        if after:
+            found = self._moved(found, after, local=local)
         routes, routing = self._cached_routes(found.routing_nodes, found.routers, floating=found.floating)
         if not found.candidates and not routes:
             yield unknown(self._installation.nodes, f"no node is known to announce {address}")
@@ -82,9 +83,26 @@ class Addresses:
             yield self._takeover({found.candidates[0]}, "address")
         yield from routes
 
+    def _moved(self, found: Announcement, nodes: tuple[str, ...], *, local: bool) -> Announcement:
+        """Return the announcement as it would be if the Service's Pods ran on `nodes`."""
+        if found.eligible is None and found.restricted:
+            return found
+        eligible = found.eligible or Eligible(
+            candidates=found.candidates and nodes, routing_nodes=found.routing_nodes and nodes
+        )
+        with_pod = set(nodes).__contains__
+        if local or found.needs_pod:
+            found = replace(found, candidates=tuple(filter(with_pod, eligible.candidates)))
+        if local:
+            # Under policy Local, a next hop can float only if the relay spreads the address.
+            floating = found.floating and found.spread and not self._installation.lacks_relay
+            routing_nodes = tuple(filter(with_pod, eligible.routing_nodes))
+            found = replace(found, routing_nodes=routing_nodes, floating=floating)
+        return found
+
     def _takeover(self, nodes: AbstractSet[str], what: str) -> Risk:
         if self._installation.detection is Outage.UNKNOWN:
-            return unknown(nodes, "memberlist is off, or has its timers for a WAN")
+            return undetected(nodes)
         return Risk(self._installation.detection, nodes, "takeover", f"another node takes over its {what}")
 
     def _routes(

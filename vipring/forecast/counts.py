@@ -9,7 +9,7 @@ from collections.abc import Set as AbstractSet
 import msgspec
 from msgspec.structs import replace
 
-from vipring.forecast.outages import DOWN_S, LIMITS_S, RANK, Outage, Risk, Step
+from vipring.forecast.outages import RANK, Outage, Risk, Step
 from vipring.forecast.paths import Key, Paths
 
 
@@ -29,26 +29,40 @@ class Death(msgspec.Struct, frozen=True):
     after_step: Count | None
 
 
+class Cause(msgspec.Struct, frozen=True):
+    """The names of the rows that the death of `node` takes down for one reason. The rest is copied from their `Risk`."""
+
+    node: str
+    cause: str
+    through: str
+    volume: bool
+    rows: list[str]
+
+
 def ranked_steps(today: Paths, vipring: Paths, nodes: AbstractSet[str]) -> dict[Step, Step]:
     """Map each suggested step to a copy with its `gain` for the deaths of `nodes`, the largest gain first.
 
     With equal gains, the step against the longest outage comes first, and then the one that concerns the most rows.
+    Policy Local has a price, so its step is dropped unless it gains more than any other for the same workload.
     """
     risks = (each for paths in {today, vipring} for row in paths.risks.values() for each in row)
-    uses = Counter((each.step, RANK[each.outage]) for each in risks if each.step and each.nodes & nodes)
-    found = {}
-    for step in dict.fromkeys(
+    uses = Counter((step, RANK[each.outage]) for each in risks if each.nodes & nodes for step in each.steps)
+    ordered = dict.fromkeys(
         step for step, _ in sorted(uses, key=lambda each: (-each[1], -uses[each], each[0].text))
-    ):
-        gain = _gain(vipring, step, nodes)
+    )
+    gains = {step: _gain(vipring, step, nodes) for step in ordered}
+    found = {}
+    for step, gain in gains.items():
+        if step.service and gain <= _gain_without_local(step.workload, gains):
+            continue
         worse = (gain if today is vipring else _gain(today, step, nodes)) < 0
         text = step.text
         if gain < 0:
             text += " Alone, it makes matters worse, because the deaths of more nodes then cause an outage."
         elif worse:
-            text = f"After the switch, {text[0].lower()}{text[1:]} With MetalLB, it makes matters worse."
+            text = f"Once vipring has replaced MetalLB, {text[0].lower()}{text[1:]} With MetalLB, it makes matters worse."
         elif step.id == "optIn" and today is not vipring:
-            text = f"After the switch, {text[0].lower()}{text[1:]}"
+            text = f"Once vipring has replaced MetalLB, {text[0].lower()}{text[1:]}"
         found[step] = replace(step, text=text, gain=gain, worse_today=worse)
     return dict(sorted(found.items(), key=lambda each: -each[1].gain))
 
@@ -62,8 +76,51 @@ def deaths(today: Paths, vipring: Paths, step: Step | None, nodes: AbstractSet[s
     return [Death(node, now[node], later.get(node), after.get(node)) for node in ordered]
 
 
+def causes(paths: Paths, node: str) -> list[Cause]:
+    """Explain the count of a node's death, with the largest cause first.
+
+    A row with several causes is listed only under the one that concerns the most rows, so that the sizes add up.
+    """
+    groups: dict[tuple[str, str, bool], set[Key]] = {}
+    risks = [
+        (row, each) for row, own in paths.risks.items() for each in own if each.is_down and node in each.nodes
+    ]
+    # Of two causes of one size, `max` takes the first. That is the one with the longer outage.
+    for row, risk in sorted(risks, key=lambda each: -RANK[each[1].known]):
+        groups.setdefault((risk.cause, risk.through, risk.volume), set()).add(row)
+    found = []
+    while groups:
+        largest, rows = max(groups.items(), key=lambda each: len(each[1]))
+        found.append(Cause(node, *largest, sorted(name for _, name in rows)))
+        groups = {key: rest for key, others in groups.items() if (rest := others - rows)}
+    return found
+
+
+def unknown_rows(paths: Paths) -> dict[str, dict[Key, str]]:
+    """Return, for each node, the rows that its `Count` has as unknown, each with the reason."""
+    found: dict[str, dict[Key, str]] = {}
+    for row, risks in paths.risks.items():
+        for node, because in _unknown(risks).items():
+            found.setdefault(node, {})[row] = because
+    return found
+
+
 def _down(risks: Iterable[Risk]) -> set[str]:
-    return set[str]().union(*(each.nodes for each in risks if LIMITS_S[each.known] > DOWN_S))
+    return set[str]().union(*(each.nodes for each in risks if each.is_down))
+
+
+def _unknown(risks: Sequence[Risk]) -> dict[str, str]:
+    """Map the nodes whose death may or may not take a row down to the first reason for that doubt."""
+    doubts = [each for each in reversed(risks) if each.outage is Outage.UNKNOWN]
+    down = _down(risks) if doubts else set()
+    return {node: each.because for each in doubts for node in each.nodes - down}
+
+
+def _gain_without_local(workload: str, gains: Mapping[Step, int]) -> int:
+    others = (
+        gain for step, gain in gains.items() if workload and step.workload == workload and not step.service
+    )
+    return max([0, *others])
 
 
 def _gain(paths: Paths, step: Step, nodes: AbstractSet[str]) -> int:
@@ -74,8 +131,6 @@ def _gain(paths: Paths, step: Step, nodes: AbstractSet[str]) -> int:
 def _counts(rows: Mapping[Key, Sequence[Risk]], nodes: AbstractSet[str]) -> dict[str, Count]:
     down, unknown = Counter[str](), Counter[str]()
     for risks in rows.values():
-        down.update(known := _down(risks))
-        unknown.update(
-            set[str]().union(*(each.nodes for each in risks if each.outage is Outage.UNKNOWN)) - known
-        )
+        down.update(_down(risks))
+        unknown.update(_unknown(risks).keys())
     return {node: Count(down[node], unknown[node]) for node in nodes}

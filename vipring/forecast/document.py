@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Set as AbstractSet
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
 from cluster.text import few, quoted
-from vipring.forecast.counts import Death, deaths, ranked_steps
+from vipring.forecast.counts import Cause, Death, causes, deaths, ranked_steps, unknown_rows
 from vipring.forecast.installation import Installation, planned, running
 from vipring.forecast.outages import LIMITS_S, NOT_FOLLOWED, RANK, Outage, Risk, Step, unknown
-from vipring.forecast.paths import Paths
+from vipring.forecast.paths import Key, Paths
 from vipring.forecast.steps import Steps
 from vipring.health.checks.speakers import down_nodes
 from vipring.health.inspection import Inspection
@@ -59,6 +60,7 @@ class Forecast(msgspec.Struct, frozen=True, kw_only=True):
     """The output of `vipring forecast --json`. Rows and deaths are sorted worst first, and steps by their gain.
 
     `nodes` are the living nodes, and `node` is --node. `warnings` name the sites that may be missing or are unknown.
+    `causes` explain the count of the node whose death takes down the most with vipring.
     """
 
     taken: str
@@ -72,6 +74,7 @@ class Forecast(msgspec.Struct, frozen=True, kw_only=True):
     notes: list[str]
     deaths: list[Death]
     warnings: list[str]
+    causes: list[Cause] = []
 
 
 def forecast(snapshot: Snapshot, node: str | None = None, flags: Sequence[str] = ()) -> Forecast:
@@ -104,10 +107,13 @@ def forecast(snapshot: Snapshot, node: str | None = None, flags: Sequence[str] =
     rows = []
     for key, each in sorted((paths.risks | unread).items()):
         now, then = _worst_first(each, node), _worst_first(later.risks.get(key, each), node)
-        step = now[0].step or then[0].step
-        rows.append(
-            Row(*key, _case(now), None if later is paths else _case(then), numbers[step] if step else None)
+        best = min(
+            (numbers[step] for step in (*now[0].steps, *then[0].steps) if step in numbers), default=None
         )
+        rows.append(Row(*key, _case(now), None if later is paths else _case(then), best))
+    counted = deaths(paths, later, first, dying)
+    worst = max(counted, key=lambda each: (each.with_vipring or each.today).down, default=None)
+    followed = [each for each in rows if (each.kind, each.name) in paths.risks]
     return Forecast(
         taken=snapshot.taken,
         source=snapshot.source,
@@ -118,8 +124,9 @@ def forecast(snapshot: Snapshot, node: str | None = None, flags: Sequence[str] =
         steps=list(ranked.values()),
         left_out=paths.left_out,
         notes=list(_notes(snapshot, topology, today)),
-        deaths=deaths(paths, later, first, dying),
-        warnings=list(_warnings(topology, [each for each in rows if (each.kind, each.name) in paths.risks])),
+        deaths=counted,
+        warnings=[*_warnings(topology), *_doubts(paths, later, followed, dying)],
+        causes=causes(later, worst.node) if worst else [],
     )
 
 
@@ -199,17 +206,36 @@ def _urgency(row: Row) -> tuple[int, bool]:
     return RANK[row.today.outage], True
 
 
-def _warnings(topology: Topology, rows: Sequence[Row]) -> Iterator[str]:
+def _warnings(topology: Topology) -> Iterator[str]:
     if kinds := [each for each in (*SITE_KINDS, *TRAEFIK_KINDS) if each in topology.unread]:
         yield f"Sites may be missing, because these could not be read: {', '.join(kinds)} (docs/forecast.md#rights)."
     if not topology.follows_logins:
         yield "The bundle is older than 0.9.0, so it lacks IngressRoutes and login services."
     if topology.other_routes:
         yield f"Not followed, and so in no count: {', '.join(topology.other_routes)}."
-    cases = ((row.name, each) for row in rows for each in (row.today, row.with_vipring) if each)
-    if unclear := {name: each.because for name, each in cases if each.outage is Outage.UNKNOWN}:
-        (name, because), *others = unclear.items()
-        yield f"Unknown: {name} ({because}){more(len(others))}."
+
+
+def _doubts(today: Paths, vipring: Paths, rows: Sequence[Row], nodes: AbstractSet[str]) -> Iterator[str]:
+    """Explain the largest count of unknown rows in the table, and name the rows that are down for an unknown time."""
+    columns = [unknown_rows(paths) for paths in dict.fromkeys((today, vipring))]
+    cells = [(node, column.get(node, {})) for column in columns for node in sorted(nodes)]
+    counted = {key for _, cell in cells for key in cell}
+    if counted:
+        node, largest = max(cells, key=lambda each: len(each[1]))
+        yield f"Unknown if {node} dies: {_first_of(largest)}."
+    others = {
+        (row.kind, row.name): case.because
+        for row in rows
+        for case in (row.today, row.with_vipring)
+        if case and case.outage is Outage.UNKNOWN and (row.kind, row.name) not in counted
+    }
+    if others:
+        yield f"Down for an unknown time: {_first_of(others)}."
+
+
+def _first_of(reasons: Mapping[Key, str]) -> str:
+    (_, name), because = next(iter(reasons.items()))
+    return f"{name} ({because}){more(len(reasons) - 1)}"
 
 
 def _notes(snapshot: Snapshot, topology: Topology, today: Installation) -> Iterator[str]:

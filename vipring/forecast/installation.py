@@ -37,6 +37,8 @@ class Installation:
     reported: AbstractSet[str] | None = frozenset()
     """The nodes whose death the reporter would report."""
     resets: bool = False
+    lacks_relay: bool = False
+    """Whether it is known that no node has a relay."""
 
 
 def running(snapshot: Snapshot, topology: Topology) -> Installation:
@@ -53,16 +55,19 @@ def running(snapshot: Snapshot, topology: Topology) -> Installation:
     neighbours = [each for relay in relays.values() for each in relay.neighbours if each.node not in speakers]
     silent = any(each.silence and each.pod.node in nodes for each in snapshot.reporters)
     ring = topology.ring and all(each.ring.enabled for each in heard.values())
+    all_heard = speakers <= heard.keys()
+    states = {each.relay.state for each in heard.values() if each.relay}
     return Installation(
         kind="vipring",
         nodes=nodes,
         speakers=speakers,
         detection=_detection(len(speakers), topology.silence_s, ring=ring),
-        avoiding=avoiding if speakers <= heard.keys() else None,
+        avoiding=avoiding if all_heard else None,
         watched={each.node for each in neighbours if each.watched},
         has_reporter=bool(snapshot.reporters),
         reported=None if silent else {node for node in speakers if would_report(snapshot, node)},
         resets=all(each.relay and each.relay.resets and each.relay.resets.on for each in heard.values()),
+        lacks_relay=all_heard and states <= {"off", "unavailable"},
     )
 
 
@@ -80,6 +85,8 @@ def planned(today: Installation, topology: Topology) -> Installation:
         has_reporter=has_reporter,
         reported=None if minor is None else speakers if has_reporter else set(),
         resets=bool(relay),
+        # In IPVS mode the relay runs, although it avoids no dead Pod.
+        lacks_relay=relay is False and not topology.ipvs,
     )
 
 

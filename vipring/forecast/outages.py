@@ -22,6 +22,7 @@ class Outage(StrEnum):
     THIRTY_S = "30s"
     NINETY_S = "90s"
     SEVEN_MIN = "7m"
+    FIFTEEN_MIN = "15m"
     UNKNOWN = "unknown"
     UNTIL_REPAIR = "untilRepair"
 
@@ -34,6 +35,7 @@ LIMITS_S: Final = {
     Outage.THIRTY_S: 30,
     Outage.NINETY_S: 90,
     Outage.SEVEN_MIN: 420,
+    Outage.FIFTEEN_MIN: 900,
     Outage.UNTIL_REPAIR: math.inf,
 }
 DOWN_S: Final = 10
@@ -52,7 +54,8 @@ class Step(msgspec.Struct, frozen=True):
 
     `workload` is the one that it changes, and `nodes` are where the forecast assumes its Pods afterwards. `gain` is the
     number of outages that this step alone prevents with vipring, summed over the deaths of all nodes. `worse_today`
-    means that the step would add outages with the load balancer that runs now.
+    means that the step would add outages with the load balancer that runs now. `service` is the Service that it gives
+    policy Local, if any.
     """
 
     id: str
@@ -62,6 +65,7 @@ class Step(msgspec.Struct, frozen=True):
     nodes: tuple[str, ...] = ()
     gain: int = 0
     worse_today: bool = False
+    service: str = ""
 
 
 class Risk(NamedTuple):
@@ -78,6 +82,18 @@ class Risk(NamedTuple):
     """The Service of the ingress controller or login service through which this risk affects a site, if any."""
     volume: bool = False
     """Whether a volume keeps the only Pod on its node."""
+    alternatives: tuple[Step, ...] = ()
+    """Other steps against the same risk."""
+
+    @property
+    def steps(self) -> tuple[Step, ...]:
+        """All steps against this risk."""
+        return (self.step, *self.alternatives) if self.step else self.alternatives
+
+    @property
+    def is_down(self) -> bool:
+        """Whether the outage counts, because it can last longer than DOWN_S."""
+        return LIMITS_S[self.known] > DOWN_S
 
     @property
     def known(self) -> Outage:
@@ -88,3 +104,8 @@ class Risk(NamedTuple):
 def unknown(nodes: AbstractSet[str], because: str, at_least: Outage = Outage.NONE) -> Risk:
     """Return a risk whose outage has an unknown length, for the reason `because`."""
     return Risk(Outage.UNKNOWN, nodes, "unknown", because, at_least=at_least)
+
+
+def undetected(nodes: AbstractSet[str]) -> Risk:
+    """Return the risk for an outage that lasts until the speakers detect the death, if that time is unknown."""
+    return unknown(nodes, "memberlist is off, or has its timers for a WAN")

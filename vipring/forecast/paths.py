@@ -63,11 +63,13 @@ class Paths:
     def after(self, step: Step) -> dict[Key, list[Risk]]:
         """Return the risks that would remain after a step, for the rows that it can change."""
         topology, have = self._topology, self._installation
-        if step.workload:
-            keys = self._services_of.get(step.workload, ())
+        if step.workload or step.service:
+            keys = self._services_of.get(step.workload, ()) if step.workload else [step.service]
             changed = {key: _changed(topology.backends[key], step) for key in keys}
             rows = {row for key in keys for row in self._rows_of[key]}
-            return self._judged(rows, replace(topology, backends=topology.backends | changed), have)
+            return self._judged(
+                rows, replace(topology, backends=topology.backends | changed), have, step.service
+            )
         if step == API_SERVERS:
             topology = replace(topology, api_servers=(*topology.api_servers, "", ""))
         elif step == self._steps.reporter and have.kind != "metallb":
@@ -91,13 +93,19 @@ class Paths:
         for key in filter(self._serves, self._topology.dns):
             yield ("dns", key), [key]
 
-    def _judged(self, rows: Iterable[Key], topology: Topology, have: Installation) -> dict[Key, list[Risk]]:
+    def _judged(
+        self, rows: Iterable[Key], topology: Topology, have: Installation, made_local: str = ""
+    ) -> dict[Key, list[Risk]]:
+        """Find the risks of these rows. `made_local` is a Service that a step gives policy Local."""
         pods = Pods(topology, have, self._steps)
         found: dict[Key, list[Risk]] = {}
         # Sorting puts the Services first, so that each site can reuse the risks of its ingress controller's Service.
         for kind, name in sorted(rows):
             if kind == "service":
-                risks = self._service(self._services[name], topology.backends.get(name), pods)
+                service = self._services[name]
+                if name == made_local:
+                    service = replace(service, local=True)
+                risks = self._service(service, topology.backends.get(name), pods)
             elif kind == "site":
                 risks = self._site(self._sites[name], pods, found)
             else:
@@ -115,18 +123,20 @@ class Paths:
         key, avoiding = service.key, self._installation.avoiding
         found = [self._addresses.announced.get(each, Announcement()) for each in service.addresses]
         last = pods.last_pods(key) if service.local else None
-        after = (
-            tuple(each.node for each in backend.endpoints if each.assumed)
-            if backend and service.local
-            else ()
-        )
+        endpoints = backend.endpoints if backend else ()
+        changed = service.local != self._services[key].local or any(each.assumed for each in endpoints)
+        after = tuple(each.node for each in endpoints) if changed else ()
         for address in service.addresses:
-            yield from self._addresses.risks(address, min(last.nodes) if last else "", after)
+            yield from self._addresses.risks(
+                address, min(last.nodes) if last else "", after, local=service.local
+            )
         if not service.local:
             entries = {node for each in found for node in (*each.candidates, *each.routing_nodes)}
             avoided = None if avoiding is None else bool(avoiding) and entries <= avoiding
             suited = key not in self._exposed and not exposed_protocol(service)
-            yield from pods.risks(key, inside=False, avoided=suited and avoided)
+            local = self._steps.local_policy(service)
+            for risk in pods.risks(key, inside=False, avoided=suited and avoided):
+                yield risk._replace(alternatives=(*risk.alternatives, local)) if local else risk
         elif backend is None or (avoiding and any(each.spread for each in found)):
             # Under policy Local, only spreading sends a request to another node's Pod.
             yield from pods.risks(key, inside=False, avoided=True, local=True)
@@ -163,7 +173,7 @@ def _through(key: str, risks: Iterable[Risk]) -> Iterator[Risk]:
 
 
 def _changed(backend: Backend, step: Step) -> Backend:
-    """Return a Service's endpoints as they would be after `step`. A new toleration leaves them unchanged."""
+    """Return a Service's endpoints as they would be after `step`. A new toleration or policy leaves them unchanged."""
     own = [each for each in backend.endpoints if each.owner == step.workload]
     if step.id == "optIn":
         own = [replace(each, spared="") for each in own]

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from reporter.status import Spared
 from vipring.forecast.installation import Installation, vital_nodes
-from vipring.forecast.outages import RANK, Outage, Risk, unknown, within
+from vipring.forecast.outages import RANK, Outage, Risk, undetected, unknown, within
 from vipring.forecast.steps import API_SERVERS, Steps
 from vipring.health.checks.resilience import only_node
 from vipring.health.topology import Backend, Endpoint, Topology
@@ -93,6 +93,9 @@ class Pods:
         elif pod.pinned:
             why = "no other node admits it"
         elif lasting := self._never_removed(backend, pod):
+            # Pods on other nodes also help if the control plane needs this one. A quicker replacement does not.
+            if lasting.step == API_SERVERS and step and step.nodes:
+                return lasting._replace(alternatives=(step,))
             return lasting
         elif pod.eviction_s is None:
             why = "it tolerates a dead node for ever"
@@ -151,6 +154,8 @@ class Pods:
             return Risk(
                 within(_NOTICED_S), nodes, "noResets", "connections to that node hang without the resets"
             )
+        if have.detection is Outage.UNKNOWN:
+            return undetected(nodes)
         wait_s = self._topology.grace_s if inside or pod.waits_for_grace else 0
         silence_s = self._topology.silence_s
         wait_s = max(wait_s, _MEMBERLIST_S if silence_s is None else silence_s)

@@ -11,13 +11,13 @@ from rich.console import Console
 from cluster.text import few, shown
 from vipring.forecast.counts import Count
 from vipring.forecast.document import Forecast, Row
-from vipring.forecast.outages import DOWN_S, LIMITS_S, RANK, Outage
+from vipring.forecast.outages import DOWN_S, NOT_FOLLOWED, RANK, Outage
 from vipring.tables import print_table, say, table
 
 _COLUMNS: Final = 80
 _LINES: Final = 29
 """The most lines of the output without --all. One more line of the terminal is left for the prompt."""
-_SIZES: Final = ((6, 3, 5, 5), (6, 2, 5, 5), (6, 2, 4, 3), (4, 1, 4, 3), (3, 1, 2, 1), (1, 1, 0, 0))
+_SIZES: Final = ((6, 3, 5, 5), (6, 2, 5, 5), (6, 2, 4, 3), (4, 1, 4, 3), (3, 1, 2, 1), (1, 1, 1, 0))
 """Limits for the numbers of nodes, steps, causes and notes in the output. The first that fits _LINES is used."""
 _TEXT: Final = 1000
 _NAME: Final = 23
@@ -35,6 +35,8 @@ _HAS: Final = {
     "reporterOff": "Pods that stay in use, as the reporter is off",
     "notReported": "Pods on a node that the reporter cannot report",
     "noResets": "connections that hang without the resets",
+    "unknown": "an outage of unknown length",
+    NOT_FOLLOWED: "an outage of unknown length",
 }
 """For each cause, the words that complete a summary such as "3 have ..."."""
 WORDS: Final = {
@@ -44,6 +46,7 @@ WORDS: Final = {
     Outage.THIRTY_S: "up to 30 s",
     Outage.NINETY_S: "up to 90 s",
     Outage.SEVEN_MIN: "up to 7 min",
+    Outage.FIFTEEN_MIN: "up to 15 min",
     Outage.UNKNOWN: "unknown",
     Outage.UNTIL_REPAIR: "until repair",
 }
@@ -74,7 +77,7 @@ def _summary(found: Forecast, nodes: int | None, steps: int | None, causes: int 
     else:
         yield "No LoadBalancer Service has both an address and a ready endpoint.", ""
     warnings = [line for each in found.warnings for line in _wrapped(each, "bold yellow")]
-    for part in (warnings, [*_steps(found, steps)], [*_causes(found, causes)]):
+    for part in (warnings, [*_causes(found, causes)], [*_steps(found, steps)]):
         if part:
             yield from (("", ""), *part)
 
@@ -112,33 +115,41 @@ def _cell(count: Count) -> str:
 
 
 def _steps(found: Forecast, most: int | None) -> Iterator[_Line]:
-    for number, step in enumerate(found.steps[:most], 1):
+    """List the steps. With a limit, only those that lower a count are shown. They come first, so the numbers stay."""
+    helping = [each for each in found.steps if each.gain > 0]
+    listed = found.steps if most is None else helping[:most]
+    if not helping and (found.causes or found.steps):
+        beside = " with vipring" * (found.load_balancer == "metallb")
+        yield f"No single step lowers the counts{beside}.", ""
+    for number, step in enumerate(listed, 1):
         # A command is never wrapped, so that it can be pasted.
         fits = most is None or len(shown(step.command, _TEXT)) <= _COLUMNS - 3
         yield from _wrapped(step.text if fits else f"{step.text} --all has the command.", label=f"{number}. ")
         if step.command and fits:
             yield f"   {step.command}", ""
-    if hidden := len(found.steps) - len(found.steps[:most]):
-        yield f"--all shows {hidden} more {'step' if hidden == 1 else 'steps'}.", "dim"
+    if most is not None and found.rows:
+        hidden = len(found.steps) - len(listed)
+        others = f", and {hidden} other {'step' if hidden == 1 else 'steps'}" if hidden else ""
+        yield f"--all lists each site and Service{others}.", "dim"
 
 
 def _causes(found: Forecast, most: int | None) -> Iterator[_Line]:
-    """Summarise the sites and Services that are down even with vipring, with one sentence for each cause."""
-    groups: dict[tuple[str, str], list[str]] = {}
-    for row in found.rows:
-        case = row.with_vipring or row.today
-        if case.outage is not Outage.UNKNOWN and LIMITS_S[case.outage] > DOWN_S:
-            has = _HAS.get("volume" if case.volume else case.cause, "a slow failover")
-            groups.setdefault((case.through, has), []).append(row.name)
-    ordered = sorted(groups.items(), key=lambda each: -len(each[1]))
-    for (through, has), names in ordered[:most]:
-        subject, verbs = (len(names), ("have", "depend")) if names[1:] else (names[0], ("has", "depends"))
-        verb = f"{verbs[1]} on {through}, which has" if through else verbs[0]
-        yield from _wrapped(f"{subject} {verb} {has}.")
-    if most is not None and found.rows:
-        rest = sum(len(names) for _, names in ordered[most:])
-        other = f"Other causes concern {rest} more. " if rest else ""
-        yield f"{other}--all lists each site and Service.", "dim"
+    """Explain the worst node's count with vipring, with one sentence for each cause."""
+    if not found.causes:
+        return
+    total = sum(len(each.rows) for each in found.causes)
+    beside = " with vipring" * (found.load_balancer == "metallb")
+    yield from _wrapped(f"Why the death of {found.causes[0].node} takes down {total}{beside}:")
+    for each in found.causes[:most]:
+        several = len(each.rows) > 1
+        subject = len(each.rows) if several else each.rows[0]
+        verb = "have" if several else "has"
+        if each.through:
+            verb = f"{'depend' if several else 'depends'} on {each.through}, which has"
+        has = _HAS.get("volume" if each.volume else each.cause, "a slow failover")
+        yield from _wrapped(f"{subject} {verb} {has}.", label="- ")
+    if rest := total - sum(len(each.rows) for each in found.causes[:most]):
+        yield f"- Other causes concern {rest} more.", ""
 
 
 def _notes(found: Forecast, most: int | None) -> Iterator[_Line]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
+from collections import Counter
 from collections.abc import Sequence
 from functools import cached_property
 from typing import Final
@@ -16,9 +17,10 @@ from reporter.status import Spared
 from vipring.forecast.installation import REPORTER_SINCE, Installation, vital_nodes
 from vipring.forecast.outages import Step
 from vipring.health.checks.reporters import TURN_ON
+from vipring.health.checks.resilience import only_node
 from vipring.health.collecting.facts import ENVOY, ENVOY_GATEWAY
-from vipring.health.snapshot import Snapshot
-from vipring.health.topology import Backend, Endpoint, Owner, Router, Topology
+from vipring.health.snapshot import ServiceFacts, Snapshot
+from vipring.health.topology import Announcement, Backend, Endpoint, Owner, Router, Topology
 from vipring.kube.scheduling import OF_KUBERNETES
 
 API_SERVERS: Final = Step(
@@ -39,6 +41,10 @@ _PAGES: Final = {
     ENVOY: "envoy-gateway",
     ENVOY_GATEWAY: "envoy-gateway",
 }
+_PRICE_OF_LOCAL: Final = (
+    "It then cannot share its address with another application, and clients of a VPN that ends on a node can fail "
+    "(docs/services.md#choose-a-traffic-policy)."
+)
 _EVICTION_S: Final = 10
 _TOLERATIONS: Final = [
     {
@@ -71,12 +77,14 @@ class Steps:
             for pod in backend.endpoints
         }
         """The workloads that may keep client sessions: the sticky ones, and those with a LoadBalancer of their own."""
+        self._users = Counter(address for each in snapshot.services for address in each.addresses)
+        self._following = _following(snapshot.services, topology)
 
-    def single_node(self, pod: Endpoint) -> Step | None:
+    def single_node(self, pod: Endpoint, following: Sequence[str] = ()) -> Step | None:
         """Suggest a step for a workload whose Pods all share a node.
 
         Each such step restarts the Pod or runs two at once, so None is returned for a workload that might not survive
-        that.
+        that. `following` are further addresses that must be able to follow its Pods.
         """
         owner = self._topology.owners[pod.owner]
         if (
@@ -88,18 +96,66 @@ class Steps:
             or pod.spared == Spared.OPTED_OUT
         ):
             return None
-        nodes = [each for each in (pod.node, *owner.other_nodes) if each in self._installation.nodes]
+        living = [each for each in (pod.node, *owner.other_nodes) if each in self._installation.nodes]
+        addresses = [*self._following.get(pod.owner, ()), *following]
+        nodes = [each for each in living if self._can_announce(each, addresses)]
+        useless = [each for each in living if each not in nodes]
+        if useless and len(nodes) < 2:
+            return None
         free = [each for each in nodes if each not in self._vital]
         # Advise avoiding the control plane only if two other nodes remain, so that a replica or replacement has a
         # place.
         apart = bool(self._vital) and len(free) > 1
         step = self._for_single(pod, owner, free if apart else nodes)
-        if step and apart:
-            return replace(
-                step,
-                text=f"{step.text} Keep its Pods off {few(sorted(self._vital))}, which the control plane needs.",
-            )
-        return step
+        if step is None:
+            return None
+        text = step.text
+        if apart:
+            text += f" Keep its Pods off {few(sorted(self._vital))}, which the control plane needs."
+        if useless:
+            text += f" Keep its Pods off the nodes that cannot announce its address, such as {useless[0]}."
+        return replace(step, text=text)
+
+    def local_policy(self, service: ServiceFacts) -> Step | None:
+        """Suggest policy Local where the relay is missing, so that no request goes to another node's Pod.
+
+        It is suggested only for an ingress controller that has its addresses to itself. If its Pods share a node, the
+        step also puts them on several.
+        """
+        backend = self._topology.backends.get(service.key, Backend())
+        plans = (self._topology.announcements.get(each, Announcement()) for each in service.addresses)
+        if (
+            not (self._installation.lacks_relay and backend.ingress)
+            or any(self._users[each] > 1 for each in service.addresses)
+            or any(each.eligible is None for each in plans)
+        ):
+            return None
+        pod = next(each for each in backend.endpoints if each.owner)
+        nodes = {each.node for each in backend.endpoints}
+        step = Step("localPolicy", "", service=service.key)
+        verb = "Set"
+        if only_node(nodes):
+            if (first := self.single_node(pod, service.addresses)) is None:
+                return None
+            step = replace(step, workload=first.workload, nodes=first.nodes)
+            nodes = set(first.nodes)
+            verb = f"{first.text} Also set"
+        if sum(self._can_announce(each, service.addresses) for each in nodes) < 2:
+            return None
+        where = _source(self._topology.owners[pod.owner]) or "its manifest"
+        text = (
+            f"{verb} externalTrafficPolicy: Local for the Service {service.key} in {where}. {_PRICE_OF_LOCAL}"
+        )
+        return replace(step, text=text)
+
+    def _can_announce(self, node: str, addresses: Sequence[str]) -> bool:
+        """Whether a node with a Pod could announce all these addresses under policy Local. If unknown, it could."""
+        for address in addresses:
+            if eligible := self._topology.announcements.get(address, Announcement()).eligible:
+                protocols = [each for each in (eligible.candidates, eligible.routing_nodes) if each]
+                if not protocols or any(node not in each for each in protocols):
+                    return False
+        return True
 
     def _for_single(self, pod: Endpoint, owner: Owner, nodes: Sequence[str]) -> Step | None:
         if owner.replicas > 1:
@@ -126,6 +182,8 @@ class Steps:
         if owner.ingress:
             page = f" (docs/{_PAGES[owner.ingress]}.md)" if owner.ingress in _PAGES else ""
             text = f"Run the ingress controller {owner.namespace}/{owner.name} on {count} nodes{page}."
+            if owner.may_use_acme:
+                text += " Skip this step if it gets certificates by ACME, because replicas do not share them."
         else:
             text = (
                 f"Run a second replica of the {name}, if any Pod can answer any request. "
@@ -135,7 +193,8 @@ class Steps:
         if owner.ingress == ENVOY:
             text += f" Set envoyDeployment.replicas={count} in its EnvoyProxy."
         elif values and not (owner.autoscaler or "").startswith("ScaledObject"):
-            text += f" Set {values[bool(owner.autoscaler)]}={count} in {owner.source}."
+            value = values[bool(owner.autoscaler)]
+            text += f" Set {value}={count} in {owner.source} (in a parent chart, {owner.chart}.{value})."
         elif owner.autoscaler:
             where = f", in {owner.source}" if owner.source else ""
             text += f" Raise the minimum of the {owner.autoscaler} to {count}{where}."
@@ -194,10 +253,11 @@ class Steps:
         price = (
             "It may write to all Pods, and a long pause of a node then resets connections (docs/website.md)."
         )
+        prefix = "In a parent chart, the value needs the subchart's name as its prefix."
         if (self._topology.kubernetes_minor or REPORTER_SINCE) < REPORTER_SINCE:
-            return Step("reporter", f"Upgrade Kubernetes to 1.{REPORTER_SINCE}, and then {TURN_ON}.")
+            return Step("reporter", f"Upgrade Kubernetes to 1.{REPORTER_SINCE}, and then {TURN_ON}. {prefix}")
         if self._topology.release is None:
-            return Step("reporter", f"{TURN_ON.capitalize()}. {price}")
+            return Step("reporter", f"{TURN_ON.capitalize()}. {prefix} {price}")
         release, version = self._topology.release
         flags = ["--kube-context" if each == "--context" else each for each in self._flags]
         words = [
@@ -213,7 +273,8 @@ class Steps:
         return Step(
             "reporter",
             "Turn the reporter on, with CHART set to the chart that you installed. "
-            f"If vipring is a subchart, set the value in its parent instead. {price}",
+            "If vipring is a subchart, set the value in its parent instead, with the subchart's name as its prefix. "
+            f"{price}",
             command,
         )
 
@@ -247,7 +308,7 @@ class Steps:
     def _patch(self, code: str, name: str, text: str, what: str, *words: str) -> Step:
         """Build a step with a `kubectl patch`. If a tool such as Helm might undo it, just say `what` to add, and where."""
         owner = self._topology.owners[name]
-        source = "its EnvoyProxy" if owner.ingress == ENVOY else owner.source
+        source = _source(owner)
         if source or owner.autoscaler is None or owner.autoscaler:
             return Step(code, f"{text} Add {what} in {source or 'its manifest'}.", workload=name)
         return Step(code, text, self._kubectl("patch", owner, *words), name)
@@ -255,6 +316,22 @@ class Steps:
     def _kubectl(self, verb: str, owner: Owner, *words: str) -> str:
         target = f"{owner.kind.lower()}/{owner.name}"
         return shlex.join(["kubectl", verb, target, "-n", owner.namespace, *words, *self._flags])
+
+
+def _following(services: Sequence[ServiceFacts], topology: Topology) -> dict[str, set[str]]:
+    """Map workloads to the addresses that only a node with one of their Pods can announce."""
+    found: dict[str, set[str]] = {}
+    for service in services:
+        for address in service.addresses:
+            if service.local or topology.announcements.get(address, Announcement()).needs_pod:
+                for pod in topology.backends.get(service.key, Backend()).endpoints:
+                    found.setdefault(pod.owner, set()).add(address)
+    return found
+
+
+def _source(owner: Owner) -> str:
+    """Return where the user must edit a workload and its Service, or "" if no tool manages them."""
+    return "its EnvoyProxy" if owner.ingress == ENVOY else owner.source
 
 
 def _json(value: object) -> str:

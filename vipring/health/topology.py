@@ -44,6 +44,8 @@ class Owner(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     local_data: bool = False
     """Whether each Pod seems to keep data in an emptyDir."""
     has_claim: bool = False
+    may_use_acme: bool = False
+    """Whether it is a Traefik whose configuration file, which is not read, may set up ACME."""
 
 
 class Endpoint(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -96,6 +98,17 @@ class Site(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Whether the host name occurs only in Traefik's IngressRoutes, and in no Ingress or HTTPRoute."""
 
 
+class Eligible(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The nodes that would announce an address under policy Local, if each of them ran one of its Pods.
+
+    Only the nodes of those Pods, and their workloads' `other_nodes`, are considered.
+    """
+
+    candidates: tuple[str, ...] = ()
+    """The nodes for layer 2, in the order of the election."""
+    routing_nodes: tuple[str, ...] = ()
+
+
 class Announcement(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Which nodes would announce an address. `candidates` are its owner on layer 2, and one node that could take over."""
 
@@ -106,7 +119,11 @@ class Announcement(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     """Whether its BGP routes use floating next hops, towards the routers for which those are configured."""
     spread: bool = False
     restricted: bool = False
-    """Whether its advertisements select only some nodes, so that it may be unable to follow a Pod."""
+    """Whether it may be unable to follow a Pod, because only some nodes can announce it."""
+    needs_pod: bool = False
+    """Whether its owner on layer 2 needs one of its Pods also under policy Cluster, as with MetalLB before 0.11."""
+    eligible: Eligible | None = None
+    """Null in a bundle from before 0.10.0, and for an address that no step can move."""
 
 
 class Router(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -137,6 +154,8 @@ class Topology(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     kubernetes_minor: int | None = None
     netfilter_proxy: bool | None = None
     """Whether kube-proxy runs in iptables or nftables mode, as the relay requires. It is read only while MetalLB runs."""
+    ipvs: bool = False
+    """Whether kube-proxy's settings ask for IPVS mode. They too are read only while MetalLB runs."""
     ring: bool = True
     """Whether the speakers run memberlist with its timers for a LAN."""
     silence_s: float | None = 0.0

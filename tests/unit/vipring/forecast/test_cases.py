@@ -37,7 +37,6 @@ WORLDS = {
     "no reporter": lambda: World(reporters=()).run(DIRECT, "n1", "n1", "n2"),
     "Local": lambda: local(World()),
     "Local with MetalLB": lambda: local(World(metallb=True)),
-    "one server": lambda: on_one_node(World(servers=("n1",)), "n1", "n1"),
 }
 RELAYS, PEERS = "speakers * status relay", "speakers * status peers *"
 PODS, OWNERS = "topology backends * endpoints *", "topology owners *"

@@ -59,22 +59,35 @@ def test_the_first_screen_counts_what_each_death_takes_down(saved):
     }
     for number, node in enumerate(("n1", "n2", "n2", "n3")):
         world.run(f"a/a{number}", node, pod=CLAIM).ingress(f"a{number}.test", f"a/a{number}")
-    assert saved(world).stdout.splitlines()[:14] == [
+    assert saved(world).stdout.splitlines()[:15] == [
         "IF THIS NODE DIES  SITES AND SERVICES DOWN FOR OVER 10 S, OF 8",
         "                   TODAY         WITH VIPRING  AND STEP 1",
         "n1                 8             6             1",
         "n2                 5             2             2",
         "n3                 4             1             1",
         "",
-        "1. After the switch, run the ingress controller team-1/web-1 on 3 nodes",
-        "   (docs/traefik.md). Set deployment.replicas=3 in the values of the release",
-        "   edge. With MetalLB, it makes matters worse.",
+        "Why the death of n1 takes down 6 with vipring:",
+        "- 5 depend on team-1/web-1, which has one Pod, or all Pods on one node.",
+        "- team-1/web-1 has one Pod, or all Pods on one node.",
         "",
-        "4 have one Pod with a volume, which vipring cannot help.",
-        "team-1/web-1 has one Pod, or all Pods on one node.",
-        "shop.test depends on team-1/web-1, which has one Pod, or all Pods on one node.",
+        "1. Once vipring has replaced MetalLB, run the ingress controller team-1/web-1 on",
+        "   3 nodes (docs/traefik.md). Set deployment.replicas=3 in the values of the",
+        "   release edge (in a parent chart, traefik.deployment.replicas). With MetalLB,",
+        "   it makes matters worse.",
         "--all lists each site and Service.",
     ]
+
+
+def test_steps_that_lower_no_count_are_left_to_all(saved):
+    world = World().sessions(hold_time_s=9).run(DIRECT, "n1")
+    assert saved(world).stdout.splitlines()[9:11] == [
+        "No single step lowers the counts.",
+        "--all lists each site and Service, and 1 other step.",
+    ]
+    assert "1. Have the Pod" in saved(world, "--all").stdout
+    assert [each["id"] for each in json.loads(saved(world, "--json").stdout)["steps"]] == ["toleration"]
+    screen = saved(world.run(SHOP, "n1")).stdout
+    assert ("1. Run a second" in screen, "2. " in screen, "No single step" in screen) == (True, False, False)
 
 
 @pytest.mark.parametrize("metallb", [False, True])
@@ -102,7 +115,7 @@ def test_a_route_that_cannot_be_followed_gets_a_warning_and_keeps_the_exit_statu
     notes = {"traefik.ingress.kubernetes.io/router.middlewares": "auth@file"}
     world.lists["ingresses"][SHOP]["metadata"]["annotations"] = notes
     said = saved(world, "--max-outage=1h")
-    assert (said.exit_code, f"Unknown: {SITE}" in said.stdout, "(+1 unknown)" in said.stdout) == (
+    assert (said.exit_code, f"Unknown if n1 dies: {SITE}" in said.stdout, "(+1 unknown)" in said.stdout) == (
         0,
         True,
         True,
@@ -151,6 +164,27 @@ def test_forbidden_routes_are_unknown_only_where_they_exist_and_never_concern_do
 def test_without_the_speakers_answers_all_is_unknown(api):
     api.refused["status"] = 403
     assert set(outages("--kubeconfig", api.kubeconfig).values()) == {"unknown"}
+
+
+@pytest.mark.system
+def test_ciliums_settings_are_read_where_the_rights_allow(tmp_path):
+    world = World().run("network/cilium", kind="DaemonSet", labels={"k8s-app": "cilium"})
+    with served(world.cluster, tmp_path) as api:
+        world.serve_by(api)
+        speakers = api._pods({"labelSelector": "app=metallb,component=speaker"})
+        for each in speakers:
+            each["spec"]["containers"] = [World(metallb=True).speaker]
+        api._pods = lambda query: speakers if query["labelSelector"].endswith("=speaker") else []
+        api.documents["cilium-config"] = {"data": {"kube-proxy-replacement": "false"}}
+
+        def notes():
+            return " ".join(
+                json.loads(run("forecast", "--json", "--kubeconfig", api.kubeconfig).stdout)["notes"]
+            )
+
+        assert "no relay" not in notes()
+        api.refused["cilium-config"] = 403
+        assert ("no relay" in notes(), "Not read: Cilium's settings" in notes()) == (True, True)
 
 
 def offer(api, group, **statuses):

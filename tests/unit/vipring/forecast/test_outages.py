@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from cluster.objects import ConfigMap
 from speaker.status import RelayPartStatus
 from tests.applications import HOME, UNREACHABLE
 from tests.unit.vipring.forecast.world import (
@@ -283,6 +284,37 @@ def test_kube_proxy_is_assumed_without_a_sign_of_its_removal(pods, settings, exp
     for name in pods.split():
         world.run(f"kube-system/{name}", kind="DaemonSet", labels={"k8s-app": name})
     assert world.row(DIRECT).with_vipring.outage == expected
+
+
+@pytest.mark.parametrize(
+    ("pods", "settings", "expected"),
+    [
+        ("cilium", {"kube-proxy-replacement": "false"}, "2s"),
+        ("cilium kube-proxy kube-apiserver", {"kube-proxy-replacement": "disabled"}, "2s"),
+        ("cilium kube-apiserver", {}, "unknown"),
+        ("cilium", {"kube-proxy-replacement": "strict"}, "90s"),
+        ("cilium kube-proxy", {"kube-proxy-replacement": "true"}, "90s"),
+        ("cilium kube-proxy", {"kube-proxy-replacement": "false", "enable-node-port": "true"}, "90s"),
+    ],
+)
+def test_ciliums_settings_tell_whether_it_replaces_kube_proxy(pods, settings, expected):
+    world = World(metallb=True)
+    world.cilium = ConfigMap(data=settings)
+    for name in pods.split():
+        world.run(f"kube-system/{name}", kind="DaemonSet", labels={"k8s-app": name})
+    assert world.row(DIRECT).with_vipring.outage == expected
+
+
+def test_with_the_timers_for_a_wan_every_unknown_row_names_them():
+    rows = forecast(World(flags=("--ml-wan-config",)).snapshot()).rows
+    assert {(row.today.outage, "timers for a WAN" in row.today.because) for row in rows} == {
+        ("unknown", True)
+    }
+
+
+def test_a_pod_whose_probe_waits_for_a_minute_is_still_replaced():
+    pod = {"containers": [{"readinessProbe": {"initialDelaySeconds": 60}}]}
+    assert World().run(SHOP, "n1", pod=pod).told(SITE) == "15m singleNode"
 
 
 @pytest.mark.parametrize("probe", ["readinessProbe", "startupProbe"])

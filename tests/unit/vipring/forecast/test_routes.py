@@ -48,7 +48,10 @@ def test_an_ingress_route_depends_on_its_pods_and_on_traefik_alone():
     assert [world.row(ROUTE, node).today.outage for node in ("n1", "n2", "n3")] == ["7m", "7m", "2s"]
 
 
-@pytest.mark.parametrize(("image", "expected"), [("traefik:v3.7", "7m"), ("traefik/whoami", "unknown")])
+@pytest.mark.parametrize(
+    ("image", "expected"),
+    [("traefik:v3.7", "7m"), ("rancher/hardened-traefik:v3.7", "7m"), ("traefik/whoami", "unknown")],
+)
 def test_a_traefik_without_the_charts_labels_is_known_by_its_image(image, expected):
     assert (
         routed().run(FRONT, "n1", pod={"containers": [{"image": image}]}).row(ROUTE).today.outage == expected

@@ -80,6 +80,33 @@ def test_a_traefik_that_stores_certificates_gets_no_step():
     assert World().run(FRONT, "n1", labels=TRAEFIK, pod=acme).step(SITE) is None
 
 
+@pytest.mark.parametrize(
+    ("container", "warned"),
+    [
+        ({"args": ["--configFile=/config/static.yml"]}, True),
+        ({"volumeMounts": [{"mountPath": "/etc/traefik"}]}, True),
+        ({"volumeMounts": [{"mountPath": "/traefik.toml"}]}, True),
+        ({"volumeMounts": [{"mountPath": "/etc/traefik/dynamic"}]}, False),
+    ],
+)
+def test_a_traefik_with_a_configuration_file_is_warned_of_acme(container, warned):
+    world = World().run(FRONT, "n1", labels=TRAEFIK, pod={"containers": [container]})
+    assert ("ACME" in world.step(SITE).text) is warned
+
+
+def test_a_route_that_names_a_resolver_reveals_acme_only_for_traefik():
+    by_route = World().run(FRONT, "n1", labels=TRAEFIK).run("a/wiki", "n1")
+    by_route.ingress("wiki.test", "a/wiki")
+    by_route.put("ingressroutes", "shop/route", spec={"tls": {"certResolver": "public"}})
+    assert [each.workload for each in forecast(by_route.snapshot()).steps if "ACME" in each.text] == [
+        f"Deployment {FRONT}"
+    ]
+    by_ingress = World().run(FRONT, "n1", labels=TRAEFIK)
+    notes = {"traefik.ingress.kubernetes.io/router.tls.certresolver": "public"}
+    by_ingress.lists["ingresses"][SHOP]["metadata"]["annotations"] = notes
+    assert "ACME" in by_ingress.step(SITE).text
+
+
 def test_a_templates_own_tolerations_stay():
     step = World().run(DIRECT, "n1", pod={"tolerations": [{"key": "gpu"}]}).step(DIRECT)
     assert {(each["op"], each["path"]) for each in patch(step)} == {

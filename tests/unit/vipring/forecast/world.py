@@ -42,6 +42,7 @@ class World(Applications):
     def __init__(self, nodes=3, *, reporters=("n1", "n2"), servers=ALL, metallb=False, flags=(), dead=()):
         super().__init__(Cluster(nodes, 3, routed=3, reporters=reporters, dead=dead), servers)
         self.metallb, self.unread, self.kube_proxy = metallb, {}, None
+        self.cilium = None
         self.edit, self.sees_autoscalers = lambda status: status, True
         self.addresses = {row.services[0]: row.address for row in self.cluster.rows}
         program = {"image": "metallb/speaker:v0.16.2"} if metallb else {"args": ["speaker", *flags]}
@@ -93,6 +94,7 @@ class World(Applications):
             gateways=self._read("gateways", Gateway),
             resources=[(kind, each) for kind in CONFIGURING for each in self._read(kind.plural, Resource)],
             kube_proxy=self.kube_proxy,
+            cilium=self.cilium,
             version=self.version,
             unread=self.unread,
         )

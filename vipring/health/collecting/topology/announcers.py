@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterable, Mapping
 from itertools import islice
 from typing import Final
 
@@ -13,34 +14,47 @@ from cluster.config.model import BgpAdvertisement, Config, Peer
 from cluster.config.reading import applicable
 from cluster.config.resources.kinds import PEER
 from cluster.config.sources import Sources
-from cluster.objects import Container
+from cluster.objects import SERVICE_NAME, Container, Endpoint, EndpointSlice, ObjectMeta, Service
 from cluster.services.slim import slim_service, slim_slice
+from election.model import Reason
+from election.order import Order
 from speaker.bgp.sessions import key_of
 from speaker.decide.advertisements import matching
 from speaker.decide.anycast import Alike
 from speaker.decide.decider import Decider
 from speaker.decide.relayreports import RelayReport
 from speaker.ring.compatibility import compatibility_mode, speaker_of
+from vipring.health.collecting.topology.backends import Backends
 from vipring.health.collecting.topology.listed import Listed
 from vipring.health.collecting.topology.owners import source_of
-from vipring.health.topology import Announcement, Router
+from vipring.health.topology import Announcement, Eligible, Router
 
 _FRR_HOLD_S: Final = 180
 """FRR's default hold time, which MetalLB's FRR modes use for a BGPPeer that sets no timers."""
 
 
-def announcers(listed: Listed) -> tuple[dict[str, Announcement], dict[str, Router]]:
+def announcers(listed: Listed, backends: Backends) -> tuple[dict[str, Announcement], dict[str, Router]]:
     """Return the announcements by address, and the routers. Both are empty if an input is missing or invalid."""
     speaker = next(filter(None, map(speaker_of, listed.speakers)), Container())
     lb_class = speaker.flags.get("lb-class") or ""
     config = _config(listed, lb_class)
     if config is None or not listed.has("configuration", "Nodes", "Services", "EndpointSlices"):
         return {}, {}
-    decider = _decide(listed, config, lb_class)
+    services = [each for each, _ in listed.services]
+    decider = _decide(listed, config, lb_class, services, (each for each, _ in listed.slices))
     known: Alike = {}
     # Only the first other candidate is kept. Prefer one in maintenance, because the speakers' rankings omit those.
     nodes = sorted(decider.eligible_nodes(), key=lambda name: (not decider.election.labelled(name), name))
     found = {str(each): _announcement(decider, config, each, known, nodes) for each in decider.in_use()}
+    places = {
+        each.metadata.key: backends.possible_nodes(each.metadata.key)
+        for each in services
+        if _can_move(each, backends, decider.election.order)
+    }
+    for address, eligible in _eligible(listed, config, lb_class, places).items():
+        if str(address) in found:
+            for_pods = {node for key in decider.users(address) for node in places.get(key, ())}
+            found[str(address)] = _with_eligible(found[str(address)], eligible, for_pods)
     left_to_frr = {
         each.metadata.name
         for kind, each in listed.resources
@@ -73,7 +87,13 @@ def _config(listed: Listed, lb_class: str) -> Config | None:
     return applicable(sources.reading().found)
 
 
-def _decide(listed: Listed, config: Config, lb_class: str) -> Decider:
+def _decide(
+    listed: Listed,
+    config: Config,
+    lb_class: str,
+    services: Iterable[Service],
+    slices: Iterable[EndpointSlice],
+) -> Decider:
     mode = compatibility_mode(listed.speakers)
     live = sorted({pod.spec.node_name for pod in listed.speakers if pod.ready})
     decider = Decider(node="", order=mode.order, ignore_exclude_label=mode.ignores_label, lb_class=lb_class)
@@ -85,13 +105,70 @@ def _decide(listed: Listed, config: Config, lb_class: str) -> Decider:
         decider.set_node(node)
     decider.set_members(live, "forecast")
     decider.set_relay_reports(dict.fromkeys(live, RelayReport(frozenset({4, 6}))))
-    for piece, _ in listed.slices:
+    for piece in slices:
         decider.set_slice(slim_slice(piece))
-    for service, _ in listed.services:
+    for service in services:
         decider.set_service(slim_service(service))
     while decider.pending:
         decider.take(0.0)
     return decider
+
+
+def _can_move(service: Service, backends: Backends, order: Order) -> bool:
+    """Whether a step can change the nodes that announce a Service, by moving its Pods or by giving it policy Local."""
+    backend = backends.found.get(service.metadata.key)
+    if backend is None or service.spec.type != "LoadBalancer":
+        return False
+    return service.spec.external_traffic_policy == "Local" or order is Order.V09 or bool(backend.ingress)
+
+
+def _eligible(
+    listed: Listed, config: Config, lb_class: str, places: Mapping[str, list[str]]
+) -> dict[Address, Eligible]:
+    """Run the election again for the Services in `places`, with policy Local and a Pod on each of their nodes."""
+    services = [
+        replace(each, spec=replace(each.spec, external_traffic_policy="Local"))
+        for each, _ in listed.services
+        if each.metadata.key in places
+    ]
+    slices = (_assumed_slice(each.metadata, places[each.metadata.key]) for each in services)
+    decider = _decide(listed, config, lb_class, services, slices)
+    known: Alike = {}
+    return {
+        address: Eligible(
+            candidates=_ranked(decider, address),
+            routing_nodes=_routing_nodes(decider, address, known),
+        )
+        for address in decider.in_use()
+    }
+
+
+def _with_eligible(plan: Announcement, eligible: Eligible, for_pods: set[str]) -> Announcement:
+    """Add the eligible nodes. If only one of several nodes for the Pods is among them, the address cannot follow."""
+    stuck = len(for_pods) > 1 and len({*eligible.candidates, *eligible.routing_nodes}) == 1
+    return replace(plan, eligible=eligible, restricted=plan.restricted or stuck)
+
+
+def _assumed_slice(service: ObjectMeta, nodes: Iterable[str]) -> EndpointSlice:
+    meta = ObjectMeta(service.name, service.namespace, labels={SERVICE_NAME: service.name})
+    return EndpointSlice(metadata=meta, endpoints=[Endpoint(node_name=node) for node in nodes])
+
+
+def _ranked(decider: Decider, address: Address) -> tuple[str, ...]:
+    """Return all candidates of an address on layer 2. Nodes in maintenance come last, as they are only a reserve."""
+    if not decider.owner(address):
+        return ()
+    ranking = decider.ranking(address)
+    reserves = (
+        node
+        for node in sorted(decider.election.maintenance_nodes)
+        if ranking.excluded.get(node) is Reason.NODE_IN_MAINTENANCE
+    )
+    return (*ranking.nodes, *reserves)
+
+
+def _routing_nodes(decider: Decider, address: Address, known: Alike) -> tuple[str, ...]:
+    return tuple(sorted(decider.announcing(address, known))) if decider.goes_everywhere(address) else ()
 
 
 def _announcement(
@@ -99,7 +176,7 @@ def _announcement(
 ) -> Announcement:
     users, owner = decider.users(address), decider.owner(address)
     others = (each for each in eligible if each != owner and decider.election.admits(address, each))
-    nodes = sorted(decider.announcing(address, known)) if decider.goes_everywhere(address) else []
+    nodes = _routing_nodes(decider, address, known)
     selecting = [each for key in users for each in matching(config.pool_of(address), decider.services[key])]
     routed = [each for each in selecting if isinstance(each, BgpAdvertisement)]
     peers = [
@@ -110,13 +187,14 @@ def _announcement(
     hops = [decider.next_hop(node, peer) for peer in peers if peer.next_hops for node in nodes]
     return Announcement(
         candidates=(owner, *islice(others, 1)) if owner else (),
-        routing_nodes=tuple(nodes),
+        routing_nodes=nodes,
         routers=tuple(map(key_of, peers)),
         floating={hop and hop.version for hop in hops} == {address.version}
         and all(each.length(address.version) == address.max_prefixlen for each in routed)
         and not any(map(decider.why_local(address), nodes)),
         spread=any(map(decider.asks_for_spreading, users)),
         restricted=all(each.node_selectors for each in selecting),
+        needs_pod=bool(owner) and decider.election.order is Order.V09,
     )
 
 

@@ -18,8 +18,8 @@ from vipring.health.topology import Backend, Endpoint, Owner
 from vipring.kube.apitypes import PodSlice
 from vipring.kube.scheduling import Placement
 
-_OTHER_NODES: Final = 4
-"""How many alternative nodes are recorded for a Pod: two for new replicas, and two that the control plane may need."""
+_OTHER_NODES: Final = 8
+"""How many alternative nodes are recorded for a Pod: three for its replicas, and five that may be the control plane's."""
 
 
 class Backends:
@@ -55,6 +55,12 @@ class Backends:
             ):
                 self.found[key] = self._backend(key)
                 self.add(*self.found[key].configured_by)
+
+    def possible_nodes(self, key: str) -> list[str]:
+        """Return the nodes that run the Pods of an added Service, and those on which a step could put them."""
+        pods = self.found[key].endpoints
+        others = (node for pod in pods if pod.owner for node in self.owners[pod.owner].other_nodes)
+        return sorted({*others, *(pod.node for pod in pods)} - {""})
 
     def _backend(self, key: str) -> Backend:
         service, reported = self._services[key]

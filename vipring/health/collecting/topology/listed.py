@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from typing import Final
 
 from cluster.config.resources.kinds import Kind, Resource
 from cluster.objects import ConfigMap
@@ -22,6 +23,9 @@ from vipring.kube.apitypes import (
 from vipring.kube.objects import Tree
 from vipring.kube.pods import RunningPod
 from vipring.kube.scheduling import PlacedNode
+
+CILIUM: Final = "cilium"
+"""The program's name in the labels of Cilium's agents."""
 
 
 @dataclass(slots=True)
@@ -44,12 +48,22 @@ class Listed:
     resources: list[tuple[Kind, Resource]] = field(default_factory=list)
     config_map: ConfigMap | None = None
     kube_proxy: KubeProxy | None = None
+    cilium: ConfigMap | None = None
     version: Tree = field(default_factory=dict)
     unread: dict[str, str] = field(default_factory=dict)
 
     def has(self, *kinds: str) -> bool:
         """Whether all these kinds could be read."""
         return self.unread.keys().isdisjoint(kinds)
+
+    def programs(self) -> dict[str, str]:
+        """Map the names that system Pods carry in their labels, such as kube-proxy, to a namespace with such a Pod."""
+        return {
+            name: pod.metadata.namespace
+            for pod, _ in self.pods
+            for key in ("k8s-app", "component", "app")
+            if (name := pod.metadata.labels.get(key))
+        }
 
     def node_addresses(self) -> dict[str, str]:
         """Map each address of a Node to its name."""

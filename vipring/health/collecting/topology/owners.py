@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.objects import ObjectMeta
 from vipring.health.collecting.facts import ENVOY, ingress_product
 from vipring.health.collecting.topology.listed import Listed
-from vipring.health.collecting.topology.traefik import TRAEFIK, runs_traefik
+from vipring.health.collecting.topology.traefik import TRAEFIK, has_config_file, names_resolver, runs_traefik
 from vipring.health.topology import Owner
 from vipring.kube.apitypes import PlacedPod, Workload
 from vipring.kube.scheduling import OF_KUBERNETES, Placement, Taint, Toleration
@@ -33,6 +33,7 @@ class Owners:
         kinds = {"Deployment": listed.deployments, "DaemonSet": listed.daemon_sets}
         self._workloads = {(kind, each.metadata.key): each for kind in kinds for each in kinds[kind]}
         self._known: dict[tuple[str, str], Owner] = {}
+        self._names_resolver = names_resolver(listed)
         self._unscaled = None if listed.autoscalers is None else ""
         self._autoscalers: dict[tuple[str, str], str] = {}
         for each in listed.autoscalers or ():
@@ -79,6 +80,7 @@ class Owners:
             or any(port.host_port for each in template.containers for port in each.ports),
             local_data=not ingress and _has_local_data(workload),
             has_claim=any("persistentVolumeClaim" in each for each in template.volumes),
+            may_use_acme=ingress == TRAEFIK and (self._names_resolver or has_config_file(workload)),
         )
 
 

@@ -13,7 +13,7 @@ from cluster.config.resources.kinds import CONFIGURING, Resource
 from cluster.objects import ConfigMap, Object
 from reporter import wire
 from vipring.health.collecting.inspector import INGRESSES, Reads, failures_of, read_kube_proxy
-from vipring.health.collecting.topology.listed import Listed
+from vipring.health.collecting.topology.listed import CILIUM, Listed
 from vipring.health.collecting.topology.summary import topology_of
 from vipring.health.topology import TRAEFIK_KINDS, Topology
 from vipring.kube.apitypes import (
@@ -93,6 +93,10 @@ async def _read_autoscalers(client: ApiClient, found: Listed) -> None:
         found.autoscalers = answer[0]
 
 
+async def _read_cilium(client: ApiClient, found: Listed, namespace: str) -> None:
+    found.cilium = await if_there(client.get(Ref("ConfigMap", namespace, "cilium-config").path, ConfigMap))
+
+
 async def read_topology(client: ApiClient, speakers: Sequence[RunningPod]) -> Topology:
     """Read the topology of the installation with these speakers. Errors go into its `unread`, and are not raised."""
     found = Listed(speakers=list(speakers))
@@ -144,5 +148,9 @@ async def read_topology(client: ApiClient, speakers: Sequence[RunningPod]) -> To
         reads["configuration"] = partial(configuration, *speakers[0].config_map)
     if any(each.runs_metallb for each in speakers):
         reads["kube-proxy"] = kube_proxy
-    found.unread = dict(sorted((await failures_of(reads)).items()))
+    failures = await failures_of(reads)
+    # Only Cilium's Pods tell in which namespace its settings are.
+    if "kube-proxy" in reads and (namespace := found.programs().get(CILIUM)):
+        failures |= await failures_of({"Cilium's settings": partial(_read_cilium, client, found, namespace)})
+    found.unread = dict(sorted(failures.items()))
     return topology_of(found)

@@ -10,14 +10,13 @@ from msgspec.structs import replace
 
 from cluster.address import parsed
 from vipring.health.collecting.topology.listed import Listed
-from vipring.health.collecting.topology.traefik import TRAEFIK, Passed, Traefik
+from vipring.health.collecting.topology.traefik import ROUTER, TRAEFIK, Passed, Traefik
 from vipring.health.topology import Site
 from vipring.kube.apitypes import DetailedService
 
 _Rule = tuple[str, list[str] | None, Passed]
 """One routing rule: its host, the addresses of its Ingress or Gateways (None for an IngressRoute), and its targets."""
 _WEB_PORTS: Final = ((80, "TCP"), (443, "TCP"))
-_ROUTER: Final = "traefik.ingress.kubernetes.io/router."
 _URL_HOST: Final = re.compile(r"\s*\w+://(?:[^/@]*@)?(?:\[([^\]]*)\]|([^/:?$]*(?:\$\w+)?))")
 _OWN_HOST: Final = ("$host", "$http_host", "$best_http_host")
 _SERVICE_NAME: Final = re.compile(r"([^.]+)\.([^.]+)(\.svc(\..*)?)?")
@@ -126,10 +125,10 @@ def _of_ingresses(listed: Listed, traefik: Traefik) -> Iterator[_Rule]:
                 f"{meta.namespace}/{one.service.name}" if one.service else "a resource" for one in backends
             }
             logins = {url for key, url in notes.items() if key.endswith("/auth-url")}
-            passed = Passed(keys, logins, entry_points=notes.get(f"{_ROUTER}entrypoints", "").split(","))
+            passed = Passed(keys, logins, entry_points=notes.get(f"{ROUTER}entrypoints", "").split(","))
             if any(key.endswith("-snippet") and "auth_request " in text for key, text in notes.items()):
                 passed.unfollowed.add("an auth_request")
-            traefik.named(passed, meta.namespace, notes.get(f"{_ROUTER}middlewares", ""))
+            traefik.named(passed, meta.namespace, notes.get(f"{ROUTER}middlewares", ""))
             yield host or f"Ingress {meta.key}", addresses, passed
 
 

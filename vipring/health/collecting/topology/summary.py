@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.flags import is_on
-from cluster.objects import Container
+from cluster.objects import ConfigMap, Container
 from gossip.fastconfig import FastLaneConfig
 from speaker.options import DEFAULT_GRACE_S, GRACE_FLAG, GRACE_VARIABLE
 from speaker.ring.compatibility import speaker_of
 from vipring.health.collecting.topology.announcers import announcers
 from vipring.health.collecting.topology.backends import Backends
-from vipring.health.collecting.topology.listed import Listed
+from vipring.health.collecting.topology.listed import CILIUM, Listed
 from vipring.health.collecting.topology.owners import FLUX_RELEASE, RELEASE
 from vipring.health.collecting.topology.sites import sites
 from vipring.health.topology import Topology
@@ -19,7 +19,7 @@ from vipring.kube.scheduling import TOLERATED
 from vipring.times import duration
 
 _DNS_LABELS: Final = ("kube-dns", "coredns")
-_OTHER_PROXIES: Final = frozenset({"cilium", "kube-router", "antrea", "ovnkube-node", "kube-ovn-cni"})
+_OTHER_PROXIES: Final = frozenset({CILIUM, "kube-router", "antrea", "ovnkube-node", "kube-ovn-cni"})
 """The labels of the network plugins that can do kube-proxy's work."""
 
 
@@ -40,7 +40,7 @@ def topology_of(listed: Listed) -> Topology:
     )
     found_sites = sites(listed, {key: each.ingress for key, each in backends.found.items() if each.ingress})
     backends.add(*(key for site in found_sites for key in (*site.backends, *site.logins)))
-    announcements, routers = announcers(listed)
+    announcements, routers = announcers(listed, backends)
     return Topology(
         backends=backends.found,
         owners=backends.owners,
@@ -51,6 +51,7 @@ def topology_of(listed: Listed) -> Topology:
         api_servers=_api_servers(listed),
         kubernetes_minor=int(minor) if minor.isdecimal() else None,
         netfilter_proxy=_has_netfilter_proxy(listed),
+        ipvs=bool(listed.kube_proxy and listed.kube_proxy.ipvs),
         ring=all(map(_has_ring, speakers)),
         silence_s=None if None in silences else max(filter(None, silences), default=0.0),
         grace_s=max(filter(None, graces), default=DEFAULT_GRACE_S),
@@ -98,19 +99,29 @@ def _has_netfilter_proxy(listed: Listed) -> bool | None:
     """Whether kube-proxy runs in iptables or nftables mode, or None if unclear. Without contrary evidence, it does."""
     if not listed.has("kube-proxy", "Pods") or not any(each.runs_metallb for each in listed.speakers):
         return None
-    programs = {
-        pod.metadata.labels.get(key) for pod, _ in listed.pods for key in ("k8s-app", "component", "app")
-    }
-    settings, others = listed.kube_proxy, programs & _OTHER_PROXIES
+    programs = listed.programs().keys()
+    settings = listed.kube_proxy
+    others = programs & _OTHER_PROXIES
     if settings and settings.ipvs:
         return False
+    if listed.cilium is not None:
+        if _forwards_load_balancers(listed.cilium):
+            return False
+        others.discard(CILIUM)
     if "kube-proxy" in programs:
-        return None if "cilium" in others else True
+        return None if CILIUM in others else True
     # No kube-proxy Pod runs. A ConfigMap without one is a leftover from a switch to an eBPF proxy.
-    if settings or "cilium" in others:
+    if settings or CILIUM in others:
         return False
     # k3s and MicroK8s embed kube-proxy. But if the API server runs as a Pod, a kube-proxy Pod would be expected too.
     return None if others or "kube-apiserver" in programs else True
+
+
+def _forwards_load_balancers(cilium: ConfigMap) -> bool:
+    """Whether Cilium takes the LoadBalancers' packets from kube-proxy. Older versions have `strict` and `probe`."""
+    data = cilium.data or {}
+    replaces = data.get("kube-proxy-replacement", "").lower() in {"true", "strict", "probe"}
+    return replaces or data.get("enable-node-port") == "true"
 
 
 def _release(listed: Listed) -> tuple[str, str] | None:

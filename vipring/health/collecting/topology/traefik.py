@@ -19,9 +19,16 @@ _HARMLESS: Final = frozenset(
     replacePathRegex retry stripPrefix stripPrefixRegex""".split()  # noqa: SIM905 - a list would take a line for each
 )
 """The middlewares that need no other server for a request that succeeds."""
+_OWN_RETRY: Final = "retry@file"
+"""The middleware that docs/traefik.md and docs/k3s.md put into a file. Files are not read, so its name is trusted."""
 _HOSTS: Final = re.compile(r"(?<!!)\bHost(?:Header|Regexp)?\(((?:\s*[`\"][^`\"]*[`\"]\s*,?)+)\s*\)")
 _QUOTED: Final = re.compile(r"[`\"]([^`\"]*)[`\"]")
-_IMAGE: Final = re.compile(r"(^|/)traefik([:@]|$)")
+_IMAGE: Final = re.compile(r"(^|/)(hardened-)?traefik([:@]|$)")
+"""Matches Traefik's own image, and RKE2's build of it."""
+_CONFIG_FILE: Final = re.compile(r"/etc/traefik/?|(.*/)?traefik\.(toml|ya?ml)")
+"""Matches the mounts from which Traefik reads its static configuration without a flag."""
+ROUTER: Final = "traefik.ingress.kubernetes.io/router."
+"""The prefix of the annotations that configure the router of an Ingress."""
 _ENTRY_POINT: Final = re.compile(r"(?:traefik_)?entrypoints[._]([^.]+)[._]http[._]middlewares", re.IGNORECASE)
 """Matches the name of Traefik's flag or environment variable that sets an entry point's middlewares."""
 
@@ -115,7 +122,7 @@ class Traefik:
         written = str(reference.get("name"))
         name, _, provider = written.partition("@")
         key = _qualified("" if provider else str(reference.get("namespace") or home), name)
-        if provider == "internal" or f"{kind} {key}" in passed.seen:
+        if provider == "internal" or written == _OWN_RETRY or f"{kind} {key}" in passed.seen:
             return
         found = self._objects.get((f"{kind}s", key)) if provider in {"", "kubernetescrd"} else None
         if found is None:
@@ -131,6 +138,22 @@ def runs_traefik(workload: Workload) -> bool:
     template = workload.spec.template
     images = (_IMAGE.search(each.image) for each in template.spec.containers)
     return ingress_product(template.metadata.labels) == TRAEFIK or any(images)
+
+
+def has_config_file(workload: Workload) -> bool:
+    """Whether a Traefik reads its static configuration from a file, instead of from flags or variables."""
+    containers = workload.spec.template.spec.containers
+    flags = (flag.lower() for each in containers for flag in each.flags)
+    mounts = (mount.mount_path for each in containers for mount in each.volume_mounts)
+    return "configfile" in flags or any(map(_CONFIG_FILE.fullmatch, mounts))
+
+
+def names_resolver(listed: Listed) -> bool:
+    """Whether an Ingress or an IngressRoute asks one of Traefik's resolvers for its certificate."""
+    settings = _trees([each.spec.get("tls") for each in listed.traefik.get("IngressRoutes", ())])
+    return any(each.get("certResolver") for each in settings) or any(
+        each.metadata.annotations.get(f"{ROUTER}tls.certresolver") for each in listed.ingresses
+    )
 
 
 def _qualified(namespace: str, name: str) -> str:
