@@ -1,5 +1,5 @@
 # Roles for people who only look: `vipring status`, `doctor`, `forecast`, `explain`, `timeline`, `members`, `peers`, `ui` and `plan --live`.
-# Apply this file with `-n` and the speakers' namespace, which the Role needs.
+# If the speakers run in another namespace, replace it in the Role at the end.
 # Bind both to a user or group, as docs/commands.md shows. They grant no Secret, but a password in a BGPPeer or ConfigMap is readable.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -44,6 +44,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: vipring-viewer
+  namespace: metallb-system
   labels: {app: metallb}
 rules:
 - apiGroups: [""]

@@ -17,7 +17,8 @@ pytestmark = pytest.mark.slow(seconds=15)
 def test_a_viewer_is_refused_nothing_that_the_commands_read_and_changes_nothing(installed, kubectl, tmp_path):
     kubectl("apply", f"--filename={MANIFESTS}/viewer.yaml", f"--filename={MANIFESTS}/example-resources.yaml")
     kubectl("create", "namespace", "metallb")
-    kubectl("apply", "--namespace=metallb", f"--filename={MANIFESTS}/viewer.yaml")
+    moved = (MANIFESTS / "viewer.yaml").read_text().replace("namespace: metallb-system", "namespace: metallb")
+    kubectl("apply", "--namespace=metallb", "--filename=-", stdin=moved)
     kubectl("get", "--namespace=metallb", "role/vipring-viewer")
     kubectl("create", "serviceaccount", "viewer")
     # No controller of DaemonSets runs here.
