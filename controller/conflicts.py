@@ -11,54 +11,65 @@ from dataclasses import dataclass
 from itertools import takewhile
 from typing import Final
 
-from cluster.api.corrections import SETTLED_S, longer
+from cluster.api.corrections import SETTLED_S
 from cluster.services.recall import REASON
 from cluster.text import shown
 from controller.outcome import EventFact, LogFact
 
-AGAIN_S: Final = 60.0
-"""The first pause between rewrites of a status that another controller keeps overwriting.
 
-The first rewrite is immediate. With a lower value, the two controllers overwrite each other faster.
-"""
-LONGEST_S: Final = 300.0
-"""The longest pause between rewrites of a Service's status that another controller keeps overwriting.
+@dataclass(frozen=True, slots=True)
+class Pace:
+    """How often an undone write is repeated.
 
-A wrong status is an outage, because kube-proxy serves only the address in it. So this limit is lower than for other
-objects, and each Service has its own backoff.
+    A loop is `free` rewrites in a row that were each undone within `undone_within_s`. Outside a loop, a rewrite is
+    immediate. In a loop, the pause between two rewrites starts at `first_s`, and grows by `factor` up to `longest_s`.
+    """
+
+    free: int
+    undone_within_s: float
+    first_s: float
+    factor: float
+    longest_s: float
+
+
+OF_STATUS: Final = Pace(free=30, undone_within_s=3.0, first_s=1.0, factor=2, longest_s=60.0)
+"""A wrong status is an outage, because kube-proxy serves only the address in it.
+
+ServiceLB writes at each change of a Service's endpoints, so with a lower `free`, a rollout counts as a loop. With a
+much higher one, a real loop causes over 100 writes in its first hour.
 """
+OF_ANNOTATIONS: Final = Pace(free=5, undone_within_s=SETTLED_S, first_s=60.0, factor=4, longest_s=300.0)
+"""A wrong annotation affects no traffic. The free rewrites are for `kubectl replace`, which removes annotations."""
 OVER_S: Final = 600.0
 """A write conflict ends once no other controller has overwritten the Service's status for this long.
 
-It must exceed the longest pause, LONGEST_S, or a lasting conflict would count as new at every write.
+It must exceed the longest pause, or a lasting conflict would count as new at every write.
 """
 REMIND_S: Final = 1800.0
 """The interval at which a lasting conflict's Event is repeated. The API server deletes an Event after an hour by default."""
-FREE_WIPES: Final = 5
-"""How many times a Service's emptied status or removed annotations are rewritten before rate limiting begins.
-
-A few such changes do not indicate a competing controller: users empty a status to get another address, and `kubectl
-replace` removes annotations.
-"""
 NAMED: Final = 5
 
 
 @dataclass(slots=True)
 class _Contest:
-    free: int
-    """How many more rewrites may happen immediately, before they are spaced by `pause_s`."""
+    pace: Pace
     due: float
+    """When the next rewrite is due, or else when the last one was made."""
     seen: float
-    pause_s: float
+    undone_in_a_row: int = 0
+    pause_s: float = 0.0
     others: frozenset[str] = frozenset()
     reported_at: float = -math.inf
 
     def undone(self, now: float) -> None:
         """Schedule the next rewrite, because another controller has overwritten the one that was made at `due`."""
-        if self.free or now - self.due >= SETTLED_S:
-            self.free, self.due, self.pause_s = max(0, self.free - 1), now, AGAIN_S
+        pace = self.pace
+        self.undone_in_a_row = self.undone_in_a_row + 1 if now - self.due < pace.undone_within_s else 0
+        if self.undone_in_a_row < pace.free:
+            self.pause_s = 0.0
         else:
-            self.due, self.pause_s = max(now, self.due + self.pause_s), longer(self.pause_s, LONGEST_S)
+            self.pause_s = min(pace.factor * self.pause_s or pace.first_s, pace.longest_s)
+        self.due = max(now, self.due + self.pause_s)
 
     def lasts(self, now: float) -> bool:
         """Whether the conflict is ongoing: it has been reported, and the last rewrite is less than SETTLED_S old."""
@@ -93,7 +104,7 @@ class WriteConflicts:
         contest = known.get(key)
         if contest is None or now - contest.seen > OVER_S:
             _forget_old(known, now)
-            contest = _Contest(0 if others else FREE_WIPES - 1, now, now, AGAIN_S)
+            contest = _Contest(OF_ANNOTATIONS if annotations else OF_STATUS, due=now, seen=now)
         elif now >= contest.due:
             contest.undone(now)
         contest.seen = now
@@ -114,6 +125,11 @@ class WriteConflicts:
             fact if new else None,
             EventFact("Warning", REASON, _text(addresses, names, annotations)),
         )
+
+    def written(self, key: str, now: float) -> None:
+        """Record that a Service's status has been written, because a rewrite can be made long after it was due."""
+        if contest := self._statuses.get(key):
+            contest.due = max(contest.due, now)
 
     def present(self, now: float) -> dict[str, list[str]]:
         """Return, by Service key, the addresses that other controllers wrote into its status in an ongoing conflict.
@@ -153,17 +169,17 @@ def _text(addresses: Sequence[str], others: str, annotations: Sequence[str]) -> 
     if not addresses:
         return (
             f"another controller writes {others} into the status of this Service, which has no address from vipring, "
-            "so the status is emptied once a minute at most"
+            "so vipring empties the status again"
         )
     ours, several = " and ".join(f'"{address}"' for address in addresses), len(addresses) > 1
     if others:
         return (
             f"another controller writes {others} into the status of this Service in place of {ours}, which "
-            f"{'stay reserved and are' if several else 'stays reserved and is'} written again once a minute at most"
+            f"{'stay reserved and are' if several else 'stays reserved and is'} written again"
         )
     return (
         "another controller empties the status of this Service again and again: "
-        f"{ours} {'are' if several else 'is'} written once a minute at most"
+        f"{ours} {'are' if several else 'is'} written again after pauses of up to a minute"
     )
 
 

@@ -445,6 +445,7 @@ class Leader:
         annotations = self.core.annotations(key)
         if (stored := await writer.write(service, ingress, annotations)) is not None:
             self._counts.status_writes += 1
+            self.contests.written(key, time.monotonic())
             self._unconfirmed.changed()
             self._log(self.core.written(service, ingress, annotations, slim_service(stored)))
             self._news.set()

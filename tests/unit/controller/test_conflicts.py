@@ -2,28 +2,60 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
+
 import msgspec
+import pytest
 
 from cluster.services.recall import PastEvent, addresses_in
-from controller.conflicts import AGAIN_S, FREE_WIPES, OVER_S, REMIND_S, WriteConflicts
+from controller.conflicts import OF_STATUS, OVER_S, REMIND_S, WriteConflicts
 
 NODES = ("198.18.0.11", "198.18.0.12")
 VIP = "198.18.1.0"
 
 
-def test_an_address_is_written_again_at_once_and_then_ever_more_rarely() -> None:
+def fight(contests: WriteConflicts, answer_s: float, seconds: float, queued_s: float = 0.0) -> list[float]:
+    """The times of the rewrites beside a rival that undoes each after `answer_s`."""
+    times = [0.0]
+    while times[-1] < seconds:
+        due, _, _ = contests.seen("d/web", [VIP], NODES, times[-1] + answer_s)
+        times.append(due + queued_s)
+        contests.written("d/web", times[-1])
+    return times[1:]
+
+
+def test_in_a_loop_the_pauses_double_from_a_second_to_a_minute() -> None:
+    pauses = [after - before for before, after in pairwise(fight(WriteConflicts(), 0.25, 180))]
+    assert pauses == [0.25] * 29 + [1, 2, 4, 8, 16, 32, 60, 60]
+
+
+@pytest.mark.parametrize(("answer_s", "queued_s"), [(0.001, 0), (0.5, 0), (2.9, 0), (0.5, 10)])
+def test_a_rival_causes_fewer_than_a_hundred_writes_in_an_hour(answer_s: float, queued_s: float) -> None:
+    assert len(fight(WriteConflicts(), answer_s, 3600, queued_s)) < 100
+
+
+@pytest.mark.parametrize(
+    "times",
+    [
+        range(0, 3600, 3),
+        range(0, 3600, 45),
+        [start + at / 4 for start in range(0, 3600, 10) for at in range(25)],
+    ],
+    ids=["every 3 s", "a flapping Pod", "bursts"],
+)
+def test_writes_that_do_not_answer_ours_are_corrected_at_once(times: list[float]) -> None:
     contests = WriteConflicts()
-    writes = {contests.seen("d/web", [VIP], NODES, now)[0] for now in range(900)}
-    assert sorted(writes) == [0, 60, 300, 600, 900]
+    assert [contests.seen("d/web", [VIP], NODES, now)[0] for now in times] == list(times)
 
 
-def test_a_conflict_shows_throughout_a_long_pause_and_a_later_overwrite_is_corrected_at_once() -> None:
-    contests, due = WriteConflicts(), 0.0
-    for _ in range(5):
-        due, _, _ = contests.seen("d/web", [VIP], NODES, due + 1)
-        assert contests.present(due) == {"d/web": list(NODES)}
-    assert contests.present(due + 150) == {}
-    assert contests.seen("d/web", [VIP], NODES, due + 150)[0] == due + 150
+def test_a_loop_shows_throughout_a_pause_and_ends_with_a_rewrite_that_stays() -> None:
+    contests = WriteConflicts()
+    last = fight(contests, 0.5, 200)[-1]
+    due, _, _ = contests.seen("d/web", [VIP], NODES, last + 1)
+    assert contests.seen("d/web", [VIP], NODES, last + 30)[0] == due == last + 60
+    assert contests.present(due) == {"d/web": list(NODES)}
+    for now in (due + 3, due + 3.5):
+        assert contests.seen("d/web", [VIP], NODES, now)[0] == now
 
 
 def test_one_warning_and_one_event_name_the_others() -> None:
@@ -86,12 +118,13 @@ def test_many_addresses_are_counted() -> None:
 
 def test_a_status_emptied_by_hand_is_filled_at_once_and_one_emptied_for_ever_is_not() -> None:
     contests = WriteConflicts()
-    for now in range(FREE_WIPES):
-        assert contests.seen("d/web", [VIP], (), float(now)) == (now, None, None)
-    due, fact, event = contests.seen("d/web", [VIP], (), 5.5)
-    assert due == FREE_WIPES - 1 + AGAIN_S
+    for turn in range(OF_STATUS.free):
+        assert contests.seen("d/web", [VIP], (), turn / 4) == (turn / 4, None, None)
+    now = OF_STATUS.free / 4
+    due, fact, event = contests.seen("d/web", [VIP], (), now)
+    assert due == now + 0.75
     assert fact is not None
     assert event is not None
     assert event.message.startswith("another controller empties the status of this Service again and again")
-    assert contests.seen("d/web", [VIP], (), 6.0) == (due, None, None)
-    assert contests.present(6.0) == {"d/web": []}
+    assert contests.seen("d/web", [VIP], (), now + 0.5) == (due, None, None)
+    assert contests.present(due) == {"d/web": []}
