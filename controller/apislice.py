@@ -109,7 +109,7 @@ class ApiSliceWriter:
         # A request without an answer may still have been carried out.
         self._written = None
         try:
-            with self._lease.guard(), anyio.move_on_after(ANSWER_S):
+            with self._lease.guard(f"EndpointSlice {self._key}"), anyio.move_on_after(ANSWER_S):
                 await self._client.patch(
                     self._path, manifest(wanted), msgspec.Raw, _APPLY, fieldManager="vipring", force="true"
                 )

@@ -110,7 +110,7 @@ class LastValidWriter:
         # The ConfigMap has no labels and no owners, so that GitOps tools do not prune it.
         body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": NAME}, "data": {KEY: text}}
         try:
-            with self._lease.guard():
+            with self._lease.guard(f"ConfigMap {self._key}"):
                 await self._client.patch(
                     f"{self._path}/{NAME}", body, msgspec.Raw, _APPLY, fieldManager="vipring", force="true"
                 )

@@ -110,6 +110,8 @@ class Leader:
         self.core = Reconciler(options.lb_class, GRACE_S)
         self.writes = WorkQueue(rng)
         self.contests = WriteConflicts()
+        self.cancelled: dict[str, int] = {}
+        """How many status writes in a row the Lease has cancelled, by Service key."""
         self._options = options
         self._lease = lease
         self._counts = counts
@@ -164,7 +166,7 @@ class Leader:
             refusal=lambda: self.core.config_error,
             may_write=self._lease.may_write,
             leading=lambda: self.core.services_synced and self._lease.leading(),
-            guard=self._lease.guard,
+            guard=partial(self._lease.guard, "the status of a metallb.io resource"),
             rng=self._rng,
         )
         self._undone = lambda: status_writer.undone() | last_valid.repairs.undone()
@@ -427,14 +429,18 @@ class Leader:
                 continue
             self._under_way += 1
             try:
-                with self._lease.guard() as held:
+                with self._lease.guard(f"Service {key}") as held:
                     await self._write_one(writer, key)
             except ClusterError as error:
+                self.cancelled.pop(key, None)
                 self._write_failed(key, error)
             else:
                 self.writes.done(key)
                 if held.cancelled_caught:
+                    self.cancelled[key] = self.cancelled.get(key, 0) + 1
                     self.writes.add(key)
+                else:
+                    self.cancelled.pop(key, None)
             finally:
                 self._under_way -= 1
 

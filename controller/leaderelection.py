@@ -96,8 +96,8 @@ class LeaderElection:
         await self.until(lambda: self.candidate.term != term)
 
     @contextmanager
-    def guard(self) -> Iterator[anyio.CancelScope]:
-        """Provide a cancel scope that aborts an API write when the Lease expires.
+    def guard(self, what: str) -> Iterator[anyio.CancelScope]:
+        """Provide a cancel scope that aborts an API write when the Lease expires, and logs that with `what`.
 
         Checking the Lease before the write is not enough, because a request can wait long for a connection.
         """
@@ -107,6 +107,8 @@ class LeaderElection:
                 yield scope
             finally:
                 self._writes.remove(scope)
+        if scope.cancelled_caught:
+            log.warning("writeCancelled", lease=self._name, what=what)
 
     async def run(self, client: ApiClient) -> Never:
         """Run until cancelled."""
@@ -143,7 +145,7 @@ class LeaderElection:
                 log.info("leaseGivenUp", lease=self._name)
 
     def _deadline(self) -> float:
-        return anyio.current_time() + self.candidate.write_until - time.monotonic()
+        return anyio.current_time() + self.candidate.cancel_at - time.monotonic()
 
     def _log(self) -> None:
         if self.candidate.unguarded:
@@ -165,7 +167,8 @@ class LeaderElection:
                     # use it too.
                     core.receive_read(record, time.monotonic())
                 else:
-                    core.receive_claimed(await self._write(client, core.identity, request.version))
+                    version = await self._write(client, core.identity, request.version)
+                    core.receive_claimed(version, time.monotonic())
             if patience.cancelled_caught:
                 raise UnreachableError(f"Lease {self._name}: no answer within {ANSWER_S:g} s")
         except ClusterError as error:

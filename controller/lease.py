@@ -18,9 +18,15 @@ LEASE_S: Final = 10
 Releases up to 0.8.0 always wait exactly this long, whatever duration the Lease states.
 """
 WRITE_S: Final = 7.0
-"""How long the leader may write to the API server, counted from when it sent its last successful Lease renewal.
+"""How long the leader may start writes to the API server, counted from when it sent its last successful Lease renewal.
 
 It is shorter than LEASE_S, so that writes in flight end before another controller takes over.
+"""
+SLOW_S: Final = 2.0
+"""Writes in flight are cancelled later than WRITE_S by as much as that renewal took, but at most by this.
+
+Where each renewal takes 4 s, the next one is confirmed only 8 s after this one was sent. The sum with WRITE_S must stay
+below LEASE_S.
 """
 RENEW_S: Final = 2.0
 """The interval between renewals while the leader writes, and the longest backoff after failed requests."""
@@ -106,16 +112,16 @@ class Candidate:
     false, a process that has no permission for the Lease acts as the leader anyway.
 
     `term` numbers this process's periods as the leader, and is None between them. No other controller writes during a
-    term, so the leader's state stays valid. `write_until` is when its right to write to the API server expires. An idle
-    leader renews so rarely that this right lapses, and `prepare_write` then triggers an early renewal. The process
-    counts as the leader until `lead_until`, when its regular renewal is overdue.
+    term, so the leader's state stays valid. It may start writes to the API server until `write_until`, and must cancel
+    those in flight at `cancel_at`. An idle leader renews so rarely that this right lapses, and `prepare_write` then
+    triggers an early renewal. The process counts as the leader until `lead_until`, when its regular renewal is overdue.
     """
 
     def __init__(self, name: str, nonce: str, *, required: bool, timers: Timers = TIMERS) -> None:
         self.identity = f"{name}_{nonce}"
         self.timers = timers
         self.term: int | None = None
-        self.write_until = self.lead_until = -math.inf
+        self.write_until = self.cancel_at = self.lead_until = -math.inf
         self.record = Record()
         self._name = name
         self._required = required
@@ -195,7 +201,8 @@ class Candidate:
         self._unchanged_s = self._unchanged_s + watched_s if record == self.record else 0.0
         self.record, self._read_at, self._longest_gap_s = record, now, 2 * POLL_S
         if record.holder != self.identity and (record.version or now >= self.write_until):
-            self.term, self.write_until, self.lead_until = None, -math.inf, -math.inf
+            self.term = None
+            self.write_until = self.cancel_at = self.lead_until = -math.inf
         if first and self.holder == self._name:
             # An earlier process of this Pod holds the Lease, so treat it as expired. The kubelet restarts a container
             # only after the previous one has ended.
@@ -220,10 +227,10 @@ class Candidate:
         """Schedule an immediate read of the Lease, after its watch has ended for any reason."""
         self._next, self._due, self._longest_gap_s = Read(), now, self.quiet_s
 
-    def receive_claimed(self, version: str) -> None:
+    def receive_claimed(self, version: str, now: float) -> None:
         """Record that the Lease was acquired or renewed with this resourceVersion, and schedule the next renewal."""
         self.record, self._failures = Record(self.identity, version, self.timers.duration_s), 0
-        self._work(self._sent_at + WRITE_S)
+        self._work(self._sent_at + WRITE_S, late_s=min(now - self._sent_at, SLOW_S))
         self._next, self._due = Claim(version), self._sent_at + self.timers.renew_s
         self._early_at = self._sent_at + RENEW_S
 
@@ -238,7 +245,9 @@ class Candidate:
         self._failures += 1
         self._due = now + max(min(wait_s, MAX_RETRY_AFTER_S), min(RETRY_S * self._failures, RENEW_S))
 
-    def _work(self, until: float) -> None:
-        self.write_until, self.lead_until = until, until + self.timers.renew_s - RENEW_S
+    def _work(self, until: float, late_s: float = 0.0) -> None:
+        self.write_until = until
+        self.cancel_at = until + late_s
+        self.lead_until = self.cancel_at + self.timers.renew_s - RENEW_S
         if self.term is None:
             self.term = self._terms = self._terms + 1

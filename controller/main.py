@@ -113,6 +113,7 @@ class Controller:
                 blocked=self._blocked,
                 undone=self._term.undone(),
                 api_servers=self._term.api_slice.status() if self._term.api_slice else None,
+                cancelled_writes=self._term.cancelled,
             )
         )
 

@@ -83,6 +83,8 @@ class ControllerStatus(msgspec.Struct, frozen=True):
     """The Service for the API servers' address, and the servers in its EndpointSlice. Null without --api-service."""
     remedies: dict[str, str] = {}
     """The remedy for each Service in `pending` or `lacking`. Empty before 0.10.0."""
+    cancelled_writes: dict[str, int] = {}
+    """How many status writes in a row were cancelled because the Lease was not renewed in time, by Service."""
 
 
 def controller_status(
@@ -97,6 +99,7 @@ def controller_status(
     blocked: str = "",
     undone: dict[str, list[str]] | None = None,
     api_servers: ApiServers | None = None,
+    cancelled_writes: dict[str, int] | None = None,
 ) -> ControllerStatus:
     """Build the controller's /status document. `api_errors` has the current API failures by kind of object."""
     core = leader_state.core
@@ -134,4 +137,5 @@ def controller_status(
         undone=undone or {},
         remedies=core.remedies(),
         api_servers=api_servers,
+        cancelled_writes=cancelled_writes or {},
     )

@@ -2,12 +2,15 @@
 
 import random
 from contextlib import asynccontextmanager
+from itertools import cycle
 
 import anyio
 import pytest
 from prometheus_client import generate_latest
+from structlog.testing import capture_logs
 
 from chaos.lab.apiserver.server import ApiServer, listening_socket
+from cluster.api.transport import Transport
 from cluster.services.status import StatusWriter
 from tests.seed import chosen_seed
 from tests.simulation.controller.clock import run_virtually
@@ -80,6 +83,55 @@ def test_a_slow_write_keeps_the_lease_fresh(tmp_path, monkeypatch):
             monkeypatch.setattr(StatusWriter, "write", slowly)
             services.create("new")
             await none_left(services.unserved, 21)
+
+    run_virtually(play)
+
+
+def slow_down(monkeypatch, delay_s, *, stored_first=False):
+    """Delay each write by `delay_s(path)`: before it is stored, as a webhook does, or afterwards."""
+    send = Transport.handle_async_request
+
+    async def carry(transport, request):
+        wait_s = 0 if request.method == "GET" else delay_s(request.url.path)
+        await anyio.sleep(0 if stored_first else wait_s)
+        response = await send(transport, request)
+        await anyio.sleep(wait_s if stored_first else 0)
+        return response
+
+    monkeypatch.setattr(Transport, "handle_async_request", carry)
+
+
+@pytest.mark.parametrize("stored_first", [False, True])
+def test_writes_of_four_seconds_only_delay_an_address(tmp_path, monkeypatch, stored_first):
+    async def play():
+        async with settled(tmp_path, monkeypatch) as (_, services, leader, *_):
+            slow_down(monkeypatch, lambda _: 4, stored_first=stored_first)
+            for quiet_s in range(0, 30, 3):
+                await anyio.sleep(quiet_s)
+                services.create(f"after-{quiet_s}")
+                await none_left(services.unserved, 13)
+                assert (await status(leader)).at_work
+            assert services.wrongs == []
+
+    run_virtually(play)
+
+
+def test_cancelled_writes_are_logged_and_counted_until_one_succeeds(tmp_path, monkeypatch):
+    renewals_s = cycle([5, 4])
+
+    async def play():
+        async with settled(tmp_path, monkeypatch) as (_, services, leader, *_):
+            with monkeypatch.context() as slow, capture_logs() as lines:
+                slow_down(slow, lambda path: next(renewals_s) if "/leases" in path else 10)
+                services.create("new")
+                with anyio.fail_after(120):
+                    while (await status(leader)).cancelled_writes != {"default/new": 2}:
+                        await anyio.sleep(0.5)
+            cancelled = [line["what"] for line in lines if line["event"] == "writeCancelled"]
+            assert cancelled.count("Service default/new") == 2
+            await none_left(services.unserved, 15)
+            await anyio.sleep(1)
+            assert (await status(leader)).cancelled_writes == {}
 
     run_virtually(play)
 

@@ -12,6 +12,7 @@ from controller.lease import (
     BARRED_S,
     LEASE_S,
     POLL_S,
+    QUICK_TIMERS,
     RENEW_S,
     RETRY_S,
     WRITE_S,
@@ -27,6 +28,7 @@ from tests.seed import chosen_seed, given_seed
 TICK_S = 0.125
 AWAY, FORBIDDEN = UnreachableError("away"), ApiError(403, "Forbidden", "no")
 IDLE_RENEWAL_S, TAKEOVER_S = 9, 17
+SLOW = [(4, 0), (2, 2), (0, 4), (0, 0)]
 
 
 class Earlier(Candidate):
@@ -42,10 +44,15 @@ class Earlier(Candidate):
         return super().receive_watched(replace(record, duration_s=LEASE_S), now)
 
 
+def quick(name, nonce, *, required):
+    return Candidate(name, nonce, required=required, timers=QUICK_TIMERS)
+
+
 class Race:
     """A server and its candidates. With `rng`, requests and answers are late or lost.
 
-    The Pods in `busy` have something to write.
+    The Pods in `busy` have something to write. `slow` has the seconds that a Pod's claims take before and after they
+    are stored.
     """
 
     def __init__(self, rng: random.Random | None = None, watches: str = "working") -> None:
@@ -58,8 +65,9 @@ class Race:
         self.terms = []
         self.busy: list[str] = []
         self.writers: list[str] = []
+        self.slow: dict[str, tuple[float, float]] = {}
 
-    def start(self, *names: str, required: bool = True, release: type = Candidate) -> Race:
+    def start(self, *names: str, required: bool = True, release=Candidate) -> Race:
         for name in names:
             self.pods[name] = release(name, str(self.now), required=required)
         return self
@@ -74,7 +82,7 @@ class Race:
                 each.handle_timer(self.now)
                 self.under_way += [self.exchange(name, each, request) for request in each.take_outputs()]
             self.under_way = [each for each in self.under_way if next(each, False)]
-            self.writers = [name for name, each in self.pods.items() if self.now < each.write_until]
+            self.writers = [name for name, each in self.pods.items() if self.now < each.cancel_at]
             assert len(self.writers) <= 1
             for term in ((self.pods[name].identity, self.pods[name].term) for name in self.writers):
                 if self.terms[-1:] != [term]:
@@ -102,7 +110,8 @@ class Race:
         if isinstance(request, Watch):
             yield from self.watch(name, each, request.version)
             return
-        yield from self.delay()
+        before_s, after_s = self.slow.get(name, (0, 0)) if isinstance(request, Claim) else (0, 0)
+        yield from self.delay() + [True] * int(before_s / TICK_S)
         error = self.errors.get(name)
         if not error and not isinstance(request, Read):
             if request.version == self.record.version:
@@ -110,13 +119,13 @@ class Race:
             else:
                 error = ApiError(409, "Conflict", "changed")
         record = self.record
-        yield from self.delay()
+        yield from self.delay() + [True] * int(after_s / TICK_S)
         if error or (self.rng and self.rng.random() < 0.1):
             each.request_failed(error or AWAY, self.now)
         elif isinstance(request, Read):
             each.receive_read(record, self.now)
         else:
-            each.receive_claimed(record.version)
+            each.receive_claimed(record.version, self.now)
 
 
 @pytest.fixture(params=["working", "forbidden", "silent"])
@@ -192,6 +201,27 @@ def test_a_crashed_holder_is_replaced_once_its_last_renewal_has_run_out(watches,
     assert race.run(4 * TICK_S if race.watches == "working" else POLL_S + 2 * TICK_S) == ["b"]
 
 
+@pytest.mark.parametrize("release", [Candidate, quick])
+@pytest.mark.parametrize("slow", SLOW)
+def test_slow_renewals_cancel_no_write_and_a_cut_ends_all_before_an_earlier_standby_begins(release, slow):
+    race = Race().start("a", release=release)
+    race.busy, race.slow = ["a"], {"a": slow}
+    race.run(5)
+    race.start("b", release=Earlier)
+    for _ in range(400):
+        assert (race.run(TICK_S), race.writers) == (["a"], ["a"])
+    race.errors["a"] = AWAY
+    assert race.run(30) == ["b"]
+
+
+@pytest.mark.parametrize(("took_s", "margin_s"), [(0, 3), (1, 2), (4, 1), (60, 1)])
+def test_only_a_slow_renewal_shortens_the_margin_before_the_earliest_takeover(took_s, margin_s):
+    leader = lead(Candidate("a", "1", required=True))
+    began, _ = sent(leader)
+    leader.receive_claimed("3", began + took_s)
+    assert (leader.write_until, leader.cancel_at) == (began + WRITE_S, began + LEASE_S - margin_s)
+
+
 def test_a_duration_that_is_too_short_for_the_writes_of_the_holder_is_ignored():
     race = Race().start("b")
     race.record = Record("a_1", "1", duration_s=1)
@@ -227,7 +257,7 @@ def test_without_the_right_it_works_unless_the_lease_is_required_or_was_seen(req
     assert race.run(14) == []
 
 
-@pytest.mark.parametrize("releases", [[Candidate], [Candidate, Earlier]], ids=["one release", "mixed"])
+@pytest.mark.parametrize("releases", [[Candidate], [Candidate, Earlier, quick]], ids=["one release", "mixed"])
 def test_never_two_write_whatever_is_late_lost_or_restarted(releases):
     first = chosen_seed()
     for seed in range(first, first + (50 if given_seed() is None else 1)):
@@ -238,11 +268,12 @@ def test_never_two_write_whatever_is_late_lost_or_restarted(releases):
         for _ in range(20):
             # Only a standby whose requests are quick takes over as early as it may.
             race.rng, race.busy = rng.choice([rng, None]), rng.sample("abc", rng.randint(0, 3))
+            race.slow = {rng.choice("abc"): rng.choice(SLOW)}
             race.run(rng.uniform(1, 20))
             race.errors = dict.fromkeys(rng.sample("abc", rng.randint(0, 2)), rng.choice([AWAY, FORBIDDEN]))
             if rng.random() < 0.3:
                 race.start(rng.choice("abc"), release=rng.choice(releases))
-        race.rng, race.errors = None, {}
+        race.rng, race.errors, race.slow = None, {}, {}
         assert len(race.run(60)) == 1
 
 
@@ -255,8 +286,7 @@ def sent(candidate):
 
 def lead(candidate):
     candidate.receive_read(Record("", "1"), sent(candidate)[0])
-    sent(candidate)
-    candidate.receive_claimed("2")
+    candidate.receive_claimed("2", sent(candidate)[0])
     return candidate
 
 

@@ -43,7 +43,7 @@ TIMERS = "controller.leaderelection.TIMERS"
 
 @pytest.fixture
 def hurried(monkeypatch) -> None:
-    for name in ("WRITE_S", "RENEW_S", "POLL_S"):
+    for name in ("WRITE_S", "SLOW_S", "RENEW_S", "POLL_S"):
         monkeypatch.setattr(lease, name, getattr(lease, name) / 7)
     monkeypatch.setattr(TIMERS, lease.Timers(lease.RENEW_S, lease.LEASE_S))
 
