@@ -185,8 +185,6 @@ def _speaker(
     from vipring.daemon.logs import configure
 
     configure(least=process.log_level, node=options.node_name)
-    import anyio
-
     from speaker.boot.shell import has_just_booted
     from speaker.main import Speaker
     from speaker.metrics import registry
@@ -204,10 +202,7 @@ def _speaker(
             members=made.members.body,
             status_from=options.status_from,
         )
-        async with anyio.create_task_group() as tasks:
-            tasks.start_soon(_trim_heap)
-            await live(pages, made.run, made.stop)
-            tasks.cancel_scope.cancel()
+        await live(pages, made.run, made.stop)
 
     return _run("speaker", options.http_host, options.http_port, main, process)
 
@@ -370,6 +365,7 @@ async def _live(
 
         stopping: list[int] = []
         tasks.start_soon(obey)
+        tasks.start_soon(_trim_heap)
         for listener in listeners:
             tasks.start_soon(partial(serve, pages, listener, probes_only=listener is not listeners[0]))
         if secure is not None:

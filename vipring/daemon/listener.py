@@ -5,6 +5,7 @@ burst of them does not delay the heartbeats.
 """
 
 import contextlib
+import errno
 import select
 import socket
 from collections.abc import Callable, Mapping
@@ -21,6 +22,8 @@ _REQUEST_BYTES: Final = 1024
 """How many bytes of a request are inspected to recognize a kubelet probe. Longer requests go to the HTTP server."""
 _DEFER_S: Final = 1
 """The value of TCP_DEFER_ACCEPT: how long the kernel hides a new connection from `accept` until data arrives."""
+_SHORTAGES: Final = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
+"""The errors of `accept` after which asyncio waits for a second."""
 
 
 class ProbeListener(socket.socket):
@@ -48,9 +51,15 @@ class ProbeListener(socket.socket):
         # Reaching the limit of accepts per loop iteration indicates a backlog. To shrink it, the final accept skips
         # connections that their clients have closed. Without a backlog these are served, because a half-closed client
         # may still await its response.
-        connection, peer = (
-            self._accept_waiting() if accepted == ACCEPTS_PER_ITERATION - 1 else super().accept()
-        )
+        try:
+            connection, peer = (
+                self._accept_waiting() if accepted == ACCEPTS_PER_ITERATION - 1 else super().accept()
+            )
+        except OSError as error:
+            if error.errno in _SHORTAGES:
+                # End this iteration. asyncio would try as often as the backlog is long, and set a timer for each failure.
+                self._accepted = ACCEPTS_PER_ITERATION
+            raise
         if not self._is_passing_probe(connection):
             self._accepted = accepted + 1
             return connection, peer

@@ -31,7 +31,7 @@ _PATIENCE_MS = 100
 
 REPEATS: Final = 5
 PERIOD_S: Final = 60.0
-"""The rate limit window for libraries' log lines: each message is logged at most REPEATS times in it."""
+"""The rate limit window for libraries' log lines: each line of code logs at most REPEATS times in it."""
 MAX_SORTS: Final = 64
 
 _FIRST = ("ts", "level", "caller", "event", "op", "msg")
@@ -111,7 +111,8 @@ class _Library(logging.Handler):
 
     @override
     def emit(self, record: logging.LogRecord) -> None:
-        left_out = self._repeats.left_out((record.name, record.msg), time.monotonic())
+        # Count by the line of code, because asyncio's messages contain object addresses, and so never repeat.
+        left_out = self._repeats.left_out((record.pathname, record.lineno), time.monotonic())
         if left_out is None:
             return
         log = structlog.get_logger().bind(component=record.name)

@@ -61,6 +61,14 @@ def test_libraries_and_tracebacks_are_json_too(out: io.BytesIO) -> None:
     assert "ValueError" in str(crash["exception"])
 
 
+def test_a_library_line_is_limited_although_its_text_differs_each_time(out: io.BytesIO) -> None:
+    for number in range(50):
+        message = f"Exception in callback <Handle at {number:#x}>"
+        logging.getLogger("asyncio").error(message)
+    logging.getLogger("asyncio").error("another cause")
+    assert [line["msg"][:7] for line in lines(out)] == ["Excepti"] * 5 + ["another"]
+
+
 def test_rfc3339() -> None:
     assert rfc3339(0) == "1970-01-01T00:00:00.000000000Z"
     assert rfc3339(1_795_387_999_000_000_001) == "2026-11-22T22:53:19.000000001Z"

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import dataclasses
+import errno
 import io
 import json
 import logging
@@ -100,6 +102,21 @@ def test_a_queue_of_connections_is_accepted_in_turns_and_the_abandoned_ones_are_
         with pytest.raises(BlockingIOError):
             paced.accept()
         assert int(clients.enter_context(paced.accept()[0]).recv(9)) == turn[-1] + 1
+
+
+@pytest.mark.system
+async def test_without_free_descriptors_a_waiting_client_costs_one_attempt_and_is_served_later(monkeypatch):
+    loop, accept, failures = asyncio.get_running_loop(), socket.socket.accept, []
+
+    def short_of_descriptors(_):
+        loop.call_soon(setattr, socket.socket, "accept", accept)
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    async with served(Pages(registry=CollectorRegistry(), ready=lambda: None, healthy=lambda: None)) as http:
+        monkeypatch.setattr(loop, "call_exception_handler", failures.append)
+        monkeypatch.setattr(socket.socket, "accept", short_of_descriptors)
+        assert (await http.get("/readyz")).status_code == 200
+    assert len(failures) == 1
 
 
 @pytest.mark.system
