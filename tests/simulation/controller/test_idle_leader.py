@@ -125,7 +125,7 @@ def test_cancelled_writes_are_logged_and_counted_until_one_succeeds(tmp_path, mo
                 slow_down(slow, lambda path: next(renewals_s) if "/leases" in path else 10)
                 services.create("new")
                 with anyio.fail_after(120):
-                    while (await status(leader)).cancelled_writes != {"default/new": 2}:
+                    while (await status(leader)).cancelled_writes != {"default/new": 2}:  # noqa: ASYNC110
                         await anyio.sleep(0.5)
             cancelled = [line["what"] for line in lines if line["event"] == "writeCancelled"]
             assert cancelled.count("Service default/new") == 2
