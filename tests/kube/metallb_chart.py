@@ -91,15 +91,15 @@ def sync(release, chart, *flags):
     return True
 
 
-def crd(kind, group):
+def crd(kind, group, version="v1beta1"):
     plural = f"{kind.lower()}s"
     schema = {"openAPIV3Schema": {"type": "object"}}
-    version = {"name": "v1beta1", "served": True, "storage": True, "schema": schema}
+    served = {"name": version, "served": True, "storage": True, "schema": schema}
     spec = {
         "group": group,
         "names": {"kind": kind, "plural": plural},
         "scope": "Namespaced",
-        "versions": [version],
+        "versions": [served],
     }
     labels = {"app.kubernetes.io/instance": "metallb"}
     return thing("CustomResourceDefinition", "", f"{plural}.{group}", {"labels": labels}, spec=spec)

@@ -7,6 +7,17 @@ from contextlib import suppress
 CONFIGURATION = "ipaddresspools,l2advertisements,bgppeers"
 DEADLINE_S = 120
 """Some commands wait for the hook, or for Kubernetes to delete all CRDs."""
+SERVICE_LB = """
+apiVersion: apps/v1
+kind: DaemonSet
+metadata: {name: svclb-web, labels: {svccontroller.k3s.cattle.io/svcname: web}}
+spec:
+  selector: {matchLabels: {app: svclb-web}}
+  template:
+    metadata: {labels: {app: svclb-web}}
+    spec: {containers: [{name: lb, image: rancher/klipper-lb}]}
+"""
+"""What k3s's ServiceLB creates in kube-system for the Service `web`."""
 
 
 def identity(tree):

@@ -11,12 +11,13 @@ from chaos.lab.kubernetes.plane import HOUSEKEEPING, ControlPlane
 from tests.chart.helm import CHART
 from tests.kube import metallb_chart
 from tests.kube.metallb_chart import sync
-from tests.kube.nodeless import identity, migrate
+from tests.kube.nodeless import SERVICE_LB, identity, migrate
 from tests.kube.release import Release
 from tests.unit.vipring.migrate.installations import thing
 from vipring.kube.objects import CRD, ref_of
 
 SLOW = pytest.mark.slow(seconds=20)
+K3S = metallb_chart.crd("Addon", "k3s.cattle.io", "v1")
 
 
 def either(usual):
@@ -58,11 +59,15 @@ def test_frr_k8s_with_a_peer_goes_by_keep_helm(plane, release, version, minor, m
 def test_there_and_back_with_the_values_of_the_release(release, version, jobs):
     """Helm 4 applies on the server, and fails on the controller's certificate and on fields that the hook keeps."""
     old = release(version, 14, "frr").install(without=["BGPPeer"])
+    old.kubectl("create", "-f", "-", stdin=json.dumps(K3S))
+    old.kubectl("wait", "--for=condition=Established", "crd", "--all")
+    old.kubectl("create", "--namespace=kube-system", "-f", "-", stdin=SERVICE_LB)
     before = old.state()
-    old.upgrade("--reuse-values")
+    assert "ServiceLB runs" in old.upgrade("--reuse-values")
     old.runs_vipring(before)
     assert "Stop MetalLB's controller" in jobs.logs[-1]
-    old.upgrade()
+    old.kubectl("delete", "--namespace=kube-system", "daemonset/svclb-web")
+    assert "ServiceLB" not in old.upgrade()
     assert jobs.logs[-1].splitlines() == [
         "note: the chart ignores these values: webhooks",
         "vipring: done: the chart can be written",

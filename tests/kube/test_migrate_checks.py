@@ -6,7 +6,9 @@ import sys
 
 import pytest
 
+from tests.contract.kubectl import Kubectl
 from tests.kube.migration import answering
+from tests.kube.nodeless import SERVICE_LB
 from tests.unit.vipring.migrate.installations import Installation, rule, thing
 
 METALLB = Installation(13, mode="frr")
@@ -34,6 +36,21 @@ def refused(plane, kubectl, apply):
         return json.loads(done.stdout)
 
     return refused
+
+
+@pytest.mark.usefixtures("apply")
+def test_service_lb_gets_a_warning_and_stops_nothing(plane):
+    def warnings():
+        words = "migrate", "--dry-run", "--json", f"--kubeconfig={plane.kubeconfig}"
+        done = subprocess.run([sys.executable, "-m", "vipring", *words], capture_output=True, check=True)
+        return [note for note in json.loads(done.stdout)["notes"] if "ServiceLB" in note]
+
+    assert warnings() == []
+    system = Kubectl(plane.kubeconfig, plane.directory, "kube-system")
+    system("create", "-f", "-", stdin=SERVICE_LB)
+    (warning,) = warnings()
+    assert "svclb-web" in warning
+    system("delete", "daemonset", "svclb-web")
 
 
 def test_every_missing_right_is_named(plane, kubectl, apply, refused):

@@ -26,6 +26,8 @@ _HOPELESS: Final = frozenset(
 )
 _OF_RESOURCE: Final = re.compile(rf"{WHERE}: ({'|'.join(kind.name for kind in CONFIGURING)}) ")
 _WRITTEN_BY_METALLB: Final = "metallb.universe.tf/ip-allocated-from-pool"
+OF_SERVICE_LB: Final = "svccontroller.k3s.cattle.io/svcname"
+"""The label of the DaemonSet that k3s's ServiceLB creates for each Service. The chart's NOTES.txt looks for it too."""
 
 
 def of_saved(cluster: Store, metallb: MetalLB) -> Iterator[str]:
@@ -109,6 +111,17 @@ def of_configuration(planned: PlanResult) -> Iterator[str]:
 def remarks(planned: PlanResult) -> list[str]:
     """Return the plan's errors and warnings, except about the annotation that MetalLB 0.13 wrote on every Service."""
     return [line for line in planned.errors + planned.remarks if _WRITTEN_BY_METALLB not in line]
+
+
+def service_lb(daemon_sets: Collection[Tree]) -> list[str]:
+    """Return a warning if ServiceLB runs. `daemon_sets` are those with the label OF_SERVICE_LB."""
+    if not daemon_sets:
+        return []
+    names = few(sorted(each["metadata"]["name"] for each in daemon_sets))
+    return [
+        f"k3s's ServiceLB runs ({names}). It overwrites a Service's status at each change of its endpoints, "
+        "so requests can fail during rollouts: turn it off, as docs/k3s.md says"
+    ]
 
 
 def replaced_so_far(cluster: Store, pods: Collection[Tree]) -> dict[str, bool]:

@@ -20,7 +20,7 @@ from cluster.text import few, shown
 from speaker.decide.protocols import LAYER2
 from speaker.status import SpeakerStatus, Unready
 from vipring.kube import codes
-from vipring.kube.client import NO_SERVICE, SourceError, Where, ask, if_there, listed
+from vipring.kube.client import NO_SERVICE, SourceError, Where, ask, if_allowed, if_there, listed
 from vipring.kube.objects import (
     CRD,
     STATUS_KINDS,
@@ -152,9 +152,17 @@ class Cluster:
         move = await self._checked(cluster, planned_with, skipped, back=back)
         lacking = await self._lacking(right for action in move.actions for right in rights(action))
         move.refusals += lacking or await self._rehearse(move)
+        if not back:
+            move.notes += checks.service_lb(await self._of_service_lb())
         if move.creating and not (lacking or skipped.admission):
             await rehearsal.of_migration(self._client, self._namespace, cluster, move)
         return move
+
+    async def _of_service_lb(self) -> list[Tree]:
+        """List the DaemonSets of k3s's ServiceLB. They only cause a warning, so the user need not have that right."""
+        asked = self._client.list(Ref("DaemonSet").path, Tree, label_selector=checks.OF_SERVICE_LB)
+        found, _ = await if_allowed(asked) or ([], "")
+        return found
 
     async def _with_defaults(self, to: Rendered, cluster: Store) -> Rendered:
         """Return `to` with the API server's defaults in its Pod templates, so that they compare with the live ones."""

@@ -50,6 +50,21 @@ app.kubernetes.io/name={{ include "vipring.name" . }},app.kubernetes.io/componen
 {{- end -}}
 {{- end -}}
 
+{{/*
+"true" if k3s's ServiceLB runs, which has a DaemonSet for each Service. Empty where `lookup` does not work.
+A forbidden lookup would fail the release. So it looks only on k3s and RKE2, and only if Helm also creates the roles.
+*/}}
+{{- define "vipring.serviceLB" -}}
+{{- $v := include "vipring.values" . | fromJson -}}
+{{- $found := false -}}
+{{- if and $v.rbac.create (.Capabilities.APIVersions.Has "k3s.cattle.io/v1") -}}
+  {{- range (lookup "apps/v1" "DaemonSet" "kube-system" "").items -}}
+    {{- $found = or $found (hasKey (.metadata.labels | default dict) "svccontroller.k3s.cattle.io/svcname") -}}
+  {{- end -}}
+{{- end -}}
+{{- if $found }}true{{ end -}}
+{{- end -}}
+
 {{/* The templates below take (list $ PART), where PART is "speaker", "controller" or "reporter". */}}
 
 {{- define "vipring.selector" -}}
