@@ -1,4 +1,4 @@
-# A base for kustomize. The ring's secret is not part of it: create that once, as vipring.yaml says.
+# A base for kustomize. The ring's Secret is not part of it: add the base secret-job, or create it once, as vipring.yaml says.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

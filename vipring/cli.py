@@ -21,6 +21,7 @@ from vipring.forecast import command as forecast
 from vipring.group import Completer, Group
 from vipring.health.catalog import CATALOG
 from vipring.install import command as install
+from vipring.install.secretcommand import create_secret
 from vipring.kube import completion as names
 from vipring.migrate import command as migrate
 from vipring.migrate.hookcommand import helm_hook
@@ -141,6 +142,7 @@ for _section, _command, _line, _examples in (
     app.command(short_help=_line, epilog=_examples, rich_help_panel=_section)(_command)
 
 app.command(hidden=True)(helm_hook)
+app.command(hidden=True)(create_secret)
 
 
 @app.command(

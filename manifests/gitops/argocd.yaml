@@ -38,3 +38,7 @@ spec:
   syncPolicy:
     automated:
       prune: true
+    # These create the namespace in an empty cluster. Leave them out if you have it in Git.
+    syncOptions: [CreateNamespace=true]
+    managedNamespaceMetadata:
+      labels: {pod-security.kubernetes.io/enforce: privileged}

@@ -31,3 +31,12 @@ spec:
     reporter: {enabled: true}    # changed
     speaker:
       logLevel: warn
+---
+# An empty cluster needs this. Leave it out if you have it in Git already.
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: metallb-system
+  labels: {pod-security.kubernetes.io/enforce: privileged}
+  # Deleting the namespace would delete your pools.
+  annotations: {kustomize.toolkit.fluxcd.io/prune: disabled}

@@ -11,6 +11,7 @@ spec:
   # Keep this on the way back too. By default, a failed upgrade uninstalls the release.
   failurePolicy: abort    # changed
   targetNamespace: metallb-system
+  createNamespace: true
   valuesContent: |
     # The reporter needs Kubernetes 1.30, and may write to Pods (docs/install.md#the-reporter).
     reporter: {enabled: true}    # changed

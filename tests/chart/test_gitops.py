@@ -1,6 +1,6 @@
 """The chart under the name metallb, and the files of manifests/gitops/, whose charts come from a registry on loopback.
 
-Neither Flux, Argo CD nor k3s runs here. tests/kube/test_kustomize_move.py applies the kustomization.
+Neither Flux, Argo CD nor k3s runs here. tests/kube/test_kustomize_move.py and test_rebuild.py apply the objects.
 """
 
 import re
@@ -8,7 +8,6 @@ import shutil
 import subprocess
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import NamedTuple
 
 import msgspec
 import pytest
@@ -16,6 +15,7 @@ import yaml
 from anyio.from_thread import start_blocking_portal
 
 from speaker.decide.views import EXCLUDE_LABEL
+from tests.chart.gitops import EXAMPLE_REGISTRY, Wanted, argocd, flux, k3s, kustomized
 from tests.chart.helm import CHART, GITOPS, MANIFESTS, NAMESPACE, Helm, container, hook_job, objects
 from tests.chart.rendered import speaker_options
 from tests.kube.registry import registry
@@ -26,46 +26,8 @@ from vipring.kube.objects import Ref
 from vipring.migrate.hook import Chart, prepare
 from vipring.migrate.steps import Move
 
-EXAMPLE_REGISTRY = "registry.example/you"
 VALUES = {"reporter": {"enabled": True}, "speaker": {"logLevel": "warn"}}
 """The values of every example."""
-
-
-class Wanted(NamedTuple):
-    """What a tool asks of Helm."""
-
-    release: str
-    namespace: str
-    chart: str
-    version: str
-    values: dict
-
-
-def flux(found: dict[str, dict]) -> Wanted:
-    release = found["HelmRelease/metallb"]
-    name, namespace = release["metadata"]["name"], release["metadata"]["namespace"]
-    chart = release["spec"]["chart"]["spec"]
-    source = found["{kind}/{name}".format_map(chart["sourceRef"])]
-    assert (source["metadata"]["namespace"], source["spec"]["type"]) == (namespace, "oci")
-    address = f"{source['spec']['url']}/{chart['chart']}"
-    return Wanted(name, namespace, address, chart["version"], release["spec"]["values"])
-
-
-def argocd(found: dict[str, dict]) -> Wanted:
-    spec, repository = found["Application/metallb"]["spec"], found["Secret/vipring-charts"]["stringData"]
-    source, helm = spec["source"], spec["source"]["helm"]
-    assert (repository["url"], repository["enableOCI"]) == (source["repoURL"], "true")
-    address = f"oci://{source['repoURL']}/{source['chart']}"
-    namespace = spec["destination"]["namespace"]
-    return Wanted(helm["releaseName"], namespace, address, source["targetRevision"], helm["valuesObject"])
-
-
-def k3s(found: dict[str, dict]) -> Wanted:
-    (chart,) = found.values()
-    spec = chart["spec"]
-    assert spec["failurePolicy"] == "abort"
-    values = yaml.safe_load(spec["valuesContent"])
-    return Wanted(chart["metadata"]["name"], spec["targetNamespace"], spec["chart"], spec["version"], values)
 
 
 @pytest.fixture(scope="module")
@@ -173,6 +135,14 @@ def test_the_umbrella_chart_keeps_its_values(
     assert "--log-level=warn" in container(found, "speaker")["args"]
     assert "DaemonSet/network-metallb-speaker" in found
     assert found == each_helm.render(VALUES, release="network", chart=chart)
+
+
+def test_an_image_that_kustomize_changes_gives_the_job_another_name(tmp_path: Path) -> None:
+    def job(case: str, more: str) -> str:
+        return hook_job(objects(kustomized(tmp_path / case, more)))["metadata"]["name"]
+
+    image = f"images: [{{name: {EXAMPLE_REGISTRY}/vipring, newTag: next}}]"
+    assert job("first", "") == job("again", "") != job("changed", image)
 
 
 def test_the_manuals_helm_upgrade_finds_the_chart(helm: Helm, prefix: str) -> None:

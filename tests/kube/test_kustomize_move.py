@@ -1,34 +1,16 @@
 """From MetalLB's config/native to manifests/gitops/kustomize and back, as docs/gitops.md says. The API server has no nodes."""
 
 import json
-import re
-import shlex
-import shutil
-import subprocess
 
-from typer.testing import CliRunner
-
+from chaos.lab.kubernetes.jobs import JobRunner
 from chaos.lab.kubernetes.plane import HOUSEKEEPING, ControlPlane
-from chaos.lab.kubernetes.programs import tool
-from tests.chart.helm import GITOPS, NAMESPACE
+from tests.chart.gitops import EXAMPLE_REGISTRY, kustomized
+from tests.chart.helm import NAMESPACE
 from tests.contract.kubectl import Kubectl
 from tests.kube.nodeless import CONFIGURATION, DEADLINE_S, identity, migrate
 from tests.unit.vipring.migrate.installations import Installation, thing
 from vipring import __version__
-from vipring.cli import app
 from vipring.migrate.workloads import Workload
-
-
-def built(directory):
-    """The example's objects, after the command in its comment."""
-    overlay = shutil.copytree(GITOPS / "kustomize", directory / "overlay")
-    ((words, file),) = re.findall(
-        r"vipring (manifests .*) > (\S+)", (overlay / "kustomization.yaml").read_text()
-    )
-    (overlay / file).write_text(CliRunner().invoke(app, shlex.split(words)).stdout)
-    return subprocess.run(
-        [tool("kustomize"), "build", overlay], capture_output=True, text=True, check=True
-    ).stdout
 
 
 def test_the_kustomization_follows_a_migration_and_its_revert_a_rollback(tmp_path):
@@ -56,10 +38,18 @@ def test_the_kustomization_follows_a_migration_and_its_revert_a_rollback(tmp_pat
         before, old = kept(), kubectl.json("daemonset/speaker")
 
         migrate(plane, NAMESPACE)
-        sync(built(tmp_path))
+        sync(kustomized(tmp_path))
         new = Workload(kubectl.json("daemonset/speaker"))
         assert new.container["image"] == f"registry.example/you/vipring:v{__version__}"
         assert not new.program.ignores_label
+
+        # Only this image exists here. The first Job stays pending, as after a wrong image.
+        image = f"images: [{{name: {EXAMPLE_REGISTRY}/vipring, newName: registry.invalid/vipring}}]"
+        with JobRunner(plane) as jobs:
+            sync(kustomized(tmp_path / "corrected", image))
+            *_, job = sorted(kubectl.json("jobs")["items"], key=lambda each: "invalid" in json.dumps(each))
+            kubectl("wait", "--for=condition=Complete", "--timeout=60s", f"job/{job['metadata']['name']}")
+        assert jobs.logs == [f"vipring: the ring keeps its key: Secret {NAMESPACE}/memberlist exists\n"]
         assert kept() == before
 
         migrate(plane, NAMESPACE, "--back")

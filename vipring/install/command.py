@@ -28,7 +28,7 @@ EXAMPLES: Final = examples(
     "vipring manifests --image registry.example/vipring:TAG | kubectl apply -f -",
     "vipring manifests --context edge -n networking | kubectl --context edge apply -f -",
     "vipring manifests --reporter --image registry.example/vipring:TAG | kubectl apply -f -",
-    "vipring manifests --offline --no-secret > vipring.yaml    # for Git",
+    "vipring manifests --offline --secret-job > vipring.yaml    # for Git",
 )
 _FILES: Final = ("namespace.yaml", "crds.yaml", "vipring.yaml")
 _POLICIES_SINCE: Final = (1, 30)
@@ -67,12 +67,18 @@ def manifests(
             help="Add the reporter, which marks a dead node's Pods as not ready. Needs Kubernetes 1.30 or later.",
         ),
     ] = False,
+    secret_job: Annotated[
+        bool,
+        typer.Option(
+            "--secret-job", help="Replace the ring's Secret by a Job that creates it if it is missing."
+        ),
+    ] = False,
 ) -> None:
     """Print the installation manifests for kubectl: namespace, CRDs, the ring's Secret, roles, speakers and controller.
 
     Use the same command to upgrade. It omits the Secret if the namespace already has the Secret or speakers, so the
     ring keeps its key. To upgrade with --offline or without a kubeconfig, add --no-secret. Otherwise kubectl reports a
-    conflict for the Secret, and `kubectl apply --force` replaces the key.
+    conflict for the Secret, and `kubectl apply --force` replaces the key. For Git, use --secret-job.
 
     The namespace gets the Pod Security level `privileged`. Do not pass the output to `kubectl delete`, which would also
     delete the namespace and all pools.
@@ -91,16 +97,17 @@ def manifests(
     if not offline:
         home, present = _find_installed(Where(kubeconfig=kubeconfig, context=context), namespace)
     _check_reporter(present, wanted=reporter)
-    first, *trees = adapted(_shipped(*_FILES, *["reporter.yaml"] * reporter), home, image)
+    files = [*_FILES, *["secret-job/job.yaml"] * secret_job, *["reporter.yaml"] * reporter]
+    first, *trees = adapted(_shipped(*files), home, image)
     if image is None:
         _check_default(next(each["image"] for tree in trees for each in containers(tree)), present.speakers)
     if present.has_secret:
         tell(f"the ring keeps its key: Secret {home}/{RING_KEY_NAME} exists, and is left out")
-    elif present.speakers:
+    elif present.speakers and not secret_job:
         tell(
             f"speakers exist, so Secret {home}/{RING_KEY_NAME} is left out: if it is missing, see docs/install.md"
         )
-    elif not no_secret:
+    elif not (no_secret or secret_job):
         trees.insert(0, create_only_secret(home, random_key()))
     if as_json:
         print_json({"apiVersion": "v1", "kind": "List", "items": [first, *trees]})

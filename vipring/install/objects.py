@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
 from collections.abc import Iterable
 from copy import deepcopy
 from typing import Final
@@ -35,6 +37,9 @@ def adapted(shipped: Iterable[Tree], namespace: str, image: str | None) -> list[
             condition["expression"] = condition["expression"].replace(NAMESPACE, namespace)
         for container in containers(tree):
             container["image"] = image or container["image"]
+        if tree["kind"] == "Job":
+            # A Job cannot be changed, so another image needs another name.
+            tree["metadata"]["name"] += "-" + hashlib.sha256(json.dumps(spec).encode()).hexdigest()[:8]
     return trees
 
 

@@ -1,4 +1,4 @@
-"""Builds the Secret with the speakers' memberlist key, for the chart's hook and `vipring manifests`."""
+"""Builds the Secret with the speakers' memberlist key, for the chart's hook, `vipring manifests` and its Job."""
 
 import base64
 import secrets

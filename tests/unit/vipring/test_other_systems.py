@@ -47,6 +47,7 @@ REFUSED = {
     "controller": "install.md",
     "reporter": "install.md",
     "helm-hook": "helm.md",
+    "create-secret": "gitops.md",
 }
 """The commands that need Linux, each with its way out."""
 

@@ -17,7 +17,7 @@ main()
 CHART = '{"namespace": "lb", "fullname": "metallb", "crds": true, "daemon_set": {}}'
 
 
-@pytest.mark.parametrize("program", ["speaker", "controller", "reporter", "helm-hook"])
+@pytest.mark.parametrize("program", ["speaker", "controller", "reporter", "helm-hook", "create-secret"])
 def test_it_ends_with_one_line_that_names_the_way_out(program):
     done = subprocess.run(
         [sys.executable, "-c", CONFINED, program],

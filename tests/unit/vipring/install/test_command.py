@@ -26,6 +26,21 @@ def test_it_prints_the_files_that_kustomize_takes():
     assert done.stderr.startswith("vipring: no node can pull registry.invalid/vipring:v")
 
 
+def test_the_job_replaces_the_key_and_another_image_gives_it_another_name():
+    def added(image):
+        words = "--offline", "--image", image, "-n", "edge"
+        without = documents(manifests(*words, "--no-secret").stdout)
+        trees = documents(manifests(*words, "--secret-job").stdout)
+        assert trees[: len(without)] == without
+        return trees[len(without) :]
+
+    account, role, binding, job = added("example/vipring:v1")
+    assert {tree["metadata"]["namespace"] for tree in (account, role, binding, job)} == {"edge"}
+    assert role["rules"] == [{"apiGroups": [""], "resources": ["secrets"], "verbs": ["create"]}]
+    assert added("example/vipring:v1")[-1] == job
+    assert added("other/vipring:v1")[-1]["metadata"]["name"] != job["metadata"]["name"]
+
+
 def test_offline_each_run_has_a_new_key():
     runs = [manifests("--offline", "--json", "--image", "example/vipring@sha256:00") for _ in range(2)]
     first, second = (json.loads(done.stdout)["items"][1]["data"]["secretkey"] for done in runs)
