@@ -119,6 +119,9 @@ CATALOG: Final[dict[str, Kind]] = {
     "LeftoverWebhook": Kind("warning"),
     "ControllerAbsent": Kind("warning", ("ServicePending",), subject=_ALLOCATION),
     "NoLeader": Kind("warning", ("ServicePending",), subject=_ALLOCATION),
+    "WritesCancelled": Kind(
+        "warning", ("ServicePending", "ServiceStarting"), subject=_ALLOCATION, by_service=True
+    ),
     "ControllerStale": Kind(
         "warning", ("ServicePending", "ServiceStarting"), subject=_ALLOCATION, by_service=True
     ),

@@ -84,6 +84,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     remoteowners.check_remote_owners,
     ipmode.check_ip_modes,
     controllers.check_controllers,
+    controllers.check_cancelled_writes,
     controllers.check_staleness,
     controllers.check_allocation,
     reporters.check_reporters,

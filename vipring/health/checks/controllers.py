@@ -154,6 +154,15 @@ def check_allocation(snapshot: Snapshot) -> Iterator[Finding]:
         yield finding("PoolAlmostFull", named("pool", [each.name for each in full]), cause, remedy)
 
 
+def check_cancelled_writes(snapshot: Snapshot) -> Iterator[Finding]:
+    """Report Services whose status write the Lease has cancelled repeatedly. One late renewal is no fault."""
+    counts = [each.status.cancelled_writes for each in snapshot.controllers if each.status is not None]
+    if keys := sorted({key for each in counts for key, times in each.items() if times > 1}):
+        cause = "the controller cannot renew its Lease in time, so it cancels the write of the status again and again"
+        remedy = "find what slows down the API server's writes, such as etcd's disk or an admission webhook"
+        yield of_services("WritesCancelled", keys, cause, remedy)
+
+
 def check_staleness(snapshot: Snapshot) -> Iterator[Finding]:
     """Report a leader whose cached Services differ from the API server's. `check_api` covers read errors."""
     compared, leader = snapshot.compared(), snapshot.leader()

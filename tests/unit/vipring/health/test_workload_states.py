@@ -4,6 +4,7 @@ import pytest
 
 from cluster.services.inventory import Entry
 from reporter.status import Obstacle, ObstacleStatus
+from tests.clusters import snapshot
 from tests.edits import GONE, edited, plus
 from tests.unit.vipring.health.changes import (
     MAIL,
@@ -17,8 +18,9 @@ from tests.unit.vipring.health.changes import (
     silent,
     starting,
 )
-from tests.unit.vipring.health.snapshots import ago
+from tests.unit.vipring.health.snapshots import ago, leader_says
 from vipring.health.checks.controllers import (
+    check_cancelled_writes,
     check_controllers,
     check_staleness,
     restart_controller,
@@ -174,3 +176,9 @@ def test_an_obstacle_is_a_warning_if_no_other_replica_covers_one_of_its_nodes(no
     blocked = obstacle("0", Obstacle.PODS_UNREACHABLE, nodes=unreachable)
     found = check_reporters(cluster(blocked, nodes=nodes, reporters=["n1", "n2"]))
     assert fields_of(found, "severity") == [severity]
+
+
+def test_only_a_write_that_was_cancelled_repeatedly_is_reported():
+    known = leader_says(snapshot(), cancelled_writes={"default/once": 1, "default/twice": 2})
+    (found,) = check_cancelled_writes(known)
+    assert (found.id, found.services) == ("WritesCancelled", ("default/twice",))
