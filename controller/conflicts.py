@@ -21,25 +21,22 @@ from controller.outcome import EventFact, LogFact
 class Pace:
     """How often an undone write is repeated.
 
-    A loop is `free` rewrites in a row that were each undone within `undone_within_s`. Outside a loop, a rewrite is
-    immediate. In a loop, the pause between two rewrites starts at `first_s`, and grows by `factor` up to `longest_s`.
+    `pauses_s` has the least time between two rewrites, by the number of rewrites in a row that were each undone within
+    `undone_within_s`. Its last entry applies to all higher numbers.
     """
 
-    free: int
     undone_within_s: float
-    first_s: float
-    factor: float
-    longest_s: float
+    pauses_s: tuple[float, ...]
 
 
-OF_STATUS: Final = Pace(free=30, undone_within_s=3.0, first_s=1.0, factor=2, longest_s=60.0)
+OF_STATUS: Final = Pace(3.0, (0,) * 20 + (0.8,) * 12 + (1, 2, 4, 8, 16, 32, 60))
 """A wrong status is an outage, because kube-proxy serves only the address in it.
 
-ServiceLB writes at each change of a Service's endpoints, so with a lower `free`, a rollout counts as a loop. With a
-much higher one, a real loop causes over 100 writes in its first hour.
+ServiceLB writes at each change of a Service's endpoints. The short pauses let a large rollout end before the long ones
+begin. With more entries, a real loop would cause over 100 writes in its first hour.
 """
-OF_ANNOTATIONS: Final = Pace(free=5, undone_within_s=SETTLED_S, first_s=60.0, factor=4, longest_s=300.0)
-"""A wrong annotation affects no traffic. The free rewrites are for `kubectl replace`, which removes annotations."""
+OF_ANNOTATIONS: Final = Pace(SETTLED_S, (0,) * 5 + (60, 240, 300))
+"""A wrong annotation affects no traffic. The immediate rewrites are for `kubectl replace`, which removes annotations."""
 OVER_S: Final = 600.0
 """A write conflict ends once no other controller has overwritten the Service's status for this long.
 
@@ -57,7 +54,6 @@ class _Contest:
     """When the next rewrite is due, or else when the last one was made."""
     seen: float
     undone_in_a_row: int = 0
-    pause_s: float = 0.0
     others: frozenset[str] = frozenset()
     reported_at: float = -math.inf
 
@@ -65,11 +61,8 @@ class _Contest:
         """Schedule the next rewrite, because another controller has overwritten the one that was made at `due`."""
         pace = self.pace
         self.undone_in_a_row = self.undone_in_a_row + 1 if now - self.due < pace.undone_within_s else 0
-        if self.undone_in_a_row < pace.free:
-            self.pause_s = 0.0
-        else:
-            self.pause_s = min(pace.factor * self.pause_s or pace.first_s, pace.longest_s)
-        self.due = max(now, self.due + self.pause_s)
+        pause_s = pace.pauses_s[min(self.undone_in_a_row, len(pace.pauses_s) - 1)]
+        self.due = max(now, self.due + pause_s)
 
     def lasts(self, now: float) -> bool:
         """Whether the conflict is ongoing: it has been reported, and the last rewrite is less than SETTLED_S old."""

@@ -45,7 +45,7 @@ async def rival(tmp_path, monkeypatch):
         tasks.cancel_scope.cancel()
 
 
-def test_the_bursts_of_ten_rollouts_are_corrected_at_once(tmp_path, monkeypatch):
+def test_the_bursts_of_ten_rollouts_are_corrected_within_a_second(tmp_path, monkeypatch):
     rng = random.Random(chosen_seed())
 
     async def play():
@@ -53,8 +53,8 @@ def test_the_bursts_of_ten_rollouts_are_corrected_at_once(tmp_path, monkeypatch)
             for writes in [6] * 9 + [30]:
                 await anyio.sleep(4)
                 for _ in range(writes):
-                    assert await overwrite() < 0.5
-                    await anyio.sleep(rng.uniform(0, 1))
+                    await anyio.sleep(rng.uniform(0.1, 1))
+                    assert await overwrite() < 1
 
     run_virtually(play)
 

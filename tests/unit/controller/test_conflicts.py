@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from cluster.services.recall import PastEvent, addresses_in
-from controller.conflicts import OF_STATUS, OVER_S, REMIND_S, WriteConflicts
+from controller.conflicts import OVER_S, REMIND_S, WriteConflicts
 
 NODES = ("198.18.0.11", "198.18.0.12")
 VIP = "198.18.1.0"
@@ -26,7 +26,7 @@ def fight(contests: WriteConflicts, answer_s: float, seconds: float, queued_s: f
 
 def test_in_a_loop_the_pauses_double_from_a_second_to_a_minute() -> None:
     pauses = [after - before for before, after in pairwise(fight(WriteConflicts(), 0.25, 180))]
-    assert pauses == [0.25] * 29 + [1, 2, 4, 8, 16, 32, 60, 60]
+    assert pauses == pytest.approx([0.25] * 19 + [0.8] * 12 + [1, 2, 4, 8, 16, 32, 60, 60])
 
 
 @pytest.mark.parametrize(("answer_s", "queued_s"), [(0.001, 0), (0.5, 0), (2.9, 0), (0.5, 10)])
@@ -39,7 +39,7 @@ def test_a_rival_causes_fewer_than_a_hundred_writes_in_an_hour(answer_s: float, 
     [
         range(0, 3600, 3),
         range(0, 3600, 45),
-        [start + at / 4 for start in range(0, 3600, 10) for at in range(25)],
+        [start + at / 4 for start in range(0, 3600, 10) for at in range(20)],
     ],
     ids=["every 3 s", "a flapping Pod", "bursts"],
 )
@@ -118,11 +118,11 @@ def test_many_addresses_are_counted() -> None:
 
 def test_a_status_emptied_by_hand_is_filled_at_once_and_one_emptied_for_ever_is_not() -> None:
     contests = WriteConflicts()
-    for turn in range(OF_STATUS.free):
+    for turn in range(20):
         assert contests.seen("d/web", [VIP], (), turn / 4) == (turn / 4, None, None)
-    now = OF_STATUS.free / 4
+    now = 20 / 4
     due, fact, event = contests.seen("d/web", [VIP], (), now)
-    assert due == now + 0.75
+    assert due == pytest.approx(now + 0.55)
     assert fact is not None
     assert event is not None
     assert event.message.startswith("another controller empties the status of this Service again and again")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from dataclasses import replace
 from typing import Any
 
 import anyio
@@ -14,7 +13,7 @@ from chaos.lab.apiserver.faults import Faults
 from cluster.annotations import RESERVED
 from cluster.objects import Service
 from controller import leader as term
-from controller.conflicts import OF_ANNOTATIONS, OF_STATUS
+from controller.conflicts import OF_ANNOTATIONS, Pace
 from tests.unit.controller.api_bench import SERVICES, SYSTEM, Bench, Event, controller, status, until
 
 pytestmark = pytest.mark.system
@@ -53,7 +52,7 @@ async def rival(bench: Bench) -> AsyncIterator[list[int]]:
 async def test_another_controller_of_the_same_status_is_named_and_left_in_peace(
     bench: Bench, rival: list[int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("controller.conflicts.OF_STATUS", replace(OF_STATUS, free=1, first_s=60))
+    monkeypatch.setattr("controller.conflicts.OF_STATUS", Pace(3, (0, 60)))
     await bench.config("198.18.1.0/31")
     await bench.service("web")
     async with controller(bench) as made:
@@ -175,6 +174,6 @@ async def test_an_undone_annotation_is_left_in_peace_and_a_hostname_stays(bench:
 
         await until(told)
     stored = await bench.admin.get(path, Service)
-    assert rounds <= OF_ANNOTATIONS.free + 1
+    assert rounds <= OF_ANNOTATIONS.pauses_s.count(0) + 1
     assert stored.metadata.annotations == {RESERVED: "theirs"}
     assert [each.hostname for each in stored.status.load_balancer.ingress] == ["web.example"]

@@ -7,7 +7,7 @@ import pytest
 from cluster.annotations import FROM_POOL, RESERVED
 from cluster.objects import LoadBalancerIngress
 from cluster.services.recall import PastEvent, addresses_in
-from controller.conflicts import OF_ANNOTATIONS, WriteConflicts
+from controller.conflicts import WriteConflicts
 from controller.workqueue import WorkQueue
 from tests.unit.controller.builders import patched, pool, resources, service
 from tests.unit.controller.server import Server
@@ -54,11 +54,11 @@ def test_a_new_request_is_not_held_up_by_a_contest():
 
 def test_an_annotation_gets_the_pause_and_the_event_but_delays_no_address():
     contests = WriteConflicts()
-    for now in range(OF_ANNOTATIONS.free):
+    for now in range(5):
         assert contests.seen("d/web", [A], (), now, [FROM_POOL]) == (now, None, None)
     due, fact, event = contests.seen("d/web", [A], (), 5.5, [FROM_POOL])
     assert (due, fact.fields["annotations"], event.reason) == (
-        OF_ANNOTATIONS.free - 1 + OF_ANNOTATIONS.first_s,
+        4 + 60,
         FROM_POOL,
         "foreignStatus",
     )

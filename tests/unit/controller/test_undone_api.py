@@ -1,7 +1,5 @@
 """Writes that are undone, stripped, dropped or refused, with a whole controller on the embedded API server."""
 
-from dataclasses import replace
-
 import anyio
 import msgspec
 import pytest
@@ -12,19 +10,20 @@ from cluster.annotations import FROM_POOL
 from cluster.errors import UnreachableError
 from cluster.objects import Service
 from cluster.services.status import StatusWriter
-from controller.conflicts import OF_ANNOTATIONS, OF_STATUS
+from controller.conflicts import OF_ANNOTATIONS, Pace
 from tests.resources import l2, pool
 from tests.unit.controller.api_bench import SERVICES, Event, apply, controller, create, says, until
 from tests.unit.controller.builders import patched
 
 pytestmark = pytest.mark.system
+FREE = OF_ANNOTATIONS.pauses_s.count(0)
 WEB = f"{SERVICES}/web"
 SERVED = {"web": ["198.18.1.0"]}
 
 
 @pytest.fixture(autouse=True)
 async def _one_service(bench, monkeypatch):
-    monkeypatch.setattr("controller.conflicts.OF_STATUS", replace(OF_STATUS, first_s=60))
+    monkeypatch.setattr("controller.conflicts.OF_STATUS", Pace(3, (0,) * FREE + (60,)))
     await apply(bench, install.manifest("crds.yaml").read_text())
     await create(bench, pool(), l2())
     await bench.service("web")
@@ -60,11 +59,11 @@ async def test_an_annotation_that_is_removed_again_and_again_gets_a_pause_and_an
         return FROM_POOL in (await bench.admin.get(WEB, Service)).metadata.annotations
 
     async with controller(bench):
-        for _ in range(1 + OF_ANNOTATIONS.free):
+        for _ in range(1 + FREE):
             await until(annotated)
             await bench.admin.patch(WEB, {"metadata": {"annotations": {FROM_POOL: None}}}, msgspec.Raw)
         assert FROM_POOL in await complaint(bench)
-        assert (bench.status_writes(), await bench.addresses()) == (1 + OF_ANNOTATIONS.free, SERVED)
+        assert (bench.status_writes(), await bench.addresses()) == (1 + FREE, SERVED)
 
 
 @pytest.mark.parametrize("stripped", ["status", "annotation"])
@@ -77,7 +76,7 @@ async def test_a_write_that_a_webhook_strips_counts_as_undone(bench, monkeypatch
     calls = intercept(monkeypatch, strip)
     async with controller(bench):
         assert ("empties the status" if stripped == "status" else FROM_POOL) in await complaint(bench)
-    assert 1 < len(calls) <= 1 + (OF_STATUS if stripped == "status" else OF_ANNOTATIONS).free
+    assert 1 < len(calls) <= 1 + FREE
     assert {each.ip for _, ingress, _ in calls for each in ingress} == {*SERVED["web"]}
 
 
