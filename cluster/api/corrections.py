@@ -22,9 +22,9 @@ _JITTER: Final = 0.3
 """The share by which a pause may be shorter, so that the speakers do not all write in the same minute."""
 
 
-def longer(pause_s: float, longest_s: float = LONGEST_PAUSE_S) -> float:
+def longer(pause_s: float) -> float:
     """Return the pause that follows one of `pause_s`. It grows fourfold, so that writes are rare after ten minutes."""
-    return min(4 * pause_s, longest_s)
+    return min(4 * pause_s, LONGEST_PAUSE_S)
 
 
 class _Corrected(NamedTuple):
