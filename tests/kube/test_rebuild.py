@@ -20,7 +20,7 @@ from tests.contract.kubectl import Kubectl
 from tests.kube.metallb_chart import sync
 from tests.unit.vipring.migrate.installations import thing
 
-pytestmark = [pytest.mark.slow(seconds=60), pytest.mark.anyio]
+pytestmark = [pytest.mark.slow(seconds=30), pytest.mark.anyio]
 
 (EARLIER_IMAGE,) = EARLIER = released.images(released.LATEST)
 
