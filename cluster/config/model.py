@@ -291,6 +291,8 @@ class Peer:
     graceful_restart: bool = True
     both_families: bool = True
     """Whether the router gets both IPv4 and IPv6 routes, and not only those of the session's IP family."""
+    explicit_graceful_restart: bool = False
+    """Whether the BGPPeer itself says `enableGracefulRestart: true`, as opposed to having it by default."""
 
     @property
     def shown_asn(self) -> int:

@@ -85,6 +85,7 @@ def peer_of(resource: Resource, profiles: Mapping[str, BfdProfile], secrets: Map
         password=key_of(written_password(spec, secrets)),
         bfd=profiles.get(spec.bfd_profile),
         graceful_restart=spec.enable_graceful_restart,
+        explicit_graceful_restart=spec.enable_graceful_restart and "enableGracefulRestart" in resource.spec,
         multihop=spec.ebgp_multi_hop and address is not None and not is_on_link(address),
         vrf="" if spec.vrf == _DEFAULT_VRF else spec.vrf,
         both_families=spec.dual_stack_address_family,

@@ -93,6 +93,19 @@ def test_every_field_of_peers():
 
 
 @pytest.mark.parametrize(
+    ("written", "expected"),
+    [
+        ("", (True, False)),
+        ("enableGracefulRestart: true", (True, True)),
+        ("enableGracefulRestart: false", (False, False)),
+    ],
+)
+def test_an_explicit_graceful_restart_differs_from_the_default(written, expected):
+    (found,) = config(peer(written)).peers
+    assert (found.graceful_restart, found.explicit_graceful_restart) == expected
+
+
+@pytest.mark.parametrize(
     ("spec", "timers"),
     [
         ("", (90, None)),
