@@ -101,6 +101,8 @@ PLAN: Final[Mapping[str, Plan]] = {
     "bgp-update": Plan(run_s=30),
     "bgp-update-unlisted": Plan(1, 35),
     "bgp-update-refused": Plan(1, 50, beside=True),
+    "bgp-update-lagging": Plan(run_s=30),
+    "bgp-reboot-undrained": Plan(run_s=22),
     "bgp-reboot-drained": Plan(run_s=22),
     "bgp-reboot-drained-bfd": Plan(run_s=22),
     "bgp-silent-router": Plan(run_s=23, beside=True),

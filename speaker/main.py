@@ -170,14 +170,7 @@ class Speaker:
         self._events = ServiceEvents(node, decider.services, lambda: decider.peer_objects)
         loop = Loop(put=self._put, emit=self._apply, record=self._events.record)
         pods = SpeakerPods(own_address=ring.bind_address if ring is not None else "")
-        self._bgp = Bgp(
-            node,
-            decider,
-            loop,
-            self._settled,
-            rng=self._rng,
-            pod_stays=lambda: self._leaving and self._failure is None and pods.stays_on(node),
-        )
+        self._bgp = Bgp(node, decider, loop, self._settled, rng=self._rng)
         responders = [Layer2(node, responder, decider, loop)]
         if ndp is not None:
             responders.append(
@@ -327,7 +320,7 @@ class Speaker:
                 else:
                     tasks.start_soon(self._without_ring)
                 await self._stop.wait()
-                await self._leave()
+                await self._leave(client)
                 tasks.cancel_scope.cancel()
         self._boot.close()
         for announcer in self.state.announcers:
@@ -364,14 +357,26 @@ class Speaker:
         elif ring.secret is None:
             _write(ring_insecure_line(ring.port))
 
-    async def _leave(self) -> None:
-        """Leave the ring, and keep answering until other nodes have taken over."""
+    async def _leave(self, client: ApiClient) -> None:
+        """Hand the addresses over, and meanwhile withdraw the BGP routes if the node may be shutting down."""
         self._leaving = self._ring_events.leaving = True
         self._ticker.schedule.changed(time.monotonic())
         log.info("leaving")
         others = len(self._ring_events.eligible) > 1
         for advertiser in self.state.advertisers():
             advertiser.leave()
+        async with anyio.create_task_group() as tasks:
+            if self._failure is None and self._bgp.routers:
+                tasks.start_soon(self._withdraw_if_pod_stays, client)
+            await self._hand_over(others=others)
+        log.info("left")
+
+    async def _withdraw_if_pod_stays(self, client: ApiClient) -> None:
+        if await self._watches.own_pod.stays(client):
+            self._bgp.withdraw_for_shutdown()
+
+    async def _hand_over(self, *, others: bool) -> None:
+        """Leave the ring. If there are `others` that can own addresses, keep answering until they have taken over."""
         if self._ring is not None:
             with anyio.move_on_after(LEAVE_S + 1.0):
                 await self._ring.leave()
@@ -379,7 +384,6 @@ class Speaker:
             with anyio.move_on_after(LIMITED_HANDOVER_S if self._options.arp_limit else HANDOVER_S):
                 for responder in self.state.responders:
                     await responder.handed_over()
-        log.info("left")
 
     def _client(self) -> ApiClient:
         return ApiClient(process_access(self._options.kubeconfig, os.environ))

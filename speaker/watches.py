@@ -32,6 +32,7 @@ from speaker.decide.grace import ConfigGrace
 from speaker.drill import Drill, end
 from speaker.lookup import ServiceLookup
 from speaker.options import SpeakerOptions
+from speaker.ownpod import OwnPod
 from speaker.resettargets import api_servers, marked_nodes
 from speaker.state import SpeakerState
 
@@ -68,6 +69,7 @@ class KubernetesWatches:
         self._may_list_slices = anyio.Event()
         """Set once the Services and Nodes are listed, because they determine which EndpointSlice data is kept."""
         self.lookup = ServiceLookup(options.lb_class)
+        self.own_pod = OwnPod(options.node_name)
         self.api_synced = anyio.Event()
         self.resources_came = anyio.Event()
 
@@ -254,9 +256,11 @@ class KubernetesWatches:
     def _pod(self, change: Upserted[Pod] | Deleted[Pod]) -> None:
         if isinstance(change, Deleted):
             self._state.peers.remove_pod(change.obj.metadata.name)
+            self.own_pod.remove_pod(change.obj.metadata.name)
             self._on_pods()
         elif _differs(change):
             self._state.peers.set_pod(change.obj)
+            self.own_pod.set_pod(change.obj)
             if (value := self._drill.wanted(change.obj)) is not None:
                 end(value, [each.pid for each in self._state.responders])
             self._on_pods()

@@ -13,13 +13,14 @@ import msgspec
 from chaos import install
 from chaos.errors import ChaosError
 from chaos.instruments import running
+from chaos.lab.apiserver.faults import Faults
 from chaos.lab.plan import ROUTERS
 from chaos.lab.settings import LabSettings
 from chaos.rest import CALM_S, SETTLE_S
 from chaos.routed import Routing, Way
 from chaos.scenarios.acts.pods import speakers_rolled
 from chaos.scenarios.bgp_power import FLOWS
-from chaos.scenarios.model import ALWAYS, DETECTED_BY, Fault, Scenario
+from chaos.scenarios.model import ALWAYS, DETECTED_BY, Fault, Scenario, nothing
 from chaos.scenarios.restart_speaker import roll, start_rollout
 from chaos.stage import Stage, until
 from cluster.errors import ClusterError
@@ -91,6 +92,17 @@ def _with_requests(fault: Fault) -> Fault:
         return started
 
     return measured
+
+
+async def _roll_with_lagging_watch(stage: Stage, node: str) -> float:
+    """Roll the speakers while their watches of Pods deliver nothing. Their lists are still answered."""
+    lagging = Faults(half_open_watches=True, users=("*:speaker",), resources=("pods",))
+    await stage.lab.api.replace("/lab/faults", lagging, msgspec.Raw)
+    try:
+        return await roll(stage, node)
+    finally:
+        with anyio.CancelScope(shield=True):
+            await stage.lab.api.replace("/lab/faults", Faults(), msgspec.Raw)
 
 
 async def _drain(stage: Stage, node: str) -> None:
@@ -222,6 +234,19 @@ SCENARIOS = (
         lasts_s=15.0,
         promise={**_LOSSLESS, "renewed_speakers": 1, "lost_sessions": 1},
     ),
+    replace(
+        _UPDATE,
+        name="bgp-update-lagging",
+        summary="all speakers are renewed while their watches of Pods are silent, so none sees its Pod's deletion there",
+        fault=_with_requests(_roll_with_lagging_watch),
+    ),
     _REBOOT,
     replace(_REBOOT, name="bgp-reboot-drained-bfd", summary="the same with BFD", routing=_UPDATE.routing),
+    replace(
+        _REBOOT,
+        name="bgp-reboot-undrained",
+        summary="behind FRR a node shuts down in order without a drain or a cordon, and boots again; there is no BFD",
+        before=_serve_tcp,
+        after=nothing,
+    ),
 )

@@ -52,8 +52,7 @@ class Bgp(Announcer, Advertiser):
     It has no readiness check or link monitor: a session that is down affects neither layer 2 nor the Pod.
 
     `settled` returns whether the speaker has processed all its inputs. The first sessions open only then, so that a
-    router gets all routes at once after a graceful restart. `pod_stays` returns whether this speaker was asked to stop
-    although its Pod is not being deleted.
+    router gets all routes at once after a graceful restart.
     """
 
     protocol = BGP
@@ -66,14 +65,12 @@ class Bgp(Announcer, Advertiser):
         settled: Callable[[], bool],
         *,
         rng: random.Random,
-        pod_stays: Callable[[], bool] = lambda: False,
     ) -> None:
         self.announced = Announcements(lambda _: False)
         self._node = node
         self._decider = decider
         self._loop = loop
         self._settled = settled
-        self._pod_stays = pod_stays
         self._routes = Routes()
         self._rng = rng
         self._routers: PeerSessions | None = None
@@ -331,15 +328,28 @@ class Bgp(Announcer, Advertiser):
         """Begin the shutdown, but keep the routes: this node keeps forwarding while the next speaker starts."""
         self._leaving = True
 
+    def withdraw_for_shutdown(self) -> None:
+        """Withdraw the routes, because the speaker was told to stop although its Pod is not being deleted.
+
+        That is all that a speaker sees of its node's shutdown, but a restart of its container looks the same. So a
+        peer that explicitly asks for graceful restart keeps the routes, unless the node is cordoned.
+        """
+        if self._routers is None:
+            return
+        self._routers.watch.close()
+        cordoned = self._decider.node_object(self._node).spec.unschedulable
+        for name, router in self.routers.items():
+            if cordoned or not router.config.explicit_graceful_restart:
+                self._routers.withdraw(name)
+
     @override
     def close(self) -> None:
         """Close the sessions without a NOTIFICATION, so that the routers keep the routes (RFC 4724).
 
-        The routes are withdrawn at once if the node is shutting down. Either its kubelet says so, or it is cordoned
-        and the speaker stops although its Pod is not being deleted.
+        The routes are withdrawn at once if the kubelet reports that the node is shutting down.
         """
         self._leaving = True
         if self._routers is not None:
             self._routers.watch.close()
             node = self._decider.node_object(self._node)
-            self._routers.close(withdraw=shuts_down(node) or (node.spec.unschedulable and self._pod_stays()))
+            self._routers.close(withdraw=shuts_down(node))

@@ -100,6 +100,11 @@ class PeerSessions:
         self.watch.follow(self.by_name)
         return ended
 
+    def withdraw(self, name: str) -> None:
+        """Close one session with a NOTIFICATION, so that its router drops the routes at once."""
+        log.info("routesWithdrawn", peer=name, reason="the speaker stops, but its Pod is not being deleted")
+        self.by_name[name].stop(cease(Cease.SHUTDOWN))
+
     def close(self, *, withdraw: bool = False) -> None:
         """Close the sessions. The routers keep the routes, unless `withdraw` sends them a NOTIFICATION."""
         for router in self.by_name.values():

@@ -44,6 +44,7 @@ def session_settings(config: Peer) -> Peer:
         multihop=False,
         keepalive_time_s=None,
         connect_time_s=None,
+        explicit_graceful_restart=False,
     )
 
 

@@ -111,10 +111,6 @@ class SpeakerPods:
         """Every speaker pod."""
         return self._pods.values()
 
-    def stays_on(self, node: str) -> bool:
-        """Whether the node has a speaker pod that is not being deleted."""
-        return any(pod.metadata.deletion_timestamp is None for pod in self.pods_on(node))
-
     def running(self, among: Iterable[str] | None = None) -> list[str]:
         """Addresses of the other speakers that run, sorted. `among` limits the result to these addresses."""
         pods = self.pods() if among is None else (pod for address in among for pod in self._pods_at(address))

@@ -3,7 +3,6 @@
 import random
 import time
 from dataclasses import replace
-from functools import partial
 from ipaddress import IPv4Address, ip_network
 
 from announcer.bgp.outgoing import Outgoing, Terms
@@ -16,7 +15,6 @@ from speaker.bgp.loading import load
 from speaker.bgp.peer import PeerSession
 from speaker.journal.journal import Journal
 from speaker.logevents import Line
-from speaker.ring.members import SpeakerPods
 from tests.unit.speaker.bgp.builders import VIP, decider
 from tests.unit.speaker.builders import CONFIG
 from tests.unit.speaker.states import LOOP
@@ -66,16 +64,8 @@ class Stage:
         self.decider = decider(**options)
         self.notices, self.lines, self.calls = [], [], []
         self.journal = Journal(self.decider, 0.0)
-        self.pods = SpeakerPods(own_address="")
         loop = replace(LOOP, put=self.calls.append, emit=self.emit)
-        self.bgp = Bgp(
-            "n1",
-            self.decider,
-            loop,
-            lambda: not self.decider.pending,
-            rng=random.Random(1),
-            pod_stays=partial(self.pods.stays_on, "n1"),
-        )
+        self.bgp = Bgp("n1", self.decider, loop, lambda: not self.decider.pending, rng=random.Random(1))
         self.configure(peers)
 
     def emit(self, outputs):

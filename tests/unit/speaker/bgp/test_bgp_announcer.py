@@ -18,10 +18,11 @@ from speaker.bgp import announcer as module
 from speaker.bgp import reconcile as routers
 from speaker.bgp.peer import key_of
 from speaker.bgp.routes import Routes
+from speaker.bgp.sessions import session_settings
 from speaker.decide.views import MAINTENANCE_LABEL
 from tests.unit.speaker.bgp.builders import VIP, labelled
 from tests.unit.speaker.bgp.stage import ONE, PREFIX, Listener, Stage
-from tests.unit.speaker.builders import CONFIG, piece, pod, service
+from tests.unit.speaker.builders import CONFIG, piece, service
 
 TWO = Peer(64512, 64500, IPv4Address("198.18.0.2"), peer_port=1179)
 
@@ -187,21 +188,26 @@ def test_a_route_that_is_given_up_loses_its_preference():
     assert routes.route(PREFIX, ONE).local_pref == 0
 
 
-@pytest.mark.parametrize(
-    ("cordoned", "deleted", "subcode"),
-    [(True, None, Cease.SHUTDOWN), (True, "2026-01-01T00:00:00Z", None), (False, None, None)],
-    ids=["a drained node shuts down", "its speaker is replaced", "a speaker restarts"],
-)
-def test_only_a_speaker_that_stops_for_a_shutdown_has_its_routes_withdrawn(cordoned, deleted, subcode):
+@pytest.mark.parametrize("cordoned", [False, True])
+def test_a_speaker_that_is_replaced_leaves_its_routes(cordoned):
     stage = Stage()
     stage.decider.set_node(Node(ObjectMeta(name="n1"), spec=NodeSpec(unschedulable=cordoned)))
-    own = pod("speaker", "n1", "198.18.0.11")
-    stage.pods.set_pod(
-        msgspec.structs.replace(own, metadata=ObjectMeta(name="speaker", deletion_timestamp=deleted))
-    )
     stage.bgp.close()
     (router,) = stage.bgp.routers.values()
-    assert getattr(router.ended, "subcode", None) == subcode
+    assert router.ended is None
+
+
+@pytest.mark.parametrize(("cordoned", "explicit"), [(False, None), (True, Cease.SHUTDOWN)])
+def test_a_shutdown_withdraws_the_routes_but_explicit_graceful_restart_needs_a_cordon(cordoned, explicit):
+    stage = Stage(peers=(ONE, replace(ONE, peer_port=1179, explicit_graceful_restart=True)))
+    stage.decider.set_node(Node(ObjectMeta(name="n1"), spec=NodeSpec(unschedulable=cordoned)))
+    stage.bgp.withdraw_for_shutdown()
+    subcodes = [router.ended and router.ended.subcode for router in stage.bgp.routers.values()]
+    assert subcodes == [Cease.SHUTDOWN, explicit]
+
+
+def test_making_graceful_restart_explicit_keeps_the_session():
+    assert session_settings(replace(ONE, explicit_graceful_restart=True)) == session_settings(ONE)
 
 
 def test_a_graceful_node_shutdown_withdraws_the_routes_without_a_cordon():
