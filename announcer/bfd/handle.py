@@ -1,4 +1,4 @@
-"""The speaker's handle of BFD's process, which runs only while there are sessions and is restarted when it dies."""
+"""The speaker's handle of BFD's process, which runs only while there are sessions and is restarted when it dies or hangs."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from _vipring_aliases import getattr_of
 from announcer.bfd.config import Key, SessionConfig
 from announcer.bfd.protocol import COMMANDS, REPORTS, commands_for
 from announcer.bfd.session import Path
-from announcer.bfd.table import SessionReport
+from announcer.bfd.table import REPORT_S, SessionReport
 from announcer.child.supervisor import Supervisor
 
 __getattr__ = getattr_of(__name__)
@@ -44,6 +44,7 @@ class Bfd:
             on_message=self._reported,
             on_exit=self._exited,
             farewell=commands_for({}),
+            silence_s=REPORT_S + 1.0,
         )
 
     @property

@@ -16,9 +16,9 @@ __getattr__ = getattr_of(__name__)
 DIRECT_TTL: Final = 255
 """The TTL of all sent packets. A packet that arrives with it has passed no router (RFC 5881 section 5)."""
 REPORT_S: Final = 5.0
-"""The interval between reports of changed counters, and between checks for sessions that do not come up.
+"""The interval between reports of all sessions, and between checks for sessions that do not come up.
 
-A higher value makes the metrics lag.
+A higher value makes the metrics lag, and delays the detection of a hung BFD process.
 """
 PATIENCE_S: Final = 10.0
 """A session that is not up after about this long reports why.
@@ -80,7 +80,7 @@ Output: TypeAlias = Transmit | Ended | SessionReport
 
 
 class _Entry:
-    """A BFD session with its current and its last published `SessionReport`."""
+    """A BFD session with its `SessionReport`."""
 
     def __init__(self, key: Key, session: Session, *, resume_until: float) -> None:
         self.session: Final = session
@@ -90,7 +90,7 @@ class _Entry:
         self.waited_s = 0.0
         self.troubled = False
         """Whether an error was recorded in this reporting interval. If so, no generic diagnosis overwrites it."""
-        self.report = self.last_reported = SessionReport(key)
+        self.report = SessionReport(key)
         self.problems: set[str] = set()
 
 
@@ -177,7 +177,7 @@ class Table:
         return min((time for time in (self._report_at, *deadlines) if time is not None), default=None)
 
     def handle_timer(self, now: float) -> None:
-        """Run the due timers of all sessions, and publish changed reports every REPORT_S."""
+        """Run the due timers of all sessions, and publish their reports every REPORT_S."""
         for entry in self._entries.values():
             entry.session.handle_timer(now)
             self._collect(entry)
@@ -185,7 +185,8 @@ class Table:
             self._report_at = now + REPORT_S
             for entry in self._entries.values():
                 self._explain(entry)
-                self._report(entry)
+                # Report even if nothing has changed, because the speaker takes silence for a hang.
+                self._outputs.append(entry.report)
             self._stray = None
 
     def take_outputs(self) -> list[Output]:
@@ -277,16 +278,11 @@ class Table:
                     if up:
                         entry.problems.clear()
                         entry.waited_s = 0.0
-                    self._report(entry)
+                    self._outputs.append(entry.report)
 
     def _problem(self, entry: _Entry, problem: str) -> None:
         entry.troubled = True
         if problem not in entry.problems and len(entry.problems) < MOST_PROBLEMS:
             entry.problems.add(problem)
             entry.report = entry.report._replace(problem=problem)
-            self._report(entry)
-
-    def _report(self, entry: _Entry) -> None:
-        if entry.report != entry.last_reported:
-            entry.last_reported = entry.report
             self._outputs.append(entry.report)

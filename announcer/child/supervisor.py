@@ -1,5 +1,6 @@
-"""Runs a child while it has work, and restarts it when it dies."""
+"""Runs a child while it has work, and restarts it when it dies or hangs."""
 
+import math
 from collections.abc import Callable, Sequence
 from typing import Final, Generic
 
@@ -8,6 +9,7 @@ import anyio
 from announcer.child.channel import Received, Sent
 from announcer.child.codec import Codec
 from announcer.child.handle import STOP_S, Child, running
+from announcer.child.hangs import HangDetector
 from announcer.child.start import spawn
 
 RESTART_S: Final = 1.0
@@ -21,6 +23,7 @@ class Supervisor(Generic[Sent, Received]):
 
     `on_message` gets what the child sends. `on_exit` gets the end of a sentence about the child, such as "has ended
     with status 1". `farewell` is sent before an orderly stop, so that the child can tell it from the speaker's death.
+    A healthy child sends a message at least every `silence_s`. One that hangs is killed, and then restarted.
     """
 
     def __init__(
@@ -32,6 +35,7 @@ class Supervisor(Generic[Sent, Received]):
         on_message: Callable[[Received], None],
         on_exit: Callable[[str], None],
         farewell: Sequence[Sent] = (),
+        silence_s: float = math.inf,
     ) -> None:
         self.pid: int | None = None
         """The child's process ID, or None while it is not running."""
@@ -40,6 +44,7 @@ class Supervisor(Generic[Sent, Received]):
         self._on_message = on_message
         self._on_exit = on_exit
         self._farewell = farewell
+        self._silence_s = silence_s
         self._state: Sequence[Sent] = ()
         self._wait: anyio.CancelScope | None = None
 
@@ -72,25 +77,35 @@ class Supervisor(Generic[Sent, Received]):
         except OSError as error:
             return f"cannot be started: {error}"
         self.pid = child.pid
+        hangs = HangDetector(child.pid, self._silence_s, anyio.current_time())
         try:
-            await self._talk(child)
+            await self._talk(child, hangs)
         finally:
             self.pid = None
             await self._stop(child)
+        if hangs.found:
+            return "has hung, and was killed"
         if child.bad_frame:
             return f"sent what cannot be read: {child.bad_frame}"
         return f"has ended with status {child.status}"
 
-    async def _talk(self, child: Child[Sent, Received]) -> None:
+    async def _talk(self, child: Child[Sent, Received], hangs: HangDetector) -> None:
         sent: Sequence[Sent] = ()
         while self._state and not child.ended:
             if child.flush() and sent is not self._state:
                 sent = self._state
                 child.send(*sent)
-            with anyio.move_on_after(_POLL_S if child.congested else None) as self._wait:
+            poll_at = anyio.current_time() + _POLL_S if child.congested else math.inf
+            with anyio.CancelScope(deadline=min(poll_at, hangs.check_at)) as self._wait:
                 await anyio.wait_readable(child.fileno())
+            now = anyio.current_time()
             for message in child.receive():
+                hangs.heard(now)
                 self._on_message(message)
+            hangs.check(now)
+            if hangs.found:
+                # Send no farewell. A child that woke up now would end its work, which its successor can resume.
+                child.stop(grace_s=0)
 
     async def _stop(self, child: Child[Sent, Received]) -> None:
         """Send the `farewell` messages, close the channel, and wait for the child to exit. Kill it after STOP_S.

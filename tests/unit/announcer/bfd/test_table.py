@@ -291,7 +291,7 @@ def test_an_error_is_reported_again_only_after_the_session_was_up_or_the_error_h
     assert fail("a") == ["a"]
 
 
-def test_each_session_reports_its_counters_periodically_if_they_have_changed():
+def test_each_session_reports_its_counters_periodically_even_if_they_have_not_changed():
     routers = Routers({NEAR: SessionConfig(), OTHER: SessionConfig()})
     outputs = routers.outputs + routers.run(1)
     routers.table.want(SESSIONS | {FAR: SessionConfig(passive_mode=True)}, START + 1)
@@ -299,8 +299,8 @@ def test_each_session_reports_its_counters_periodically_if_they_have_changed():
     for period in range(1, 5):
         outputs += (latest := routers.run(period * REPORT_S))
         keys = [one.key for one in outputs if isinstance(one, Transmit)]
-        changed = [NEAR, OTHER, FAR] if period * REPORT_S == PATIENCE_S else [NEAR, OTHER]
-        assert [(one.key, one.sent) for one in reports(latest)] == [(key, keys.count(key)) for key in changed]
+        expected = [(key, keys.count(key)) for key in (NEAR, OTHER, FAR)]
+        assert [(one.key, one.sent) for one in reports(latest)] == expected
 
 
 def test_discriminators_are_random_unique_and_never_zero():

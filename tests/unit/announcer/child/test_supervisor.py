@@ -17,7 +17,7 @@ from tests.unit.announcer.child.echo import HEARDS, SAYS, Say
 
 
 @asynccontextmanager
-async def supervised():
+async def supervised(**options):
     """A running supervisor, and a stream of its child's messages and exits."""
     put, news = anyio.create_memory_object_stream(math.inf)
     made = Supervisor(
@@ -27,6 +27,7 @@ async def supervised():
         on_message=put.send_nowait,
         on_exit=put.send_nowait,
         farewell=[Say("farewell")],
+        **options,
     )
     with put, news:
         async with anyio.create_task_group() as tasks:
@@ -63,6 +64,16 @@ async def test_a_dead_child_is_restarted_with_the_latest_state(monkeypatch):
         assert await news.receive() == "has ended with status -9"
         assert await news.receive() == ("new", made.pid, True)
         assert made.pid != first.pid
+
+
+async def test_a_hung_child_is_killed_and_restarted(monkeypatch):
+    monkeypatch.setattr(supervisor, "RESTART_S", 0)
+    async with supervised(silence_s=0.05) as (made, news):
+        made.update([Say("hang")])
+        first = await news.receive()
+        assert await news.receive() == "has hung, and was killed"
+        assert reaped(first.pid)
+        assert (await news.receive()).restarted
 
 
 async def test_a_bad_frame_ends_the_child_and_raises_nothing():
