@@ -9,22 +9,17 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator
 from collections.abc import Set as AbstractSet
-from typing import Final, TypeAlias
+from typing import Final
 
 from announcer.relay.probes import EndpointAddress, Kind, Probe
 from cluster.objects import EndpointSlice
 from speaker.boot.podnetwork import ROUND_S
 from speaker.decide.queries import DecisionState
 from speaker.relay.planning.avoidance import PROXY_LAG_S
-from speaker.relay.probing.endpoints import CONTROLLER, pod_address, trusted_slices
+from speaker.relay.probing.endpoints import CONTROLLER, Listed, pod_address, tcp_ports, trusted_slices
 
-MAX_PORTS: Final = 4
-"""The most TCP ports on which one endpoint is probed."""
 PODS_A_ROUND: Final = 16
 """The most endpoints that are probed every ROUND_S seconds. If there are more, they take turns."""
-
-Listed: TypeAlias = tuple[EndpointAddress, ...]
-"""The IP address of one endpoint, paired with each TCP port on which it is probed."""
 
 
 def listed_here(decider: DecisionState) -> set[Listed]:
@@ -35,8 +30,7 @@ def listed_here(decider: DecisionState) -> set[Listed]:
 
 
 def _listed_on(node: str, piece: EndpointSlice) -> Iterator[Listed]:
-    tcp = (each.port for each in piece.ports or () if each.protocol in {None, "TCP"})
-    ports = sorted(port for port in tcp if port is not None and 0 < port <= 0xFFFF)[:MAX_PORTS]
+    ports = tcp_ports(piece)
     if ports and CONTROLLER in piece.metadata.labels.items():
         for each in piece.endpoints or ():
             ready_here = each.node_name == node and each.conditions.ready is not False

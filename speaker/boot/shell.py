@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from announcer.relay.probesocket import ProbeSocket
 from cluster.address import Network
-from speaker.boot.oldpods import Listed, listed_here
+from speaker.boot.oldpods import listed_here
 from speaker.boot.podnetwork import Targets, targets
 from speaker.boot.proxyloss import ProxyLoss
 from speaker.boot.serviceproxy import ProxyProbe
@@ -26,6 +26,7 @@ from speaker.boot.uptime import uptime_s
 from speaker.boot.wait import BootWait
 from speaker.boot.withheld import fits, withheld
 from speaker.logevents import Line
+from speaker.relay.probing.endpoints import Listed
 from speaker.ring.shell import RingKeeper
 from speaker.state import SpeakerState
 from speaker.status import KUBE_PROXY, KUBE_PROXY_LOST, WaitStatus

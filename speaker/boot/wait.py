@@ -12,9 +12,10 @@ from collections.abc import Set as AbstractSet
 from typing import Final
 
 from announcer.relay.probes import Probe
-from speaker.boot.oldpods import Listed, OldPods
+from speaker.boot.oldpods import OldPods
 from speaker.boot.podnetwork import OVERDUE_S, PodNetwork, Targets
 from speaker.logevents import Line
+from speaker.relay.probing.endpoints import Listed
 from speaker.status import BOOT_WAIT_S, KUBE_PROXY, POD_NETWORK, SERVICE_PROXY, WaitStatus
 
 _RESTART_WAIT_S: Final = 30

@@ -12,11 +12,10 @@ from typing import Final
 import msgspec
 
 from announcer.relay.messages import Command
-from announcer.relay.probes import EndpointAddress
 from election.model import ServiceView
 from speaker.decide.readonly import DecisionView
 from speaker.relay.planning.avoidance import Avoidance, User
-from speaker.relay.probing.endpoints import endpoints_to_try, trusted_slices
+from speaker.relay.probing.endpoints import Listed, pods_to_try, trusted_slices
 from speaker.relay.probing.verdicts import ResultsByNamespace
 
 MAX_AN_ADDRESS: Final = 10_000
@@ -156,14 +155,14 @@ class Namespaces:
         bit = _bits([node])
         return (name for name, found in self._by_namespace.items() if any(each.hosts & bit for each in found))
 
-    def endpoints_on(self, node: str, namespace: str, skip: set[bytes]) -> list[EndpointAddress] | None:
+    def endpoints_on(self, node: str, namespace: str, skip: set[bytes]) -> list[Listed] | None:
         """Return the namespace's endpoints to probe on a node, or None if the namespace certainly has none there."""
         bit, addresses = _bits([node]), self._by_namespace.get(namespace, ())
         if not any(each.hosts & bit for each in addresses):
             return None
         users = (user for each in addresses if each.hosts & bit for user in each.users)
         keys = (user.key for user in users if user.namespace == namespace)
-        return endpoints_to_try(node, trusted_slices(self._view, keys), skip)
+        return pods_to_try(node, trusted_slices(self._view, keys), skip)
 
     def _users(self, views: Sequence[ServiceView]) -> tuple[tuple[User, ...], int]:
         """An address's Services, and the number of their endpoints."""

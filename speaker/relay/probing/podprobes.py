@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from announcer.relay.probes import EndpointAddress, Kind, Probe
+from speaker.relay.probing.endpoints import Listed
 from speaker.relay.probing.nodeprobes import BACKOFF, PATIENT_MISSES, QUICK_MISSES, WATCH_S, NodeProbes
 from speaker.relay.probing.nodestate import BOOT_S
 from speaker.relay.probing.targets import LATE_S, RETRY_S, SILENT_S
@@ -41,6 +42,9 @@ class _NamespaceProbe:
     node: str
     namespace: str
     endpoints: Sequence[EndpointAddress] | None = None
+    """The endpoints to probe in turn, each with its first port."""
+    ports: Mapping[EndpointAddress, Listed] = field(default_factory=dict)
+    """Each of `endpoints` with all its ports."""
     outdated: bool = True
     """Whether `endpoints` must be read again before the next SYN probe."""
     due: float = math.inf
@@ -80,7 +84,7 @@ class PodProbes:
         self,
         neighbours: NodeProbes,
         namespaces_on: Callable[[str], Iterable[str]],
-        endpoints_on: Callable[[str, str, set[bytes]], Sequence[EndpointAddress] | None],
+        endpoints_on: Callable[[str, str, set[bytes]], Sequence[Listed] | None],
     ) -> None:
         self._node_probes, self._members, self._records = neighbours, neighbours.members, neighbours.records
         self._namespaces_on = namespaces_on
@@ -321,7 +325,9 @@ class PodProbes:
         Endpoints without a missed probe are preferred, and among those the endpoint that answered most recently.
         """
         before, check.outdated = check.endpoints or (), False
-        found = self._endpoints_on(check.node, check.namespace, check.serving)
+        pods = self._endpoints_on(check.node, check.namespace, check.serving)
+        check.ports = {pod[0]: pod for pod in pods or ()}
+        found = None if pods is None else list(check.ports)
         returning = check.node in self._returning
         # Keep the probe state of a rebooted node even if its endpoints are gone, because kube-proxy may still use them.
         check.endpoints = () if found is None and returning else found
@@ -341,7 +347,10 @@ class PodProbes:
             check.pending = True
             endpoint = check.endpoints[check.next_endpoint % len(check.endpoints)]
             address = self._unpinged.get(check.node) or self._returning[check.node]
-            self._outputs.append(Probe(Kind.ECHO, address, check.number, endpoint))
+            # On a returning node only an accepted SYN counts, and the Pod may not listen on its first port.
+            targets = check.ports[endpoint] if check.node in self._returning else (endpoint,)
+            self._left = max(0, self._left - (len(targets) - 1))
+            self._outputs += (Probe(Kind.ECHO, address, check.number, each) for each in targets)
         elif check.answers:
             check.misses = 0
             self._set_answers(check, now, answers=False)

@@ -206,6 +206,7 @@ class Cluster:
         ports=(),
         namespace="default",
         selector=True,
+        target_ports=(8080,),
     ):
         plain, key = service(name, *map(str, addresses), policy=policy), _key(name, namespace)
         annotations = {SPREAD: "true"} if spread else {}
@@ -221,7 +222,9 @@ class Cluster:
         labels = dict([("kubernetes.io/service-name", name), CONTROLLER])
         metadata = ObjectMeta(name=name, namespace=namespace, labels=labels)
         endpoints = [endpoint(each) if isinstance(each, str) else each for each in on]
-        self.slices[key] = EndpointSlice(metadata, endpoints=endpoints, ports=(EndpointPort(8080),))
+        self.slices[key] = EndpointSlice(
+            metadata, endpoints=endpoints, ports=tuple(map(EndpointPort, target_ports))
+        )
         for each in self.running():
             each.decider.set_service(self.services[key])
             each.decider.set_slice(self.slices[key])

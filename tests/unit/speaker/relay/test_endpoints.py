@@ -18,6 +18,7 @@ from speaker.relay.probing.endpoints import (
     MAX_ENDPOINTS,
     MAX_READ,
     endpoints_to_try,
+    pods_to_try,
     trusted_slices,
 )
 from tests.unit.speaker.relay.simulated import endpoint, pod_ip
@@ -46,6 +47,13 @@ def piece_of(endpoints, ports=((80,),), labels=(CONTROLLER,), kind="IPv4"):
 def test_a_tcp_port_is_preferred(ports, tried):
     piece = piece_of([endpoint("n2")], ports)
     assert endpoints_to_try("n2", [piece]) == [(POD.packed, port) for port in tried]
+
+
+def test_a_pod_has_up_to_four_ports_from_all_its_slices():
+    first = piece_of([endpoint("n2")], [(443, "TCP"), (53, "UDP"), (80, "TCP")])
+    second = piece_of([endpoint("n2")], [(port, "TCP") for port in (80, 81, 82, 83)])
+    (pod,) = pods_to_try("n2", [first, second])
+    assert pod == tuple((POD.packed, port) for port in (80, 443, 81, 82))
 
 
 def test_only_different_serving_endpoints_of_the_node_count():

@@ -119,7 +119,9 @@ def test_a_node_whose_speaker_has_left_is_not_frozen_without_its_kubelet():
 class Rebooted(Watched):
     """n3 was without power for two minutes, and its kernel answers again. Only `serving` Pods accept a SYN there."""
 
-    def __init__(self, pods=(POD,), others=("n1", "n2"), protocol="TCP"):
+    def __init__(self, pods=(POD,), others=("n1", "n2"), protocol="TCP", target_ports=(8080,)):
+        self.target_ports = target_ports
+        self.closed_ports = set()
         self.serving, self.refuses, self.others, self.protocol = set(), False, others, protocol
         super().__init__()
         self.list_pods(*pods)
@@ -131,7 +133,13 @@ class Rebooted(Watched):
 
     def list_pods(self, *pods, ready=True):
         listed = [endpoint("n3", each, ready=ready) for each in pods]
-        self.set_service("web", VIP, on=[*self.others, *listed], ports=[(80, self.protocol)])
+        self.set_service(
+            "web",
+            VIP,
+            on=[*self.others, *listed],
+            ports=[(80, self.protocol)],
+            target_ports=self.target_ports,
+        )
         self.run(0)
 
     def start_speaker(self):
@@ -142,6 +150,8 @@ class Rebooted(Watched):
     def _probe(self, sender, probe):
         if probe.endpoint is None:
             super()._probe(sender, probe)
+        elif probe.endpoint.port in self.closed_ports:
+            sender.replies.append(probe._replace(refused=True))
         elif ip_address(probe.endpoint.address) in self.serving or self.refuses:
             sender.replies.append(probe._replace(refused=self.refuses))
 
@@ -200,6 +210,16 @@ def test_a_pod_that_was_listed_throughout_serves_once_it_accepts_a_syn(pod):
     assert cluster.avoids(20) == {pod, POD + 256}
     cluster.serving.add(pod)
     assert cluster.avoids(1) == cluster.start_speaker().avoids(60) == {POD + 256}
+
+
+@pytest.mark.parametrize("open_port", [80, 81, 82, 83])
+def test_a_pod_serves_if_it_accepts_a_syn_on_any_of_four_ports(open_port):
+    cluster = Rebooted(target_ports=(80, 81, 82, 83))
+    cluster.closed_ports = set(cluster.target_ports)
+    cluster.serving.add(POD)
+    assert cluster.avoids(20) == {POD}
+    cluster.closed_ports.remove(open_port)
+    assert not cluster.avoids(1)
 
 
 def test_many_pods_that_serve_are_all_found_quickly():

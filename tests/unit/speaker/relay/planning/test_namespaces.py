@@ -58,7 +58,7 @@ def test_after_any_history_the_queries_describe_the_present_endpoints():
             found = index.endpoints_on(node, "a", set())
             assert (found is not None) == ((node, "a") in possible)
             listed = {pod("a", node).packed for each in state.values() if node in each.get("a", ())}
-            assert {each.address for each in found or ()} == listed
+            assert {each.address for (each,) in found or ()} == listed
         if rng.random() < 0.5:
             assert set(index.take_touched(ALL)) == touched
             touched = set()

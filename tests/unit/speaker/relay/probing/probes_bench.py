@@ -164,7 +164,7 @@ class Network:
 
     def _endpoints_on(self, node, namespace, skip):
         found = self.endpoints.get((node, namespace))
-        return found and [each for each in found if each.address not in skip]
+        return found and [(each,) for each in found if each.address not in skip]
 
     def _take_outputs(self):
         self.probes.show_forwarding(self.pods.forwarding)
