@@ -11,11 +11,16 @@ CALICO_EBPF: Final = "bpfin.cali"
 """The interface that Calico's Felix creates in eBPF mode and deletes otherwise (calico felix/dataplane/linux)."""
 
 
+def exists(name: str) -> bool:
+    """Whether the node has this interface. Unlike `index_of`, it needs no free file descriptor."""
+    return os.access(f"/proc/sys/net/ipv4/conf/{name}", os.F_OK)
+
+
 def index_of(name: str) -> int | None:
     """The index of an interface, or None if it is missing."""
     # Check /proc first. With NET_ADMIN, an ioctl for a missing interface runs the node's modprobe (`dev_load` in
     # Linux's net/core/dev_ioctl.c).
-    if os.access(f"/proc/sys/net/ipv4/conf/{name}", os.F_OK):
+    if exists(name):
         with suppress(OSError):
             return socket.if_nametoindex(name)
     return None

@@ -403,6 +403,8 @@ class Reason(StrEnum):
     LIBRARY_CRASHED = "LibnftablesCrashed"
     KERNEL = "KernelRefused"
     """The kernel lacks a module, or refused the rules for another reason."""
+    SHORTAGE = "NodeShortage"
+    """The node lacks pids, memory or file descriptors, and has no working rules from before."""
     NO_KUBE_PROXY = "NoKubeProxyRules"
     IPVS = "KubeProxyIPVS"
     """kube-proxy runs in IPVS mode, which disables parts of the relay. Earlier releases disable the whole relay."""
@@ -472,6 +474,13 @@ class Restored(NamedTuple):
     """Reports that the relay has rewritten its nftables table, after another program deleted or flushed it."""
 
     version: Version
+
+
+class ShortageChanged(NamedTuple):
+    """Reports that the rules cannot be rewritten, because the node lacks something. An empty `cause` ends that."""
+
+    version: Version
+    cause: str
 
 
 class FlowsDeleted(NamedTuple):
@@ -552,6 +561,7 @@ Event: TypeAlias = (
     | Unavailable
     | Applied
     | Restored
+    | ShortageChanged
     | FlowsDeleted
     | Counters
     | Connections

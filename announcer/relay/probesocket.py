@@ -16,6 +16,8 @@ from announcer.relay.probettl import PROBE_TTL, TTL_OPTIONS
 
 _READS_A_CALL: Final = 256
 _RECEIVE_BYTES: Final = 128
+_MAX_SOURCES: Final = 1_024
+"""The most neighbours whose source address is remembered. The one that was probed longest ago is forgotten first."""
 MAX_OPEN_SYNS: Final = 128
 """The most SYN probes in flight. Beyond it, the oldest is abandoned.
 
@@ -44,6 +46,7 @@ class ProbeSocket:
             self._family, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_RAW
         )
         self._syns: dict[int, tuple[socket.socket, Probe]] = {}
+        self._sources: dict[tuple[str, int], bytes] = {}
         self._poll = select.epoll()
         self._poll.register(self._socket, select.EPOLLIN)
 
@@ -104,10 +107,25 @@ class ProbeSocket:
         self._socket.close()
 
     def _address_towards(self, target: tuple[str, int]) -> bytes:
-        """The source address that the kernel chooses. Connecting a UDP socket sends nothing."""
-        with socket.socket(self._family, socket.SOCK_DGRAM) as unused:
+        """The source address that the kernel chooses. Connecting a UDP socket sends nothing.
+
+        Without a free file descriptor, it is the kernel's last choice. An unsent relay probe would end the relaying to
+        a working neighbour.
+        """
+        try:
+            unused = socket.socket(self._family, socket.SOCK_DGRAM)
+        except OSError:
+            if target not in self._sources:
+                raise
+            return self._sources[target]
+        with unused:
             unused.connect(target)
-            return socket.inet_pton(self._family, unused.getsockname()[0])
+            source = socket.inet_pton(self._family, unused.getsockname()[0])
+        self._sources.pop(target, None)
+        self._sources[target] = source
+        if len(self._sources) > _MAX_SOURCES:
+            del self._sources[next(iter(self._sources))]
+        return source
 
     def _send_syn(self, probe: Probe, endpoint: EndpointAddress) -> None:
         if len(self._syns) >= MAX_OPEN_SYNS:

@@ -446,6 +446,8 @@ class Relay(Announcer, ReadinessCheck, Listener):
                     self._loop.put(self._note_rules_written)
             case messages.Restored():
                 self._emit(logevents.restored_line(event))
+            case messages.ShortageChanged():
+                self._emit(logevents.shortage_line(event))
             case messages.FlowsDeleted():
                 if event.tcp or event.udp:
                     self._emit(logevents.flows_line(event))

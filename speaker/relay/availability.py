@@ -16,6 +16,7 @@ _WHY: Final = {
     Reason.NO_LIBRARY: "libnftables cannot be loaded",
     Reason.LIBRARY_CRASHED: "libnftables crashed",
     Reason.KERNEL: "the kernel refused the nftables rules",
+    Reason.SHORTAGE: "a shortage on the node keeps the nftables rules from being written",
     Reason.NO_KUBE_PROXY: "no iptables or nftables rules of kube-proxy were found",
     Reason.IPVS: "kube-proxy runs in IPVS mode",
     Reason.CILIUM: "Cilium's kube-proxy replacement forwards the Services' packets instead of kube-proxy",

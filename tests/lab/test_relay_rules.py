@@ -13,6 +13,7 @@ from tests.lab.support.relay import (
     reset_cases,
     search_cases,
     second_network_cases,
+    shortage_cases,
     spread_cases,
     tee_cases,
 )
@@ -30,6 +31,11 @@ SLOW = {
     "a_stale_entry_catches_nothing_soon_after_the_old_socket_has_renewed_it": 3,
     "a_late_duplicate_costs_an_idle_connection_no_further_detour": 3,
     "many_next_hops": 2,
+    "neighbours_stay_verified_without_descriptors": 1,
+    "a_lasting_shortage_forks_seldom_and_keeps_timers_and_elements_current": 2,
+    "a_shortage_at_the_start_leaves_the_previous_rules": 1,
+    "rules_that_are_gone_are_not_reported_as_working": 1,
+    "kube_proxy_is_not_missed_for_lack_of_descriptors": 1,
     "later_only_a_repeated_syn_is_refused_so_a_new_pod_gets_its_connections": 5,
     "the_probes_of_speakers_and_reporters_are_not_refused": 3,
     "a_full_list_costs_another_namespace_nothing": 4,
@@ -83,6 +89,11 @@ def test_echoes(name: str) -> None:
 @pytest.mark.parametrize("name", marked(relay_process_cases.CASES))
 def test_process(name: str) -> None:
     run_case(relay_process_cases, name)
+
+
+@pytest.mark.parametrize("name", marked(shortage_cases.CASES))
+def test_shortage(name: str) -> None:
+    run_case(shortage_cases, name)
 
 
 @pytest.mark.parametrize("name", marked(spread_cases.CASES))

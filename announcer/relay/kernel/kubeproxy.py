@@ -3,14 +3,15 @@
 import _socket as socket
 import ctypes
 import struct
-from contextlib import closing, suppress
+from contextlib import closing
 from functools import lru_cache
 from typing import Final, Literal, TypeAlias, get_args
 
-from announcer.host.proxylinks import IPVS, index_of
+from announcer.host.proxylinks import IPVS, exists
 from announcer.host.sysctls import read_short
 from announcer.relay.kernel.netlink import FAMILY, Netfilter
 from announcer.relay.kernel.nftables import has_chain, rules_of
+from announcer.relay.kernel.shortages import raise_if_shortage
 from announcer.relay.messages import IPVS_MODE
 
 _SearchedTable: TypeAlias = Literal["filter", "raw"]
@@ -56,14 +57,19 @@ def uses_ipvs() -> bool:
     This tests for kube-ipvs0, which exists before kube-proxy has added all Services. With many Services, a starting
     speaker may therefore announce addresses that are not forwarded yet.
     """
-    return index_of(IPVS) is not None
+    return exists(IPVS)
 
 
 def legacy_table_has(version: int, table: _SearchedTable, text: bytes, *, beside: str = "") -> bool:
-    """Whether the rules of an iptables-legacy table contain `text`. False if `beside` names an unloaded table."""
+    """Whether the rules of an iptables-legacy table contain `text`. False if `beside` names an unloaded table.
+
+    Raises OSError in a shortage.
+    """
     if {table, beside or table} <= _legacy_tables(version):
-        with suppress(OSError):
+        try:
             return _has_legacy_rules(version, _legacy_info(version, table), text)
+        except OSError as error:
+            raise_if_shortage(error)
     return False
 
 
@@ -80,7 +86,8 @@ def _legacy_tables(version: int) -> set[str]:
     """The names of the loaded iptables-legacy tables. Querying any other would run modprobe and create the table."""
     try:
         return set(read_short(_LEGACY_TABLES[version]).decode().split())
-    except OSError:
+    except OSError as error:
+        raise_if_shortage(error)
         return set()
 
 

@@ -47,6 +47,10 @@ class Netfilter:
         self._socket.setsockopt(netlink.SOL_NETLINK, _NETLINK_CAP_ACK, 1)
         self._sequence = 0
 
+    def fileno(self) -> int:
+        """The socket's file descriptor."""
+        return self._socket.fileno()
+
     def close(self) -> None:
         """Close the socket."""
         self._socket.close()

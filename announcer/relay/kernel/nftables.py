@@ -14,7 +14,7 @@ from typing import Final
 from announcer.errors import AnnouncerError
 from announcer.memoryfile import memory_file
 from announcer.netlink import aligned, attribute, attributes
-from announcer.relay.kernel import refusals
+from announcer.relay.kernel import refusals, shortages
 from announcer.relay.kernel.netlink import CREATE, NESTED, Netfilter, Request, name
 from announcer.relay.messages import CLIENT_LISTS
 from announcer.relay.ruleset.elements import CHAIN_MAPS, PACKET_HOST, Change
@@ -44,6 +44,7 @@ _ELEMENTS_A_MESSAGE: Final = 600
 """The most set elements in one netlink message. Their list has a 16-bit length, and each takes up to 108 bytes."""
 DROP, _JUMP, GOTO = (code.to_bytes(4, signed=True) for code in (0, -3, -4))
 _NO_LIBRARY: Final = 2
+_SIGKILL: Final = 9
 
 
 class NoLibraryError(AnnouncerError):
@@ -62,22 +63,37 @@ def run_script(script: str) -> None:
     reader, writer = os.pipe()
     with open(reader, "rb") as errors:
         try:
-            if not (pid := os.fork()):
+            if not (pid := _fork()):
                 status = 1
                 try:
                     os.dup2(writer, 2)
                     status = _call_library(script)
+                except OSError as error:
+                    os.write(2, str(error).encode())
                 finally:
                     os._exit(status)
         finally:
             os.close(writer)
         output = errors.read().decode(errors="replace")
     status = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+    if status == -_SIGKILL:
+        raise shortages.ShortageError(
+            "the fork that runs libnftables was killed, probably for lack of memory"
+        )
+    if status and (cause := shortages.cause_in(output)):
+        raise shortages.ShortageError(cause)
     if status < 0:
         raise LibraryCrashedError(f"signal {-status}")
     if status:
         detail = refusals.explain(output, 6 if "table ip6 " in script else 4) or f"status {status}"
         raise NoLibraryError(detail) if status == _NO_LIBRARY else OSError(detail)
+
+
+def _fork() -> int:
+    try:
+        return os.fork()
+    except BlockingIOError as error:
+        raise shortages.ShortageError("no pid is free for a fork") from error
 
 
 def _call_library(script: str) -> int:

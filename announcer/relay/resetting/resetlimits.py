@@ -5,7 +5,7 @@ import os
 from contextlib import suppress
 from typing import Final
 
-from announcer.host.proxylinks import CILIUM, index_of
+from announcer.host.proxylinks import CILIUM, exists
 from announcer.netlink import attributes
 from announcer.relay.kernel import conntrack
 from announcer.relay.kernel.netlink import Netfilter, Request
@@ -52,4 +52,4 @@ def _has_cilium() -> bool:
     Even beside kube-proxy, Cilium translates its Pods' ClusterIPs, and tunnels them past netfilter (cilium
     bpf/bpf_lxc.c).
     """
-    return index_of(CILIUM) is not None
+    return exists(CILIUM)

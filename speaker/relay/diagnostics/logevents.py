@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from announcer.relay.messages import FlowsDeleted, Restored
+from announcer.relay.messages import FlowsDeleted, Restored, ShortageChanged
 from speaker.logevents import Line
 from speaker.relay.probing.verdicts import NeighbourChanged
 from speaker.relay.resetting.resetcounts import DeathSummary
@@ -18,6 +18,16 @@ def restored_line(event: Restored) -> Line:
     """Build the warning that another program deleted the relay's rules, and that they were written again."""
     message = f"another program deleted the relay's IPv{event.version} rules; they were written again"
     return Line("warning", "relayRestored", {"msg": message})
+
+
+def shortage_line(event: ShortageChanged) -> Line:
+    """Build the warning that a shortage keeps the relay from rewriting its rules, or the line for its end."""
+    if not event.cause:
+        return Line("info", "relayShortageEnded", {"family": f"IPv{event.version}"})
+    message = "the relay cannot rewrite its rules; it keeps those that work, and tries again"
+    return Line(
+        "warning", "relayShortage", {"family": f"IPv{event.version}", "error": event.cause, "msg": message}
+    )
 
 
 def resets_line(summary: DeathSummary) -> Line:

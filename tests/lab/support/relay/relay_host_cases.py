@@ -400,6 +400,7 @@ def a_later_mangle_table_comes_after_the_relay():
 
 @case
 def errors_name_their_cause():
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     (a,) = Network(1).nodes
     script = rules.script
     # A chain of this hook cannot translate addresses.
@@ -408,8 +409,8 @@ def errors_name_their_cause():
     assert refused.reason is Reason.KERNEL
     assert "masquerade`" in refused.detail, refused
     rules.script = script
-    nftables._call_library = lambda _script: os.kill(os.getpid(), signal.SIGKILL)
-    assert first_event(a)[1:] == (Reason.LIBRARY_CRASHED, "signal 9")
+    nftables._call_library = lambda _script: os.kill(os.getpid(), signal.SIGSEGV)
+    assert first_event(a)[1:] == (Reason.LIBRARY_CRASHED, "signal 11")
 
 
 if __name__ == "__main__":

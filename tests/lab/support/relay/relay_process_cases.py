@@ -198,7 +198,7 @@ def expiry():
     assert [each.node for each in connections(net)] == [b, b]
 
 
-_IPTABLES_MODE = """*filter
+IPTABLES_MODE = """*filter
 :KUBE-EXTERNAL-SERVICES - [0:0]
 -A INPUT -m comment --comment "kubernetes externally-visible service portals" -j KUBE-EXTERNAL-SERVICES
 COMMIT
@@ -230,7 +230,7 @@ def kube_proxy_is_detected():
     assert status() == missing
     assert a.nft("list ruleset") == ""
     for backend in ("nft", "legacy"):
-        load(backend, _IPTABLES_MODE)
+        load(backend, IPTABLES_MODE)
         assert status() == [Available(version, f"iptables-{backend}") for version in VERSIONS]
         load(backend, _IPVS_MODE)
         assert status() == [
@@ -365,7 +365,7 @@ def the_next_check_finds_what_nftables_does_not_count():
 
         legacy = Available(4, "iptables-legacy")
         for rules, event in (
-            (_IPTABLES_MODE, legacy),
+            (IPTABLES_MODE, legacy),
             (_ANTREA.format(_PROXY_ALL), Unavailable(4, Reason.ANTREA)),
             (_ANTREA.format(""), legacy),
             ("*filter\nCOMMIT\n", legacy._replace(proxy_missing=True)),

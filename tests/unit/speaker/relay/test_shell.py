@@ -19,6 +19,7 @@ from announcer.relay.messages import (
     ReadCounters,
     Reason,
     ResetLimit,
+    ShortageChanged,
     Unavailable,
 )
 from announcer.relay.protocol import COMMANDS, EVENTS
@@ -106,6 +107,16 @@ async def test_an_excluded_interface_is_no_second_network(monkeypatch):
     async with started(monkeypatch) as bench:
         bench.relay._segments_changed(Listing([], frozenset(), {7: "vlan9", 8: "vnet0"}))
         assert bench.relay._core._interfaces == {7: "vlan9"}
+
+
+async def test_the_log_names_a_shortage_and_its_end(monkeypatch):
+    async with started(monkeypatch) as bench:
+        await bench.send(ShortageChanged(4, "no pid is free for a fork"), ShortageChanged(4, ""))
+        lines = [(each.level, each.event, each.fields.get("error")) for each in bench.outputs]
+        assert lines == [
+            ("warning", "relayShortage", "no pid is free for a fork"),
+            ("info", "relayShortageEnded", None),
+        ]
 
 
 async def test_an_unavailable_relay_delays_nothing(monkeypatch):
