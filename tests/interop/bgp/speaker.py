@@ -37,7 +37,10 @@ LOOK_S = 0.3
 
 
 class Command(msgspec.Struct):
-    """What Kubernetes says. `gone` are keys of Services, `resources` specs by kind and name."""
+    """What Kubernetes says. `gone` are keys of Services, `resources` specs by kind and name.
+
+    `pod_stays` is what a stopping speaker learns at its node's shutdown. Without it, SIGTERM is that of an update.
+    """
 
     config: ConfigMap | None = None
     resources: dict[str, dict[str, dict]] = {}
@@ -45,6 +48,7 @@ class Command(msgspec.Struct):
     services: list[Service] = []
     slices: list[EndpointSlice] = []
     gone: list[str] = []
+    pod_stays: bool = False
 
 
 def config_from(specs):
@@ -108,6 +112,11 @@ class Speaker:
         ]
         return [(line["event"], line.get("error", "")) for line in lines]
 
+    def shut_down(self):
+        """End it as its node's shutdown does."""
+        print(msgspec.json.encode(Command(pod_stays=True)).decode(), file=self.process.stdin, flush=True)
+        self.process.wait(10)
+
     def end(self, how=signal.SIGTERM):
         """End it, and wait until it has."""
         self.process.send_signal(how)
@@ -153,6 +162,10 @@ class Program:
             self.decider.set_slice(each)
         for key in command.gone:
             self.decider.remove_service(key)
+        if command.pod_stays:
+            self.bgp.leave()
+            self.bgp.withdraw_for_shutdown()
+            signal.raise_signal(signal.SIGTERM)
 
     async def run(self):
         while True:

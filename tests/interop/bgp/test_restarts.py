@@ -84,6 +84,14 @@ async def test_a_router_that_the_configuration_names_no_more_forgets_at_once(tmp
             await becomes(lambda name=name: on.prefixes(name), set(), RESTART_S / 4)
 
 
+async def test_routers_forget_a_node_that_shuts_down_at_once(tmp_path):
+    async with stage(NAMES, tmp_path) as on:
+        await on.forwarding(NAMES)
+        on.speaker.shut_down()
+        for name in NAMES:
+            await becomes(lambda name=name: on.in_kernel(name), set(), RESTART_S / 4)
+
+
 async def test_routers_forget_a_speaker_that_stays_away(tmp_path):
     async with stage(NAMES, tmp_path) as on:
         await on.forwarding(NAMES)

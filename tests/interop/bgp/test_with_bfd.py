@@ -99,6 +99,16 @@ async def test_bird_takes_a_restarted_speaker_back(end, loss, tmp_path):
         print(f"{RESTARTS} restarts, seconds until BGP and BFD were up again: {sorted(took)}")
 
 
+async def test_bird_takes_a_speaker_back_that_has_withdrawn_its_routes(tmp_path):
+    async with stage(["bird"], tmp_path) as on:
+        await behind_bird(on)
+        on.speaker.shut_down()
+        await becomes(lambda: on.in_kernel("bird"), set())
+        start(on, "bird")
+        await watched(on, "bird")
+        await becomes(lambda: on.in_kernel("bird"), {V4, V6})
+
+
 async def test_bird_takes_a_killed_container_back_before_it_has_missed_it(tmp_path):
     """BIRD's BFD session outlasts the restart. It would expire under the new BGP session."""
     async with stage(["bird"], tmp_path) as on:

@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
+from unittest.mock import AsyncMock, Mock
 
 import anyio
 import pytest
@@ -21,6 +22,7 @@ from cluster.config.reading import MISSING, Refusal
 from cluster.errors import UnreachableError
 from cluster.objects import Node, ObjectMeta
 from cluster.services.recall import PastEvent
+from speaker.announcer import Failed
 from speaker.decide.views import EXCLUDE_LABEL
 from speaker.main import Speaker
 from speaker.options import RingOptions, SpeakerOptions
@@ -96,6 +98,20 @@ async def test_a_node_with_the_exclude_label_may_own_addresses_where_the_flag_sa
     decider.set_members(["n1"], "joined")
     decider.take(0.0)
     assert decider.election.eligible == ({"n1"} if ignored else set())
+
+
+@pytest.mark.parametrize(
+    ("pod_stays", "failed", "withdraws"), [(True, False, True), (False, False, False), (True, True, False)]
+)
+async def test_only_a_speaker_that_is_told_to_stop_while_its_pod_stays_withdraws_its_routes(
+    pod_stays: bool, failed: bool, withdraws: bool, responder: Responder
+) -> None:
+    speaker = Speaker(SpeakerOptions(node_name="n1"), responder)
+    speaker._bgp = Mock()
+    speaker._watches.own_pod = Mock(stays=AsyncMock(return_value=pod_stays))
+    speaker._apply([Failed("the relay process does not answer")] if failed else [])
+    await speaker._leave(Mock())
+    assert speaker._bgp.withdraw_for_shutdown.called == withdraws
 
 
 async def test_a_speaker_that_lacks_its_configuration_owns_no_addresses(responder: Responder) -> None:
