@@ -276,7 +276,7 @@ fuzz: setup  ## mutated bytes against every decoder and a living member (ARGS="-
 mutate: $(STAMP)  ## plant small bugs in the code that decides, and list those that no test notices (ARGS="controller/lease.py", ARGS="--sample 300 --seed 1"; ARGS=--help)
 	env -u PYTHONDONTWRITEBYTECODE $(BIN)/python -m tests.mutation $(ARGS)
 
-generate: $(STAMP)  ## rewrite the files that repeat something: the CRDs, the chart's schema and files/, and docs/cli.md
+generate: $(STAMP)  ## rewrite the files that repeat something: the CRDs, the chart's schema and files/, docs/cli.md and the tables of remedies
 	$(BIN)/python -m tools.generate
 
 lint: $(STAMP)  ## ruff, mypy --strict (the command line also for macOS and Windows), import contracts

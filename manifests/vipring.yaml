@@ -37,7 +37,7 @@ rules:
   verbs: [list, watch]
 - apiGroups: [""]
   resources: [events]
-  verbs: [create, patch, list]    # list: once at the start, for addresses that another controller overwrote
+  verbs: [create, patch, list]    # list: for addresses that another controller overwrote, and for why no speaker starts
 - apiGroups: [authentication.k8s.io]
   resources: [tokenreviews]    # this rule and the next: used only with --secure-metrics-port
   verbs: [create]
@@ -185,7 +185,7 @@ rules:
   verbs: [create, patch]
 - apiGroups: [""]
   resources: [pods]
-  verbs: [list]    # at the start, to wait for the end of a controller that knows no Lease
+  verbs: [list]    # to see whether a speaker runs, and to wait for the end of a controller that knows no Lease
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

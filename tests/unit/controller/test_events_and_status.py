@@ -14,6 +14,7 @@ from cluster.annotations import RESERVED
 from cluster.objects import Service
 from controller import leader as term
 from controller.conflicts import OF_ANNOTATIONS, Pace
+from tests.remedies import cause_of
 from tests.unit.controller.api_bench import SERVICES, SYSTEM, Bench, Event, controller, status, until
 
 pytestmark = pytest.mark.system
@@ -135,7 +136,7 @@ async def test_a_missing_configuration_is_told_to_services_that_wait(bench: Benc
     async with controller(bench):
 
         async def told() -> bool:
-            return [message for _, _, message in await events(bench)] == [
+            return [cause_of(message) for _, _, message in await events(bench)] == [
                 'Failed to allocate IP for "default/web": there is no configuration, '
                 "ConfigMap metallb-system/config is missing"
             ]

@@ -75,7 +75,7 @@ class Api:
             "kubectl create secret generic -n lb vipring-memberlist ",
         ),
         ([pod("a", "ImagePullBackOff")], [], Start.IMAGE, "(now registry.invalid/vipring:v1)"),
-        ([pod("a", "CrashLoopBackOff")], [], Start.CRASH, "of node n1"),
+        ([pod("a", "CrashLoopBackOff")], [], Start.CRASH, "on node n1"),
         ([pod(conditions=[{"reason": "Unschedulable"}])], [], Start.UNSCHEDULABLE, "host ports"),
     ],
 )

@@ -49,13 +49,17 @@ def check_interfaces(snapshot: Snapshot) -> Iterator[Finding]:
             if known.reason == INTERFACE_MISSING and vip.address not in announced:
                 row = node, vip.address, vip.services, missing_interfaces(known)
                 alike.setdefault(known.wanted_interfaces, []).append(row)
+    table = snapshot.table.addresses if snapshot.table else ()
     for rows in alike.values():
         nodes, addresses, services, causes = zip(*rows, strict=True)
+        pools = tuple(dict.fromkeys(row.pool for row in table if row.address in addresses))
         yield finding(
             "InterfaceMissing",
             named("address", addresses),
             f"not announced: {causes[0]}",
-            advice_in(snapshot, Announcement.INTERFACE_MISSING, nodes=tuple(dict.fromkeys(nodes))).text,
+            advice_in(
+                snapshot, Announcement.INTERFACE_MISSING, pools=pools, nodes=tuple(dict.fromkeys(nodes))
+            ).text,
             nodes=nodes,
             services=(key for keys in services for key in keys),
         )

@@ -57,7 +57,9 @@ def check_single_nodes(snapshot: Snapshot) -> Iterator[Finding]:
         "stateless Pod is replaced after one minute instead of six (docs/recommended.md#a-single-replica)",
     )
     yield from _single(
-        by_announcer, "no other node can announce it", "`vipring explain SERVICE` says why the others cannot"
+        by_announcer,
+        "no other node can announce it",
+        "Let spec.nodeSelectors of its advertisement select further nodes with a speaker, and use an address that is no node's own. `vipring explain SERVICE` has each node's reason.",
     )
 
 

@@ -10,6 +10,8 @@ import json
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
+from cluster.remedies.advice import Advice
+from cluster.remedies.announcement import Placement
 from cluster.text import few
 from vipring.health.checks.suspects import Failure, Suspect
 from vipring.health.wording.subnets import question
@@ -311,21 +313,23 @@ def _other_host(words: _Words) -> str:
     )
 
 
+def _of_pool(remedy: Placement, words: _Words) -> str:
+    return Advice(remedy, pools=(words.failure.connection.pool,)).text
+
+
 def _outside_subnet(words: _Words) -> str:
     subnets = few(str(each) for each in words.failure.subnets if not each.is_link_local)
     listed = f" ({subnets})" if subnets else ""
     return (
         f"{words.address} is in no subnet of the nodes{listed}, so nobody asks for it by {words.question} on their "
-        f"segment. Change the addresses of {words.pool} to unused ones in such a subnet, or give the nodes' router an "
-        "address in the pool's subnet on that segment."
+        f"segment. {_of_pool(Placement.OUTSIDE_SUBNET, words)}"
     )
 
 
 def _bgp_on_link(words: _Words) -> str:
     return (
         f"This machine takes {words.address} for a neighbour, but nobody answers {words.question} for an address that "
-        f"only BGP advertises. Add an L2Advertisement for {words.pool}, or change its addresses to a range outside "
-        "the clients' subnet."
+        f"only BGP advertises. {_of_pool(Placement.BGP_INSIDE_SUBNET, words)}"
     )
 
 

@@ -8,6 +8,12 @@ import pytest
 from announcer.child.heap import PAUSE_S, Heap
 
 
+@pytest.fixture(autouse=True)
+def small_heap(monkeypatch):
+    """Earlier tests can leave so large a heap that its share would exceed the free lists."""
+    monkeypatch.setattr("announcer.child.heap.SLACK_SHARE", 0.0)
+
+
 @pytest.fixture
 def collections(monkeypatch):
     found, collect = [], gc.collect
