@@ -24,7 +24,7 @@ class Announcement(Remedy):
     NO_PODS = (
         "noEndpoints",
         "no ready endpoint (0 known)",
-        "Unless it is scaled to zero, correct spec.selector{now} of {service}, so that it matches the labels of its "
+        "Unless its Pods are scaled to zero, correct spec.selector{now} of {service}, so that it matches the labels of its "
         "Pods, which must be in the same namespace. `kubectl get pods -n {service_namespace} --show-labels` lists them.",
     )
     NO_SELECTOR = (
@@ -88,8 +88,8 @@ class Announcement(Remedy):
     NODE_ADDRESS = (
         "addressOfAnotherNode",
         "it is the own address of a Node that cannot announce it",
-        "Unless that is meant, take the nodes' own addresses out of <addresses> of {pool}, because such an address "
-        "cannot move to another node.",
+        "Unless that is meant, replace the nodes' own addresses in <addresses> of {pool} with free ones, because a "
+        "node's address cannot move to another node.",
     )
     CONFLICTING_ADVERTISEMENTS = (
         "conflictingAdvertisements",

@@ -176,7 +176,7 @@ async def test_what_the_user_may_not_read_is_said_to_be_unchecked(lab):
     }
     await healthy(lab)
     said = await doctor(lab, kubeconfig=await as_user(lab, "humble", rule))
-    assert said.text.startswith("No fault was found, but not everything was checked.\n")
+    assert said.text.startswith("There is no error or warning, but not everything was checked.\n")
     for check in (
         "other load balancers",
         "leftover webhooks",

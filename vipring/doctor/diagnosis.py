@@ -62,14 +62,17 @@ def _judged(known: Overview, seen: Inspection, *, services_listed: bool) -> tupl
     if known.verdict == "unknown":
         return known.verdict, known.summary
     if faults == {("ConnectionFailed", "warning")}:
-        return "unknown", "Cannot tell whether clients reach all addresses: this machine does not."
+        return (
+            "unknown",
+            "Cannot tell whether clients are affected, but this machine does not reach every address.",
+        )
     if not faults and seen.before_install and seen.unchecked:
         return "unknown", "Cannot tell whether the cluster is ready for vipring: not everything was checked."
     if not faults and seen.connections is not None and not services_listed:
         return "unknown", "Cannot tell whether clients reach all addresses: the Services could not be listed."
     doubtful = any(CATALOG[each.id].caveat for each in known.findings)
     if not faults and not doubtful and any(each.id == "NotChecked" for each in known.findings):
-        return known.verdict, "No fault was found, but not everything was checked."
+        return known.verdict, "There is no error or warning, but not everything was checked."
     if seen.before_install:
         return (
             known.verdict,

@@ -213,7 +213,7 @@ def _summary(
     beside = ("", NO_RELAY, NO_POD_AVOIDANCE) if len(speakers) < 2 else ("",)
     caveats = dict.fromkeys(text for each in found if (text := CATALOG[each.id].caveat) not in beside)
     if judged == "well" and caveats:
-        return f"No fault was found, but {', and '.join(caveats)}: {figures}."
+        return f"There is no error or warning, but {', and '.join(caveats)}: {figures}."
     if judged == "well":
         return f"All is well{'' if _is_settled(found) else ' so far'}: {figures}."
     if judged == "atRisk":

@@ -25,7 +25,7 @@ def test_doctor_examines_the_cluster_before_any_fault():
     ("status", "lines"),
     [
         (0, [WELL, "note RelayOff: node n1: the relay is off"]),
-        (0, ["No fault was found, but not everything was checked."]),
+        (0, ["There is no error or warning, but not everything was checked."]),
         (1, [WELL]),
         (0, []),
     ],

@@ -127,7 +127,7 @@ def test_a_service_that_is_scaled_to_zero_gets_no_repeated_event() -> None:
     for now in (1.0, 1.0 + SETTLED_S, 60.0, 2 * REPEAT_S, 4 * REPEAT_S):
         made.look(now)
     ((*_, message),) = made.recorder.events
-    assert "Unless it is scaled to zero, correct spec.selector (now app=web)" in message
+    assert "Unless its Pods are scaled to zero, correct spec.selector (now app=web)" in message
 
 
 def test_a_repair_that_reveals_the_next_mistake_gets_a_new_event() -> None:

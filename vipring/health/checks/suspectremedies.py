@@ -216,7 +216,8 @@ def _unread_policy(words: _Words) -> str:
 def _node_firewall(words: _Words) -> str:
     return (
         f"The firewall of {words.nodes} does not forward the clients' packets to the Pods. There, `nft list ruleset` "
-        "or `iptables -S FORWARD` shows a rule or policy in a forward chain that drops or rejects them. On every node, "
+        "or `iptables -S FORWARD` shows a rule or policy in a forward chain that drops or rejects them. Ignore the "
+        "tables of vipring and kube-proxy. On every node, "
         f"remove that rule, or let its chain first accept packets to the Pods' network on {words.ports}. "
         "With ufw, run `ufw route allow to POD-NETWORK`."
     )

@@ -222,7 +222,7 @@ def test_a_service_may_repeat_its_own_address_or_wait_for_it():
 def test_a_used_pool_address_that_nobody_announces(kind, addresses, spec, labels):
     known = seen(service("edge", *addresses, labels=labels, **spec))
     assert told(known) == [("note", kind, "a/edge")]
-    assert overview(known).summary.startswith("No fault was found, but")
+    assert overview(known).summary.startswith("There is no error or warning, but")
     (found,) = about_services(findings(known), {"a/edge"}, by_bgp=False)
     assert FREE in found.cause
     assert ("the Gateway edge" in found.remedy) == bool(labels)

@@ -216,7 +216,9 @@ def test_a_taint_is_named_before_and_after_it_has_removed_the_speaker():
     assert told(tainted("n2")) == [("note", "SpeakerNotTolerated", "n2")]
     assert told(tainted("n2", "node.kubernetes.io/not-ready:NoSchedule")) == []
     assert told(tainted("n4")) == [("note", "NodeWithoutSpeaker", "n4")]
-    assert overview(tainted("n4")).summary.startswith("No fault was found, but a node has no speaker")
+    assert overview(tainted("n4")).summary.startswith(
+        "There is no error or warning, but a node has no speaker"
+    )
 
 
 def watching_n4(*, watched=True, avoids=True):
