@@ -93,6 +93,7 @@ async def why_no_speaker(client: ApiClient, namespace: str, wall: datetime) -> S
 
 def of_pods(pods: Sequence[SpeakerPod], events: Mapping[str, StartEvent]) -> StartFault | None:
     """Return the first Pod's fault, if none of the Pods can start. `events` has the latest one of each, by its UID."""
+    # A Pod on a dead node, or one between two crashes, shows no reason, and is no evidence either way.
     faults = [
         of_pod(
             pod.waiting,
@@ -102,8 +103,9 @@ def of_pods(pods: Sequence[SpeakerPod], events: Mapping[str, StartEvent]) -> Sta
             image=pod.spec.containers[0].image if pod.spec.containers else "",
         )
         for pod in pods
+        if pod.waiting
     ]
-    if not all(faults) or faults[0] is None:
+    if not faults or not all(faults) or faults[0] is None:
         return None
     return faults[0]._replace(cause=f"the speakers' Pods cannot start: {faults[0].cause}")
 

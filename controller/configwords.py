@@ -29,12 +29,13 @@ def no_config_remedy(refusal: Refusal | None, no_pool: str) -> Allocation:
 def stale_pools(refusal: Refusal | None, config_name: str) -> str:
     """Return a suffix for allocation errors if the latest pools are refused and older ones are active; else empty.
 
-    A ConfigMap's error is left out, because it can name other tenants' Services.
+    A ConfigMap's error is left out, and so is one about serviceAllocation, because they can name other tenants.
     """
     if refusal is None or refusal.bgp_only:
         return ""
     if refusal.source == "resources":
-        return f"; the present IPAddressPools are refused: {refusal.error}"
+        detail = "" if "serviceAllocation" in refusal.error else f": {refusal.error}"
+        return f"; the present IPAddressPools are refused{detail}"
     if refusal == MISSING:
         return f"; ConfigMap {config_name} is missing"
     return f"; the present text of ConfigMap {config_name} is refused"

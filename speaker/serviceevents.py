@@ -9,11 +9,12 @@ from cluster.api.events import EventRecorder, ObjectReference, reference
 from cluster.config.model import Config
 from cluster.objects import Service
 from cluster.remedies.announcement import Announcement
-from speaker.debounce import REPEAT_S, Debouncer
+from speaker.debounce import AGAIN_S, REPEAT_S, Debouncer
 from speaker.decide.changes import Offer, ServiceAddress
 from speaker.decide.diagnosis import address_problem, in_maintenance, pooled_addresses
-from speaker.decide.obstacles import obstacle
+from speaker.decide.obstacles import has_pods, obstacle
 from speaker.decide.placement import placement_note
+from speaker.decide.unannounced import POD_START_S
 from speaker.journal.causes import in_words
 from speaker.journal.journal import Arrival
 from speaker.state import SpeakerState
@@ -26,11 +27,11 @@ With a lower value, the Event may be posted while they are still moving.
 
 
 class _Unannounced(NamedTuple):
-    """What tells two reports apart. After an edit of the configuration, the cause and its remedy can be new."""
+    """What tells two reports apart. `version` changes when the cause and its remedy can be new."""
 
     matter: ServiceAddress
     problem: str
-    edits: int
+    version: int
 
 
 class ServiceEvents:
@@ -49,8 +50,13 @@ class ServiceEvents:
         self._node = node
         self._services = services
         self._unannounced: Debouncer[_Unannounced] = Debouncer(repeat_s=REPEAT_S)
-        self._without_pods: set[ServiceAddress] = set()
-        """The addresses that have had their Event for lack of Pods. It is not repeated, since a Service may be scaled to zero."""
+        self._without_pods: dict[ServiceAddress, float] = {}
+        """The addresses that have had their Event for lack of Pods, each with the last time at which it had none.
+
+        That Event is not repeated, since a Service may be scaled to zero.
+        """
+        self._posted: dict[ServiceAddress, tuple[str, float]] = {}
+        """The last message about each unannounced address, and its time."""
         self._config: Config | None = None
         self._edits = 0
         self._peers = peers
@@ -100,9 +106,9 @@ class ServiceEvents:
             if advice.remedy is Announcement.NO_PODS:
                 if matter in self._without_pods:
                     return True
-                self._without_pods.add(matter)
+                self._without_pods[matter] = now
             message = f'nobody announces "{address}"{" any more" if address in ownerless else ""}: {why}'
-            return self.record(service, "Warning", "notAnnounced", advice.after(message))
+            return self._warn(matter, advice.after(message), now)
 
         def over_nodes(sentence: str) -> bool:
             if source is None or self.recorder is None or not decider.speaks_for_all("poolOverNodes"):
@@ -113,12 +119,17 @@ class ServiceEvents:
             return self.record_on_node("Normal", "maintenance", sentence)
 
         present = state.unannounced.tick(decider, ownerless, now)
-        self._without_pods.intersection_update(present)
+        self._posted = {matter: last for matter, last in self._posted.items() if matter in present}
+        self._without_pods = {
+            matter: at if has_pods(decider, matter[0]) else now
+            for matter, at in self._without_pods.items()
+            if matter in present
+        }
         if decider.config is not self._config:
             self._config = decider.config
             self._edits += 1
         conditions = (
-            _Unannounced(matter, problem, 0 if problem == "noReadyEndpoint" else self._edits)
+            _Unannounced(matter, problem, self._version(matter, problem, now))
             for matter, problem in present.items()
         )
         self._unannounced.tick(dict.fromkeys(conditions), now, unannounced)
@@ -135,6 +146,21 @@ class ServiceEvents:
 
     look = tick
     """An alias of `tick`, kept for backward compatibility."""
+
+    def _version(self, matter: ServiceAddress, problem: str, now: float) -> int:
+        """Return a number that changes with the configuration, or when new Pods have had their time to start."""
+        if problem != "noReadyEndpoint":
+            return self._edits
+        return int(now - self._without_pods.get(matter, now) >= POD_START_S)
+
+    def _warn(self, matter: ServiceAddress, message: str, now: float) -> bool:
+        """Post the Event `notAnnounced`, unless it would repeat a recent one, as after an unrelated edit."""
+        last, at = self._posted.get(matter, ("", now))
+        if message == last and now - at < AGAIN_S:
+            return True
+        if posted := self.record(matter[0], "Warning", "notAnnounced", message):
+            self._posted[matter] = (message, now)
+        return posted
 
     def record(self, service: str, kind: str, reason: str, message: str) -> bool:
         """Record an Event on a Service; False where it will not be posted."""

@@ -75,6 +75,7 @@ class Advice:
             namespace=shown(self.namespace) or USUAL_NAMESPACE,
             domain="metallb.io" if self.source == "resources" else "metallb.universe.tf",
             layer2="an L2Advertisement" if self.source == "resources" else "protocol: layer2",
+            new_peer="a BGPPeer" if self.source == "resources" else "an entry under peers in the ConfigMap",
             request=self.field or "the annotation metallb.io/loadBalancerIPs or spec.loadBalancerIP",
             now=f" (now {shown(self.now)})" if self.now else "",
             secret=shown(self.name) or "memberlist",

@@ -23,8 +23,9 @@ class Allocation(Remedy):
     CONFIG_REFUSED = (
         "configRefused",
         "are refused",
-        "Correct the field that the configuration's error names, or delete its object, because no change of the pools "
-        "applies until then. The Event configStale in namespace {namespace} has the whole error.",
+        "Correct what the configuration's error names, or undo the last change, because no change of the pools applies "
+        "until then. Delete a pool only if no Service uses it. The Event configStale in namespace {namespace} has the "
+        "whole error.",
     )
     POOL_EXHAUSTED = (
         "poolExhausted",

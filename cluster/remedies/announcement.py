@@ -100,8 +100,8 @@ class Announcement(Remedy):
     NO_PEER = (
         "noPeers",
         "there is no BGP peer",
-        "Create a BGPPeer in namespace {namespace} with the router's spec.peerAddress and spec.peerASN, and the nodes' "
-        "spec.myASN. If you have no BGP router, create an L2Advertisement for {pool} instead.",
+        "Create {new_peer} in namespace {namespace} with the router's <peerAddress> and <peerASN>, and the nodes' "
+        "<myASN>. If you have no BGP router, announce {pool} on layer 2 instead, with {layer2}.",
     )
     PEER_NOT_NAMED = (
         "peerNotNamed",
@@ -117,7 +117,7 @@ class Announcement(Remedy):
     PEER_ON_OTHER_NODES = (
         "peerOnOtherNodes",
         "its peers select no node that may announce it",
-        "Let <nodeSelectors> of {peer} select a node that the BGPAdvertisement selects too. Under "
+        "Let <nodeSelectors> of {peer} select a node that may announce {pool}. Under "
         "externalTrafficPolicy Local, that node must have a Pod of {service}.",
     )
     INTERFACE_MISSING = (

@@ -37,7 +37,7 @@ class Session(Remedy):
     WRONG_PASSWORD = (
         "wrongPassword",
         "the peer has another password or none",
-        "Put the router's password into <password> of {peer}, or into the Secret that spec.passwordSecret names. Remove "
+        "Put the router's password into <password> of {peer}, or into its passwordSecret if it has one. Remove "
         "it if the router has none. If the passwords agree, correct <peerAddress>, or allow TCP port 179 in the "
         "router's firewall.",
     )

@@ -67,9 +67,15 @@ def obstacle(decider: DecisionState, key: str, address: Address, problem: str) -
         case "noPeers":
             return _of_peers(decider, service, address, advice)
         case "noReadyEndpoint":
-            return of_endpoints(service.spec.selector, decider.endpoint_counts(key).total, advice)
+            endpoints = decider.endpoint_counts(key).total if has_pods(decider, key) else 0
+            return of_endpoints(service.spec.selector, endpoints, advice)
         case _:
             return _of_nodes(decider, service, address, advice)
+
+
+def has_pods(decider: DecisionState, key: str) -> bool:
+    """Whether a Service has an endpoint that is not terminating. Every scale to zero has terminating ones."""
+    return not all(each.conditions.terminating for each in decider.endpoint_kinds(key))
 
 
 def of_endpoints(selector: Mapping[str, str], endpoints: int, advice: Advice) -> Obstacle:

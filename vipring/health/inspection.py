@@ -103,7 +103,7 @@ class Target(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     TCP ports, each with its name.
 
     `policies` are the NetworkPolicies that close `port` to clients outside the cluster, or null if none could be read.
-    They still admit the CIDRs `admitted`, without `excepted`.
+    They still admit the CIDRs `admitted`, without `excepted`. `partly_isolated` means that they leave some Pods open.
     """
 
     pod: str = ""
@@ -112,6 +112,7 @@ class Target(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     policies: tuple[str, ...] | None = None
     admitted: tuple[str, ...] = ()
     excepted: tuple[str, ...] = ()
+    partly_isolated: bool = False
 
 
 class Connection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

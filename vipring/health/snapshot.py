@@ -59,6 +59,8 @@ class PodFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     scheduled: bool = True
     failed_mount: str = ""
     """The message of the Pod's latest Event, if that is a FailedMount. It is read only if the Pod is slow to start."""
+    secret: str = ""
+    """The name of the Secret that a speaker mounts. It is kept only while the container is being created."""
 
 
 class Speaker(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

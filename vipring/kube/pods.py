@@ -35,9 +35,23 @@ class LimitedContainer(Container, frozen=True):
     resources: Resources = Resources()
 
 
+class SecretSource(Object, frozen=True):
+    secret_name: str = ""
+
+
+class Volume(Object, frozen=True):
+    secret: SecretSource | None = None
+
+
 class RunningSpec(PodSpec, frozen=True):
     containers: list[LimitedContainer] = []  # type: ignore[assignment]  # safe override: frozen
     affinity: Affinity = Affinity()
+    volumes: list[Volume] | None = None
+
+    @property
+    def secret(self) -> str:
+        """The name of the first Secret that the Pod mounts, or "". For a speaker, that has the ring's key."""
+        return next((each.secret.secret_name for each in self.volumes or () if each.secret is not None), "")
 
 
 class PodCondition(Object, frozen=True):

@@ -76,6 +76,12 @@ class Api:
         ),
         ([pod("a", "ImagePullBackOff")], [], Start.IMAGE, "(now registry.invalid/vipring:v1)"),
         ([pod("a", "CrashLoopBackOff")], [], Start.CRASH, "on node n1"),
+        (
+            [pod("on-a-dead-node", phase="Pending"), pod("b", "ImagePullBackOff")],
+            [],
+            Start.IMAGE,
+            "can pull",
+        ),
         ([pod(conditions=[{"reason": "Unschedulable"}])], [], Start.UNSCHEDULABLE, "host ports"),
     ],
 )
@@ -166,3 +172,20 @@ def test_another_class_is_mentioned_without_a_warning_and_only_while_nobody_serv
     ((about, note),) = unserved.due(services, None, LASTING_S)
     assert (about.metadata.name, note.type, note.reason) == ("web", "Normal", "classNotServed")
     assert 'its loadBalancerClass is "typo", and vipring serves only Services without a class' in note.message
+
+
+def test_a_class_whose_load_balancer_has_served_another_service_is_not_mentioned():
+    services = [
+        service(loadBalancerClass="slow"),
+        service("old", ingress=["192.0.2.1"], loadBalancerClass="slow"),
+    ]
+    assert posted(Unserved(""), services, None, 0, LASTING_S, 600) == []
+
+
+async def test_a_fault_that_comes_and_goes_gets_one_event_and_the_next_fault_its_own():
+    crash = await why_no_speaker(Api([pod("a", "CrashLoopBackOff")]), "lb", WALL)
+    image = await why_no_speaker(Api([pod("a", "ErrImagePull")]), "lb", WALL)
+    services, unserved = [service(ingress=["198.18.1.1"])], Unserved("")
+    assert posted(unserved, services, crash, 0, 60) == [(60, "web", "noSpeaker")]
+    assert posted(unserved, services, None, 120) + posted(unserved, services, crash, 180, 240) == []
+    assert posted(unserved, services, image, 300, 360) == [(360, "web", "noSpeaker")]

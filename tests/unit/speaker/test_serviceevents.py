@@ -12,7 +12,7 @@ from msgspec import structs
 from cluster.address import Address
 from cluster.api.events import EventRecorder, reference
 from cluster.config.model import Config, Pool
-from cluster.objects import Node, NodeAddress, NodeStatus, ObjectMeta
+from cluster.objects import Endpoint, EndpointConditions, Node, NodeAddress, NodeStatus, ObjectMeta
 from election.order import Order
 from speaker.debounce import REPEAT_S, SETTLED_S
 from speaker.decide.decider import Decider
@@ -128,6 +128,46 @@ def test_a_service_that_is_scaled_to_zero_gets_no_repeated_event() -> None:
         made.look(now)
     ((*_, message),) = made.recorder.events
     assert "Unless its Pods are scaled to zero, correct spec.selector (now app=web)" in message
+
+
+def warnings(steps) -> list[str]:
+    """Give a Service each step's endpoint conditions, or no endpoint, for some seconds. Returns the Events' remedies."""
+    made, now = Cluster(), 0.0
+    for conditions, seconds in steps:
+        endpoints = (
+            [Endpoint(["10.0.0.1"], EndpointConditions(ready=False, **conditions), "node-a")]
+            if conditions is not None
+            else []
+        )
+        for decider in made.deciders:
+            decider.set_service(edited(service("web", "198.18.1.1"), {"spec selector": {"app": "web"}}))
+            decider.set_slice(structs.replace(piece("web"), endpoints=endpoints))
+        for _ in range(seconds // 5):
+            now += 5
+            made.look(now)
+    return [message.split(". ")[1].split(",")[0] for *_, message in made.recorder.events]
+
+
+def test_pods_that_end_and_start_slowly_get_no_advice_about_their_probes() -> None:
+    steps = [({"terminating": True}, 30), (None, int(2 * REPEAT_S)), ({}, 40)]
+    assert warnings(steps) == ["Unless its Pods are scaled to zero"]
+
+
+def test_a_corrected_selector_that_finds_unready_pods_gets_a_new_event() -> None:
+    assert warnings([(None, 30), ({}, 90)]) == [
+        "Unless its Pods are scaled to zero",
+        "The selector of Service default/web finds Pods",
+    ]
+
+
+def test_unrelated_edits_do_not_repeat_an_event() -> None:
+    made = Cluster()
+    for start in (1.0, 21.0, 41.0):
+        for decider in made.deciders:
+            decider.set_config(config(pool()))
+        made.look(start)
+        made.look(start + SETTLED_S)
+    assert len(made.recorder.events) == 1
 
 
 def test_a_repair_that_reveals_the_next_mistake_gets_a_new_event() -> None:

@@ -181,6 +181,8 @@ def _admit_clients(words: _Words) -> str:
     labels = json.dumps(words.failure.service.selector) if words.failure.service.selector else "POD-LABELS"
     port = words.failure.target.port or words.target_port or "TARGET-PORT"
     more = " List the Service's other target ports there too." if len(words.failure.service.ports) > 1 else ""
+    if words.failure.target.partly_isolated:
+        return f"add `{{ports: [{{port: {port}}}]}}` to spec.ingress of one such policy, for all Pods that it selects.{more}"
     return (
         f"create a further NetworkPolicy in the namespace {words.namespace} with "
         f"`spec: {{podSelector: {{matchLabels: {labels}}}, ingress: [{{ports: [{{port: {port}}}]}}]}}`.{more}"
@@ -197,10 +199,11 @@ def _policy(words: _Words) -> str:
         seen = (
             f"This machine has {failure.connection.source}."
             if failure.service.local
-            else "With externalTrafficPolicy Cluster, the Pods see a node's address instead of the client's."
+            else "With externalTrafficPolicy Cluster, the Pods see a node's address instead of the client's, often "
+            "that of its tunnel, which `ip route get POD-ADDRESS` on the node shows as src."
         )
         rule = f"admits only {few(target.admitted)}{without} to port {target.port} of the Pods. {seen}"
-    return f"NetworkPolicy {names} {rule} To admit all clients, {_admit_clients(words)}"
+    return f"NetworkPolicy {names} {rule} If all clients may connect, {_admit_clients(words)}"
 
 
 def _unread_policy(words: _Words) -> str:

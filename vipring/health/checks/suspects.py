@@ -297,11 +297,11 @@ def _timed_out(failure: Failure) -> Iterator[Suspect]:
     failed = failure.connection
     if failure.node_outcome == "connected":
         # A NetworkPolicy or a Pod network's fault may spare the Pod that the NodePort happened to choose.
-        yield from _policy(failure)
-        if failure.is_elsewhere:
-            yield Suspect.NODE_FIREWALL
-            yield Suspect.POD_NETWORK
-        yield from _lost_before_kube_proxy(failure)
+        elsewhere = (Suspect.NODE_FIREWALL, Suspect.POD_NETWORK) if failure.is_elsewhere else ()
+        others = [*elsewhere, *_lost_before_kube_proxy(failure)]
+        # A policy that admits the node's address may well admit the source that the Pods see.
+        before = int(not failure.service.local and covers(failure.target.admitted, failed.node_address))
+        yield from (*others[:before], *_policy(failure), *others[before:])
         return
     yield from _of_objects(failure, refused=failure.node_outcome == "refused")
     if failure.node_outcome == "refused":

@@ -15,6 +15,7 @@ from cluster.services.datagrams import single_datagram_ports
 from cluster.services.inventory import gateway_of
 from cluster.services.nearmisses import near_misses
 from cluster.services.sharing import sharing_key
+from cluster.startfaults import CREATING
 from speaker.ring.compatibility import speaker_of
 from vipring.health.snapshot import (
     DaemonSetFacts,
@@ -56,6 +57,7 @@ def pod_facts(pod: RunningPod, *, speaker: bool, failed_mount: str = "") -> PodF
         port=pod.http_port,
         scheduled=bool(pod.spec.node_name),
         failed_mount=failed_mount,
+        secret=pod.spec.secret if speaker and why == CREATING else "",
         lb_class=(container.flags.get("lb-class") or "") if container is not None else None,
     )
 

@@ -71,7 +71,7 @@ def target_of(
     declared = {each.container_port: each.name for pod in pods for each in pod.tcp_ports}
     names = {each.name: each.container_port for pod in pods for each in pod.tcp_ports if each.name}
     port = names.get(wanted, 0) if isinstance(wanted, str) else wanted
-    isolations = (isolation(policies or (), pod.metadata.labels, port, names) for pod in pods)
+    isolations = [isolation(policies or (), pod.metadata.labels, port, names) for pod in pods]
     closed = next((each for each in isolations if each.policies), Isolation())
     return Target(
         pod=pods[0].metadata.name,
@@ -80,6 +80,7 @@ def target_of(
         policies=None if policies is None else closed.policies,
         admitted=closed.admitted,
         excepted=closed.excepted,
+        partly_isolated=len({bool(each.policies) for each in isolations}) > 1,
     )
 
 

@@ -59,8 +59,8 @@ def pod_remedy(namespace: str, pod: PodFacts | None) -> str:
     if fault is not None or (pod.restarts and pod.phase == "Running"):
         crash = Advice(Start.CRASH, nodes=(pod.node,))
         return f"{crash.text} That log is {log_command(namespace, pod, previous=True)}."
-    if pod.waiting == CREATING:
-        return Advice(Start.CREATING, namespace=namespace).text
+    if pod.waiting == CREATING and pod.secret:
+        return Advice(Start.CREATING, namespace=namespace, name=pod.secret).text
     if pod.phase != "Running":
         return f"Start the kubelet of its node, or correct what the last Event in `kubectl describe pod -n {namespace} {pod.name}` names."
     return restart_remedy(namespace, pod)

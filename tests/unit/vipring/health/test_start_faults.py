@@ -11,6 +11,7 @@ from cluster.startfaults import StartEvent
 from tests.clusters import snapshot
 from tests.unit.vipring.health.snapshots import ALL, ago, findings, speaker, unserved
 from vipring.health.collecting.failures import start_failures
+from vipring.health.collecting.objects import pod_facts
 from vipring.health.collecting.selectors import meant_workloads
 from vipring.health.inspection import Inspection
 from vipring.kube.apitypes import Workload
@@ -33,7 +34,16 @@ def not_running(**pod):
             'secret "vipring-memberlist" not found',
             "Create it with `kubectl create secret generic -n metallb-system vipring-memberlist --from-literal=",
         ),
-        ({"waiting": "ContainerCreating"}, "ContainerCreating", "The usual cause is a missing Secret"),
+        (
+            {"waiting": "ContainerCreating", "secret": "lb-memberlist"},
+            "ContainerCreating",
+            "The usual cause is a missing Secret, which the Pod's Events name. Create it with `kubectl create secret generic -n metallb-system lb-memberlist ",
+        ),
+        (
+            {"waiting": "ContainerCreating"},
+            "ContainerCreating",
+            "Start the kubelet of its node, or correct what the last Event",
+        ),
         (
             {"waiting": "ImagePullBackOff", "image": "a/b:v1"},
             "ImagePullBackOff",
@@ -65,7 +75,18 @@ def creating(seconds):
     status = {
         "containerStatuses": [{"name": "speaker", "state": {"waiting": {"reason": "ContainerCreating"}}}]
     }
-    return msgspec.convert({"metadata": {"creationTimestamp": ago(seconds)}, "status": status}, RunningPod)
+    spec = {
+        "containers": [{"name": "speaker"}],
+        "volumes": [{"configMap": {}}, {"secret": {"secretName": "lb-memberlist"}}],
+    }
+    return msgspec.convert(
+        {"metadata": {"creationTimestamp": ago(seconds)}, "spec": spec, "status": status}, RunningPod
+    )
+
+
+def test_the_name_of_a_speakers_secret_is_taken_from_its_volumes():
+    assert pod_facts(creating(40), speaker=True).secret == "lb-memberlist"
+    assert pod_facts(creating(40), speaker=False).secret == ""
 
 
 @pytest.mark.parametrize(("seconds", "expected"), [(5, {}), (40, {"1": NO_SECRET})])
