@@ -39,6 +39,7 @@ spec:
     automated:
       prune: true
     # These create the namespace in an empty cluster. Leave them out if you have it in Git.
+    # Argo CD may remove an existing namespace's other labels, so repeat those here.
     syncOptions: [CreateNamespace=true]
     managedNamespaceMetadata:
       labels: {pod-security.kubernetes.io/enforce: privileged}

@@ -6,6 +6,8 @@ from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from typing import Final, Literal
 
+from announcer.relay.messages import Reason
+from speaker.status import RelayStatus
 from vipring.forecast.outages import Outage, within
 from vipring.health.checks.reporters import would_report
 from vipring.health.checks.speakers import down_nodes, without_pod_avoidance
@@ -56,7 +58,6 @@ def running(snapshot: Snapshot, topology: Topology) -> Installation:
     silent = any(each.silence and each.pod.node in nodes for each in snapshot.reporters)
     ring = topology.ring and all(each.ring.enabled for each in heard.values())
     all_heard = speakers <= heard.keys()
-    states = {each.relay.state for each in heard.values() if each.relay}
     return Installation(
         kind="vipring",
         nodes=nodes,
@@ -67,8 +68,14 @@ def running(snapshot: Snapshot, topology: Topology) -> Installation:
         has_reporter=bool(snapshot.reporters),
         reported=None if silent else {node for node in speakers if would_report(snapshot, node)},
         resets=all(each.relay and each.relay.resets and each.relay.resets.on for each in heard.values()),
-        lacks_relay=all_heard and states <= {"off", "unavailable"},
+        lacks_relay=all_heard and all(_is_missing(each.relay) for each in heard.values() if each.relay),
     )
+
+
+def _is_missing(relay: RelayStatus) -> bool:
+    """Whether a relay works for no IP version, and will not start by itself. If one version works, `reason` names the other."""
+    lasting = relay.state == "unavailable" and relay.reason_code != Reason.SHORTAGE
+    return relay.state == "off" or (lasting and " for IPv" not in relay.reason)
 
 
 def planned(today: Installation, topology: Topology) -> Installation:

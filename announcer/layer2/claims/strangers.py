@@ -29,6 +29,7 @@ A lower value takes such a member for a conflicting host. A higher one reports a
 """
 ALARM_AGAIN_S: Final = 60.0
 """The interval at which a polled host is reported again. Each report costs a broadcast that tests for proxy ARP."""
+IPV4_BYTES: Final = 4
 
 
 class Strangers:
@@ -119,7 +120,12 @@ class Strangers:
         self._machine.notices.host_heard(address, now)
 
     def _may_be_unknown_member(self, address: bytes) -> bool:
-        """Whether an unsigned reply may be a member's: one's MAC is unknown, and the network may strip signatures."""
+        """Whether an unsigned reply may be a member's: one's MAC is unknown, and the network may strip signatures.
+
+        Only ARP carries them in the frame's padding, so an NDP reply without one is never a member's.
+        """
+        if len(address) != IPV4_BYTES:
+            return False
         members = self._neighbours.members
         home = self._neighbours.selection.home(address)
         return members.misses_members() and not any(map(members.hears_signatures, home))

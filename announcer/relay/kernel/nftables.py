@@ -70,6 +70,8 @@ def run_script(script: str) -> None:
                     status = _call_library(script)
                 except OSError as error:
                     os.write(2, str(error).encode())
+                except MemoryError:
+                    os.write(2, shortages.NO_MEMORY)
                 finally:
                     os._exit(status)
         finally:

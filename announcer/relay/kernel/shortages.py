@@ -14,8 +14,10 @@ _CAUSES: Final = {
     errno.ENOMEM: "no memory is free",
     errno.ENOBUFS: "the kernel has no free buffer",
 }
-_LIBRARY_LACKS_MEMORY: Final = "Memory allocation failure"
+NO_MEMORY: Final = b"Memory allocation failure"
 """What libnftables prints before it exits, if its own allocation fails."""
+_CANNOT_MAP: Final = "failed to map segment from shared object"
+"""What the dynamic linker says, without an errno, if it lacks the memory for a library."""
 
 
 class ShortageError(OSError):
@@ -31,7 +33,7 @@ def cause_of(error: Exception) -> str:
 
 def cause_in(output: str) -> str:
     """Like `cause_of`, for the error output of libnftables, which returns no errno."""
-    if _LIBRARY_LACKS_MEMORY in output:
+    if NO_MEMORY.decode() in output or _CANNOT_MAP in output:
         return _CAUSES[errno.ENOMEM]
     return next((cause for number, cause in _CAUSES.items() if os.strerror(number) in output), "")
 

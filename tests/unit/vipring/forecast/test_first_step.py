@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.edits import edited
 from tests.seed import chosen_seed
 from tests.unit.vipring.forecast.layout import PROXY, PROXY_ADDRESS, TAINT, App, Layout, proxy
 from tests.unit.vipring.forecast.world import ALL, CLAIM, STICKY
@@ -185,3 +186,17 @@ def test_no_first_step_raises_the_total_or_announces_another_count_than_it_gives
     results = [made(drawn_layout(rng)) for _ in range(CLUSTERS)]
     kinds = Counter(step.id for step, _, _ in filter(None, results))
     assert {"replicas", "localPolicy", "apiServers", "holdTime"} <= kinds.keys(), kinds
+
+
+@pytest.mark.parametrize(
+    "relay",
+    [
+        {"reason_code": "NodeShortage"},
+        {"reason_code": "KernelRefused", "reason": "the kernel refused the nftables rules for IPv6"},
+    ],
+)
+def test_policy_local_is_not_offered_for_a_shortage_or_if_one_ip_version_is_relayed(relay):
+    known = replace(NO_RELAY, metallb="").world().snapshot()
+    assert any(each.service for each in forecast(known).steps)
+    partly = edited(known, {f"speakers * status relay {field}": value for field, value in relay.items()})
+    assert not any(each.service for each in forecast(partly).steps)
