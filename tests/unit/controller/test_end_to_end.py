@@ -15,6 +15,7 @@ from cluster.services.inventory import VIEW, Inventory
 from controller.lease import Timers
 from controller.main import Controller
 from controller.options import ControllerOptions
+from tests.remedies import cause_of
 from tests.unit.controller.api_bench import SERVICES, Bench, Event, controller, status, until
 
 
@@ -31,7 +32,8 @@ async def test_services_get_addresses_and_events(bench: Bench) -> None:
         async def told() -> bool:
             found, _ = await bench.admin.list("/api/v1/namespaces/default/events", Event)
             return {
-                (each.involvedObject["name"], each.reason, each.type, each.message) for each in found
+                (each.involvedObject["name"], each.reason, each.type, cause_of(each.message))
+                for each in found
             } == {
                 ("a", "IPAllocated", "Normal", 'Assigned IP "198.18.1.0"'),
                 ("b", "IPAllocated", "Normal", 'Assigned IP "198.18.1.1"'),

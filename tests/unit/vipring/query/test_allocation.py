@@ -45,7 +45,7 @@ def explained(tmp_path, service, *pods):
 @pytest.mark.parametrize(
     ("pods", "kind", "words"),
     [
-        ([], "ControllerAbsent", "`kubectl describe deployment -n metallb-system --kubeconfig "),
+        ([], "ControllerAbsent", "`kubectl describe replicaset -n metallb-system --kubeconfig "),
         (
             [FakePod("n2", 503, ready=False, phase="Pending", component="controller")],
             "ControllerAbsent",
