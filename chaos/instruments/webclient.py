@@ -24,6 +24,7 @@ import random
 import re
 import resource
 import socket
+import ssl
 import struct
 import sys
 import time
@@ -60,14 +61,20 @@ class Client(NamedTuple):
     """It waits for PATIENCE_S. Like a browser, it repeats a request if a kept connection fails (RFC 9112, 9.3.1)."""
     session: bool = False
     """The client sends the server's cookie back, and has only one request pending at a time."""
+    path: str = "/"
+    token: str = ""
+    """With a bearer token, the client uses TLS, as for a lab's API server. It then reads only the status, and keeps nothing."""
 
 
 class _Sender:
     def __init__(self, client: Client, out: TextIO) -> None:
         self._client = client
         self._out = out
-        self._text = f"GET / HTTP/1.1\r\nHost: {client.host}\r\n".encode()
+        self._text = f"GET {client.path} HTTP/1.1\r\nHost: {client.host}\r\n".encode()
         self._cookie = b""
+        self._tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        self._tls.check_hostname = False
+        self._tls.verify_mode = ssl.CERT_NONE
         self._family = socket.AF_INET6 if ":" in client.address else socket.AF_INET
         self._source = client.sources[0]
         self._ports = itertools.cycle(range(*client.source_ports))
@@ -130,6 +137,8 @@ class _Sender:
             sock = stack.enter_context(socket.socket(self._family) if new else self._idle.popleft())
             if new:
                 await self._connect(sock)
+            if self._client.token:
+                return await self._exchange_by_tls(sock), ""
             await loop.sock_sendall(sock, self._text + self._cookie + b"\r\n")
             data = b""
             while (answer := _parse(data)) is None:
@@ -142,6 +151,17 @@ class _Sender:
                 self._idle.append(sock)
                 stack.pop_all()
         return answer
+
+    async def _exchange_by_tls(self, sock: socket.socket) -> str:
+        """Send the request with the token, and return the status."""
+        reader, writer = await asyncio.open_connection(sock=sock.dup(), ssl=self._tls, server_hostname="")
+        try:
+            writer.write(self._text + f"Authorization: Bearer {self._client.token}\r\n\r\n".encode())
+            if not (line := await reader.readline()):
+                raise ConnectionError
+            return line[9:12].decode()
+        finally:
+            writer.transport.abort()
 
     async def _connect(self, sock: socket.socket) -> None:
         sock.setblocking(False)

@@ -18,13 +18,13 @@ from chaos.lab.errors import LabError
 
 PlaneOp = Literal["back_up", "restore", "restart_api"]
 LinkOp = Literal["disconnect", "connect", "silence_switch", "unplug_switch"]
-AgentOp = Literal["kill", "kill_children", "proxy_mode"]
+AgentOp = Literal["kill", "kill_children", "proxy_mode", "stop_daemon", "start_daemon", "api_server"]
 Op = Literal["power_off", "power_on", "pause", "freeze", "thaw", "throttle", AgentOp, LinkOp, PlaneOp]
 
 
 class Request(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Do something: `what` is a container name, a network or a mode, `signal` a signal number. A fault that ends by
-    itself lasts `seconds`. A throttled container stalls for `stop_s` and runs for `run_s` in turn."""
+    """Do something: `what` is a container, a daemon, a network, an address or a mode, `signal` a signal number. A fault
+    that ends by itself lasts `seconds`. A throttled container stalls for `stop_s` and runs for `run_s` in turn."""
 
     id: int
     op: Op

@@ -353,6 +353,21 @@ class Lab:
         op: Op = "kill_children" if children else "kill"
         return (await self._ask(op, node=node, what=what, signal=int(signal))).at
 
+    async def stop_daemon(self, node: str, name: str) -> float:
+        """Kill a daemon of a node with a real kubelet, and keep it stopped. Returns when, in monotonic seconds."""
+        self.plan.node(node)
+        return (await self._ask("stop_daemon", node=node, what=name, signal=int(signals.SIGKILL))).at
+
+    async def start_daemon(self, node: str, name: str) -> float:
+        """Undo `stop_daemon`."""
+        self.plan.node(node)
+        return (await self._ask("start_daemon", node=node, what=name)).at
+
+    async def use_api_server(self, node: str, address: str) -> float:
+        """Restart a node's real kubelet and its daemon kube-proxy with this API server. They keep it after a boot."""
+        self.plan.node(node)
+        return (await self._ask("api_server", node=node, what=address)).at
+
     async def change_proxy_mode(self, node: str, mode: str) -> float:
         """Restart Kubernetes' own kube-proxy on a node in another mode. Not with real kubelets."""
         self.plan.node(node)

@@ -77,19 +77,32 @@ class LabSettings(msgspec.Struct, frozen=True):
     """A real API server calls webhooks at their Pods' addresses. Without `stacked`, it reaches no ClusterIP."""
     lone_server: bool = False
     """With `stacked`, only the first node runs the control plane."""
+    workers: int = 0
+    """With `stacked`, so many of the last nodes run no control plane. They use the last server until `Lab.use_api_server`.
+    kube-proxy is then a daemon of each node, as on k3s, and uses the same API server as the node's kubelet."""
+    api_vip_check: bool = False
+    """With `api_vip`, keepalived gives the address up while its node's API server is not ready."""
+    api_addresses: tuple[str, ...] = ()
+    """With `stacked`, further addresses in the API servers' certificate."""
+    api_flags: tuple[str, ...] = ()
+    """Further flags of a real API server."""
 
     def servers(self) -> tuple[NodePlan, ...]:
         """With `stacked`, the nodes that run the control plane."""
-        return self.plan().nodes[: 1 if self.lone_server else None]
+        return self.plan().nodes[: 1 if self.lone_server else self.nodes - self.workers]
 
     def service_networks(self) -> tuple[IPv4Network | IPv6Network, ...]:
         """Where the ClusterIPs come from."""
         return (SERVICE_NETWORK, SERVICE_NETWORK6) if self.ipv6 else (SERVICE_NETWORK,)
 
     def server_flags(self) -> list[str]:
-        """The timers of a real API server, and its way to webhooks."""
+        """The timers of a real API server, its way to webhooks, and `api_flags`."""
         routing = ["--enable-aggregator-routing"] if self.webhooks else []
-        return [f"--default-unreachable-toleration-seconds={round(self.eviction_s)}", *routing]
+        return [
+            f"--default-unreachable-toleration-seconds={round(self.eviction_s)}",
+            *routing,
+            *self.api_flags,
+        ]
 
     def manager_flags(self) -> list[str]:
         """The timers of a real controller manager."""

@@ -20,6 +20,7 @@ from typer.testing import CliRunner
 
 from bench import failover, services, spread, website
 from bench.__main__ import main as every_bench
+from bench.apiaddress.__main__ import parse as parse_apiaddress
 from bench.compare.__main__ import parse as parse_compare
 from bench.forecast.__main__ import parse as parse_forecast
 from bench.routers.__main__ import parse as parse_routers
@@ -207,6 +208,7 @@ def test_a_module_takes_the_flags_and_cases(called: list[list[str]], tmp_path, m
     (tmp_path / "FILE").touch()
     parsers = {
         "chaos.relay": parse_relay,
+        "bench.apiaddress": parse_apiaddress,
         "bench.compare": parse_compare,
         "bench.forecast": parse_forecast,
         "bench.routers": parse_routers,

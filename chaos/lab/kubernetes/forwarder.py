@@ -13,7 +13,7 @@ from chaos.lab.plan import API_PORT
 
 
 class Forwarder:
-    """It stays with one API server until that is lost. So a server that has just started gets no connection."""
+    """It stays with one API server until that is lost or refuses. So a server that has just started gets no connection."""
 
     def __init__(self, servers: Iterable[IPv4Address], port: int = API_PORT) -> None:
         self._servers = list(servers)
@@ -22,10 +22,13 @@ class Forwarder:
 
     def lose(self, server: IPv4Address) -> None:
         """Close the connections to a server that is cut off, and use it last."""
-        self._servers.sort(key=lambda one: one == server)
+        self._use_last(server)
         for scope, used in self._open.items():
             if used == server:
                 scope.cancel()
+
+    def _use_last(self, server: IPv4Address) -> None:
+        self._servers.sort(key=lambda one: one == server)
 
     async def serve(self, client: SocketStream) -> None:
         """Carry one connection."""
@@ -46,5 +49,7 @@ class Forwarder:
                     ):
                         tasks.start_soon(copy, client, server)
                         tasks.start_soon(copy, server, client)
+                except OSError:
+                    self._use_last(self._open[scope])
                 finally:
                     del self._open[scope]

@@ -6,6 +6,7 @@ An API server knows only its node's etcd, and the node's other programs know onl
 from __future__ import annotations
 
 import secrets
+import shutil
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
@@ -30,6 +31,7 @@ def write_credentials(run_dir: Path, settings: LabSettings) -> tuple[str, str]:
         *(node.internal_ip for node in settings.plan().nodes),
         *(network[1] for network in settings.service_networks()),
         *(API_ADDRESS, API_VIP, LOOPBACK),
+        *settings.api_addresses,
     ]
     certificate, token = make_certificate(list(map(str, addresses)), datetime.now(UTC)), secrets.token_hex()
     plane.write_credentials(run_dir, certificate, token)
@@ -37,9 +39,11 @@ def write_credentials(run_dir: Path, settings: LabSettings) -> tuple[str, str]:
     return certificate.ca_pem, token
 
 
-def server_address(settings: LabSettings) -> str:
-    """Where a node's kubelet finds an API server."""
-    return str(settings.servers()[0].internal_ip) if settings.lone_server else LOOPBACK
+def server_address(settings: LabSettings, node: NodePlan | None = None) -> str:
+    """Where a node's kubelet finds an API server. Without `node`, where the first node's does."""
+    servers = settings.servers()
+    is_worker = node is not None and node not in servers
+    return str(servers[-1].internal_ip) if settings.lone_server or is_worker else LOOPBACK
 
 
 def commands(node: NodePlan, settings: LabSettings, run_dir: Path) -> dict[str, list[str]]:
@@ -72,9 +76,25 @@ def commands(node: NodePlan, settings: LabSettings, run_dir: Path) -> dict[str, 
     }
 
 
-def keepalived(node: NodePlan) -> str:
-    """keepalived.conf for API_VIP, with the default timers. The first living node has the address."""
-    return f"""
+def keepalived(node: NodePlan, check_token: str | None = None) -> str:
+    """keepalived.conf for API_VIP, with the default timers. The first living node has the address.
+
+    With `check_token`, it asks /readyz every second, and the node ranks last after three failures in a row.
+    """
+    check = f"""
+global_defs {{
+  script_user root
+}}
+vrrp_script ready {{
+  script "{shutil.which("curl")} -skf --noproxy * -m 2 -o /dev/null --oauth2-bearer {check_token} {LOCAL_SERVER}/readyz"
+  interval 1
+  timeout 3
+  fall 3
+  rise 2
+  weight -50
+}}"""
+    track = "track_script {\n    ready\n  }"
+    return f"""{check if check_token else ""}
 vrrp_instance api {{
   interface eth0
   virtual_router_id 51
@@ -82,5 +102,6 @@ vrrp_instance api {{
   virtual_ipaddress {{
     {API_VIP}
   }}
+  {track if check_token else ""}
 }}
 """

@@ -135,7 +135,7 @@ class NodeProcess:
         return time.monotonic()
 
     async def ask_agent(self, op: AgentOp, name: str, number: int) -> Reply:
-        """Have the agent signal a container's main process (`kill`) or its children, or change kube-proxy's mode."""
+        """Have the agent carry out `op` on the container, daemon, mode or address `name`. `number` is a signal."""
         if self._peer is None:
             raise LabError("is off")
         return await self._peer.ask(op, what=name, signal=number)
