@@ -35,6 +35,7 @@ from announcer.relay.ruleset.ttl import SMALL_GROUP
 from announcer.relay.ruleset.unknown import TAGS
 
 ADDRESSES: Final = "service_addresses"
+_OWN_ADDRESSES: Final = "own_addresses"
 _SETS: Final = (
     ADDRESSES,
     "next_hops",
@@ -48,6 +49,7 @@ _SETS: Final = (
     "avoided",
     "rejected_endpoints",
     clientrules.MAP,
+    _OWN_ADDRESSES,
 )
 SPREADING_SETS: Final = ("spread", *FLAGS, *PORT_SETS, FEW_NODES, "map_of", "neighbours")
 """The nftables sets that exist only while the connections of some address are spread over several nodes."""
@@ -81,7 +83,7 @@ class Entries:
 
     def __init__(self) -> None:
         self._committed: dict[str, dict[bytes, bytes]] = {
-            name: {} for name in (*_SETS, *SPREADING_SETS, _SEGMENTS)
+            name: {} for name in (_SEGMENTS, *_SETS, *SPREADING_SETS)
         }
         self._staged: dict[str, dict[bytes, bytes | None]] = {name: {} for name in self._committed}
         self._client_lists: frozenset[int] | None = None
@@ -218,6 +220,9 @@ class Entries:
                 # already committed that map.
                 few = 0 < len(self._committed["search_origins"]) // 2 < SMALL_GROUP
                 staged = {PACKET_HOST: b"" if few else None}
+            elif name == _OWN_ADDRESSES:
+                # This loop has already committed the segments. Two interfaces may have the same address.
+                staged = dict.fromkeys(committed) | {key[4:]: b"" for key in self._committed[_SEGMENTS]}
             if replace:
                 staged = dict.fromkeys(committed) | staged
             delete = [key for key, value in staged.items() if committed.get(key, value) != value]

@@ -19,6 +19,7 @@ from announcer.relay.ruleset.ttl import (
     ENDED,
     POD_AVOIDANCE,
     SMALL_GROUP,
+    SPREADING,
     Band,
 )
 from announcer.relay.ruleset.words import FROM_SEGMENT, WORDS, Words
@@ -80,7 +81,8 @@ def script(
         body += indexsets.spreading_sets(words)
     body += unknown.text(words, timeouts, tag) + (spreadrules.text(words, tag) if spreading else "")
     clients = clientrules.entries(words, tag) if client_lists else clientrules.Entries()
-    body += _relay(words, timeouts, tag, clients, spreading=spreading) + _relay_probe(words, version, clients)
+    body += _relay(words, timeouts, tag, clients, spreading=spreading, ipvs=ipvs)
+    body += _relay_probe(words, version, clients)
     body += resetrules.text(words, _reset_unknown(words)) + clientrules.text(words, client_lists, list_size)
     body += hooks.text(on_demand)
     return start + _table(words, body + (ipvsrules.text(words) if ipvs else ""))
@@ -121,6 +123,8 @@ def _sets(words: Words, *, spreading: bool) -> str:
     # The keys of those two maps. Before Linux 6.5, a rule cannot ask whether a map has a key.
     set iif_macs {{ type ifname . ether_addr; }}
     set iif_addresses {{ type ifname . {address}; }}
+    # This node's addresses on those interfaces.
+    set own_addresses {{ type {address}; }}
     # The addresses whose group may have more than {SMALL_GROUP} nodes.
     set iif_large_groups {{ type ifname . {address}; }}
     # The number or tag of a proven neighbour : its address.
@@ -151,7 +155,13 @@ def _sets(words: Words, *, spreading: bool) -> str:
 
 
 def _relay(
-    words: Words, timeouts: unknown.Timeouts, tag: int, clients: clientrules.Entries, *, spreading: bool
+    words: Words,
+    timeouts: unknown.Timeouts,
+    tag: int,
+    clients: clientrules.Entries,
+    *,
+    spreading: bool,
+    ipvs: bool,
 ) -> str:
     ip, ttl = words.ip, words.ttl
     key, original = f"iifname . {ip} daddr", f"ct original {ip} daddr"
@@ -175,6 +185,7 @@ def _relay(
     chain before_mangle {{
         type filter hook prerouting priority -155;
         {ip} daddr != @service_addresses accept
+        {"" if ipvs else _pass_own_packets(words, send)}
         {clients.errors}{unknown.accept_known(timeouts, clients.prerouting)}
         # The packet has been round the group.
         {has_returned} {spreadrules.not_spread(words) if spreading else ""} {ttl} set {ENDED}
@@ -225,6 +236,22 @@ def _relay(
         counter name second_choices {send}
     }}
     """
+
+
+def _pass_own_packets(words: Words, send: str) -> str:
+    """The nft rules that pass on a packet which this node or one of its Pods has sent. `send` relays a packet.
+
+    A connection that began before kube-proxy had rules, as after a boot, has a conntrack entry without DNAT. Without
+    these rules, that entry would end the search on the client's own node, which neither delivers nor resets the packet.
+    They do not suit IPVS mode, where no entry has DNAT.
+    """
+    ip, ttl, floor = words.ip, words.ttl, CONNECTION_RELAYING_SMALL.floor
+    without_dnat = "ct status & (seen-reply | dnat) == seen-reply"
+    relays = f"iifname . {ip} daddr @iif_addresses meta pkttype @live {FROM_SEGMENT}"
+    return f"""# This node knows the connection only as its client, so the search goes on.
+        {ttl} {floor}-{SPREADING.floor} {unknown.IN_SEARCH} {without_dnat} {relays} goto second_chance
+        # A router or the owner has sent the packet back. The next node begins the search, so that it does not end here.
+        {without_dnat} {ip} saddr @own_addresses meta l4proto tcp {ttl} > {floor} {relays} counter name relayed {send}"""
 
 
 def _reset_unknown(words: Words) -> str:

@@ -42,6 +42,8 @@ MISMATCH_SETS: Final = ("invalid_packets", "ignored_packets")
 """The nftables sets that record the addresses and ports of packets that conntrack found invalid or ignored."""
 _TAGGABLE: Final = "tcp flags & (syn | urg) == 0"
 TAGGED: Final = f"{_TAGGABLE} tcp urgptr >= {TAGS.start:#x}"
+IN_SEARCH: Final = f"{_TAGGABLE} tcp urgptr != 0"
+"""The nft match for a TCP packet that has the number or the tag of the node where its search began."""
 _RETURNED_TTL: Final = (BUCKET_SEARCH.top + BUCKET_SEARCH.floor) // 2
 """The TTL below which a relayed packet that returns to this node is taken to have visited its whole relay group.
 

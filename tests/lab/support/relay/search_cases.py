@@ -44,6 +44,8 @@ from tests.lab.support.relay.relay_hosts import (
     SERVICES,
     VERSIONS,
     VIP,
+    Connection,
+    Host,
     Network,
     Node,
     address,
@@ -98,6 +100,64 @@ def ends_at_the_owner(nodes: int) -> None:
             opened = connections(net)
             lose_entries(owner)
             assert all_work(opened), f"{size} members"
+
+
+def past_kube_proxy(net: Network, node: Node, source: Host) -> list[Connection]:
+    """Connect from a node or its Pod before that node's kube-proxy has rules, as after a boot."""
+    node.nft("".join(f"flush chain {ip} kube-proxy services\n" for ip in IP.values()))
+    opened = [net.connect(version, source=source) for version in VERSIONS]
+    node.proxy(node)
+    return opened
+
+
+@case
+def a_search_passes_the_node_that_has_sent_the_packet():
+    """That node's conntrack knows the connection too, but only as its client."""
+    net = Network(4)
+    former, owner, sender, last = net.nodes
+    net.router.ip(*(f"route add {sender.endpoint[each]} via {sender.address[each]}" for each in VERSIONS))
+    for source, group in itertools.product(
+        (sender, sender.pod), ((owner, sender, former), (last, former, sender))
+    ):
+        net.group(*group)
+        if owner not in group:
+            owner.commit(*owner.state(last), replace=True)
+        number(net)
+        net.move(former)
+        opened = past_kube_proxy(net, sender, source)
+        net.move(owner)
+        assert all_work(opened)
+        lose_entries(former)
+        assert not any(connection.works() for connection in opened)
+
+
+@case
+def a_search_passes_the_sender_to_which_the_router_returns_its_packets():
+    """As with BGP, when the sender has begun to announce the address."""
+    net = Network(3)
+    former, sender, _ = net.nodes
+    net.group()
+    number(net)
+    opened = past_kube_proxy(net, sender, sender)
+    net.move(sender)
+    assert all_work(opened)
+    lose_entries(former)
+    assert not any(connection.works() for connection in opened)
+
+
+@case
+def a_search_passes_the_sender_that_has_become_its_buckets_target():
+    net = Spreading(4, group=4)
+    former, owner, sender, other = net.nodes
+    number(net)
+    net.spread(local({former: 1}))
+    opened = past_kube_proxy(net, sender, sender)
+    net.move(owner)
+    for target in (other, sender):
+        net.spread(local({target: 1, former: 1}, terminating=[former]))
+        assert all_work(opened)
+    lose_entries(former)
+    assert not any(connection.works() for connection in opened)
 
 
 @case
