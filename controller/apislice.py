@@ -110,9 +110,17 @@ class ApiSliceWriter:
         self._written = None
         try:
             with self._lease.guard(f"EndpointSlice {self._key}"), anyio.move_on_after(ANSWER_S):
-                await self._client.patch(
-                    self._path, manifest(wanted), msgspec.Raw, _APPLY, fieldManager="vipring", force="true"
-                )
+                # A sick server's 429s for the watches slow down all requests of the shared client. A new client also
+                # has a new connection, which may reach another server than the one that has failed the last write.
+                async with self._client.separate() as client:
+                    await client.patch(
+                        self._path,
+                        manifest(wanted),
+                        msgspec.Raw,
+                        _APPLY,
+                        fieldManager="vipring",
+                        force="true",
+                    )
                 self._written = wanted
                 self._trouble(Recovered())
                 self.repairs.changed()
