@@ -104,6 +104,10 @@ class Reason(enum.StrEnum):
         "packetLoss",
         "its link loses packets, or did so recently: announces only what cannot work without it",
     )
+    API_SERVER_NOT_READY = (  # The election sees this as SEGMENT_LOST too.
+        "apiServerNotReady",
+        "its own API server is not ready, or has been ready only for a short time",
+    )
     ADDRESS_OF_ANOTHER_NODE = "addressOfAnotherNode", "the address is another Node's own"
     NO_READY_ENDPOINT = "noReadyEndpoint", "no ready endpoint there"
     NO_LOCAL_ENDPOINTS = "noLocalEndpoints", "externalTrafficPolicy Local, and no endpoint there"

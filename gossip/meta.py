@@ -89,6 +89,10 @@ class Meta:
     """Whether the member gives up the prefixes in `lost` because its link loses packets (speaker/ring/lossylink.py)."""
     lossy_peer: int | None = None
     """The name hash of a member to which this one loses many heartbeats, while it reaches the others well."""
+    api_unready: bool = False
+    """The member has found its own node's API server not ready (speaker/ring/apiserver.py)."""
+    api_yielded: tuple[Network, ...] = ()
+    """The prefix in `lost` that is the API servers' address, while the member gives that up for its API server's sake."""
 
     def encode(self) -> bytes:
         """Return the metadata in its wire format.
@@ -113,14 +117,16 @@ class Meta:
         if self.heeds_cordon:
             fields["c"] = True
         if self.lost is not None:
-            fields["l"] = [prefix.network_address.packed + bytes([prefix.prefixlen]) for prefix in self.lost]
+            fields["l"] = _packed(self.lost)
+        if self.api_yielded:
+            fields["ay"] = _packed(self.api_yielded)
         if self.relays is not None:
             fields["r"] = self.relays
         if self.unproven:
             fields["ru"] = self.unproven
         if self.kube_proxy:
             fields["k"] = self.kube_proxy
-        states = {"w": self.waiting, "wx": self.gave_up, "y": self.lossy}
+        states = {"w": self.waiting, "wx": self.gave_up, "y": self.lossy, "a": self.api_unready}
         fields |= {key: True for key, value in states.items() if value}
         if self.lossy_peer is not None:
             fields["yp"] = self.lossy_peer
@@ -181,6 +187,8 @@ class Meta:
             gave_up=body.get(b"wx") is True,
             lossy=body.get(b"y") is True,
             lossy_peer=peer if isinstance(peer := body.get(b"yp"), int) else None,
+            api_unready=body.get(b"a") is True,
+            api_yielded=_prefixes(body.get(b"ay")) or (),
         )
 
 
@@ -190,6 +198,10 @@ _DECODED: Final = WeakValueDictionary[bytes, Meta]()
 
 def _numbers(value: object) -> tuple[int, ...] | None:
     return tuple(one for one in value if isinstance(one, int)) if isinstance(value, list) else None
+
+
+def _packed(prefixes: Iterable[Network]) -> list[bytes]:
+    return [prefix.network_address.packed + bytes([prefix.prefixlen]) for prefix in prefixes]
 
 
 def _prefixes(value: object) -> tuple[Network, ...] | None:

@@ -55,6 +55,8 @@ from speaker.announcer import (
     Output,
     ProbeResponder,
 )
+from speaker.apicheck import check_forever
+from speaker.apiyield import ApiYield
 from speaker.bgp.announcer import Bgp
 from speaker.bgp.events import SessionEvents
 from speaker.bgp.scrape import SessionScraper
@@ -90,6 +92,7 @@ from speaker.ringevents import RingEventHandler
 from speaker.serviceevents import ServiceEvents, note_on
 from speaker.startgate import StartGate
 from speaker.state import SpeakerState, StatusPage, unwatched_service
+from speaker.status import ApiServerStatus
 from speaker.statusobjects import StatusWriter
 from speaker.ticks import Ticker
 from speaker.watches import KubernetesWatches
@@ -220,6 +223,7 @@ class Speaker:
             watchers=keeper.watchers if keeper is not None else lambda _: (),
             ring_diagnostics=keeper.diagnostics if keeper is not None else RingDiagnostics,
             is_lossy=keeper.is_lossy if keeper is not None else lambda _: False,
+            api_yielded=keeper.api_yielded if keeper is not None else lambda _: (),
             node_gone=keeper.node_gone if keeper is not None else lambda _: None,
             ring_queue=keeper.queue_depth if keeper is not None else None,
             last_iteration=started,
@@ -232,6 +236,7 @@ class Speaker:
         self._loss = (
             LossYield(self.state, keeper, self._write_line) if keeper and options.yield_on_loss else None
         )
+        self._api_yield: ApiYield | None = None
         self._health_checks = HealthChecks(decider, self._put)
         self._startup = StartupCheck(self.state, lambda: self._bgp.routers, skip=options.ready_without_bgp)
         self._session_events = SessionEvents(decider, self._events)
@@ -314,6 +319,7 @@ class Speaker:
                 for announcer in self.state.announcers:
                     tasks.start_soon(announcer.run)
                 tasks.start_soon(self._health_checks.run)
+                tasks.start_soon(self._check_api_server, namespace)
                 tasks.start_soon(self._decide)
                 if self._ring is not None:
                     tasks.start_soon(self._ring.run, self._watches.api_synced)
@@ -349,6 +355,20 @@ class Speaker:
                 log.warning("contested addresses unknown", op="listEvents", error=str(error))
         else:
             self._put(partial(decider.recall, found))
+
+    async def _check_api_server(self, namespace: str) -> None:
+        """With --api-service and a ring, keep asking this node's API server whether it is ready."""
+        if self._ring is None or not (name := self._options.api_service):
+            return
+        api_yield = self._api_yield = ApiYield(
+            f"{namespace}/{name}", self.state, self._ring, self._write_line
+        )
+
+        def report(found: ApiServerStatus | None) -> None:
+            self._ticker.schedule.changed(time.monotonic())
+            self._put(partial(api_yield.checked, found))
+
+        await check_forever(process_access(self._options.kubeconfig, os.environ), api_yield.server, report)
 
     def _warn_of_ring(self) -> None:
         ring = self._options.ring
@@ -523,6 +543,8 @@ class Speaker:
                 self._boot.update(now, tick=tick)
                 if self._loss is not None:
                     self._loss.update(now, tick=tick)
+                if self._api_yield is not None:
+                    self._api_yield.update(now)
                 if self.state.decider.pending:
                     self._perform(self.state.decider.take(now))
                     if self.state.decider.warmup.has_unchecked:

@@ -38,6 +38,7 @@ IDLE_CLIENTS_FLAG = "reset-idle-clients"
 IDLE_CLIENTS_VARIABLE = "VIPRING_RESET_IDLE_CLIENTS"
 YIELD_FLAG = "yield-on-loss"
 YIELD_VARIABLE = "VIPRING_YIELD_ON_LOSS"
+API_SERVICE_VARIABLE = "VIPRING_API_SERVICE"
 RELAY_MODES = ("auto", "on", "off")
 LOCAL_PREF_ALLOWED = (0, 2**32 - 1)
 MAX_SECRET_BYTES = 64 * 1024
@@ -131,6 +132,8 @@ class SpeakerOptions:
     """Whether a node whose link loses many packets leaves its layer 2 addresses to other nodes."""
     arp_limit: int = 0
     """The ARP frames per second that the switch allows on a port; 0 for no limit."""
+    api_service: str = ""
+    """The name of the Service of the API servers' address, which a node gives up while its API server is not ready."""
 
     @property
     def resets(self) -> bool:

@@ -109,9 +109,7 @@ class RingEventHandler:
         self.eligible = candidates(members)
         for name, lost in self.eligible.items():
             if name != self._state.node:
-                self._state.journal.eligibility(
-                    name, time.monotonic(), full=not lost, lossy=self._state.is_lossy(name)
-                )
+                self._record_eligibility(name, lost, lossy=self._state.is_lossy(name))
         # Use the local copy of this speaker's metadata, because the ring's member list may still have the old one.
         self._set_lost(
             self._state.node, lost_by(self.ring.advertised_meta), lossy=self._state.is_lossy(self._state.node)
@@ -167,13 +165,18 @@ class RingEventHandler:
 
     def _set_lost(self, name: str, lost: frozenset[Network] | None, *, lossy: bool) -> None:
         """Store the prefixes in which a member may own no address. None means that it may own no address at all."""
-        self._state.journal.eligibility(
-            name, time.monotonic(), full=lost is not None and not lost, lossy=lossy
-        )
+        self._record_eligibility(name, lost, lossy=lossy)
         if lost is None:
             self.eligible.pop(name, None)
         else:
             self.eligible[name] = lost
+
+    def _record_eligibility(self, name: str, lost: frozenset[Network] | None, *, lossy: bool) -> None:
+        """Tell the journal what a member may own. One that gives up only the API servers' address has lost no link."""
+        journal, api_yielded = self._state.journal, self._state.api_yielded(name)
+        full = lost is not None and lost.issubset(api_yielded)
+        journal.eligibility(name, time.monotonic(), full=full, lossy=lossy)
+        journal.api_yield(name, api_yielded)
 
     @property
     def _decides(self) -> bool:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.address import Address, by_number
+from cluster.address import Address, Network, by_number
 from cluster.api.errorlog import ApiTroubles
 from cluster.config.model import Config
 from cluster.config.reading import MISSING, ConfigGate, Refusal, without_room
@@ -41,6 +41,7 @@ from speaker.status import (
     BRIEF,
     TABLE,
     AddressStatus,
+    ApiServerStatus,
     ApiStatus,
     ConfigStatus,
     DoubtStatus,
@@ -112,6 +113,8 @@ class SpeakerState:
     watchers: Final[Callable[[str], tuple[str, ...]]] = lambda _: ()
     ring_diagnostics: Final[Callable[[], RingDiagnostics]] = RingDiagnostics
     is_lossy: Final[Callable[[str], bool]] = lambda _: False
+    api_yielded: Final[Callable[[str], tuple[Network, ...]]] = lambda _: ()
+    api_server: ApiServerStatus | None = None
     node_gone: Final[Callable[[str], None]] = lambda _: None
     ring_queue: Final[Callable[[], int] | None] = None
     ring_counters: RingCounters | None = None
@@ -318,11 +321,9 @@ class SpeakerState:
         meta = Meta.decode(view.meta)
         # Show no failed links for a member that waits for its service proxy or Pod network, or loses packets. It uses
         # `meta.lost` to give up addresses although its links are up.
-        lost = (
-            meta.lost
-            if meta is not None and view.state.present and not (meta.waiting or meta.lossy)
-            else None
-        )
+        lost: list[Network] = []
+        if meta is not None and view.state.present and not (meta.waiting or meta.lossy):
+            lost = [prefix for prefix in meta.lost or () if prefix not in meta.api_yielded]
         event, moment = self.last_events.get(view.name, ("", None))
         return MemberStatus(
             name=view.name,
@@ -337,7 +338,7 @@ class SpeakerState:
             watchers=self.watchers(view.name),
             last_event=event,
             last_event_at=self.wall(moment) if moment is not None else "",
-            lost=tuple(map(str, lost or ())),
+            lost=tuple(map(str, lost)),
             yields_for_loss=self.is_lossy(view.name),
         )
 
@@ -381,7 +382,7 @@ class StatusPage:
             if self._key is None or self._key in decider.users(address):
                 wires = [each.status(address, state.wall) for each in advertisers]
                 if decider.is_elected(address):
-                    vip = vip_status(address, decider, wires, state.wall, state.is_lossy)
+                    vip = vip_status(address, decider, wires, state.wall, state.is_lossy, state.api_yielded)
                     self._vips.append(briefly(vip) if self._view else vip)
                     self._note_gaps(address, vip)
                 if not self._view and (route := route_status(address, decider, wires)) is not None:
@@ -470,6 +471,7 @@ class StatusPage:
             last_move=state.wall(state.last_owner_change) if state.last_owner_change is not None else "",
             view=self._view,
             wait=state.wait,
+            api_server=state.api_server,
             addresses=tuple(self._addresses),
             unserved=tuple(self._unserved),
             past_limits=self._past_limits,

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from cluster.address import Address
+from cluster.address import Address, Network
 from election.model import Reason
 from speaker.decide.anycast import Alike
 from speaker.decide.diagnosis import Diagnosis
@@ -84,6 +84,25 @@ class MemberStatus(msgspec.Struct, frozen=True):
     lost: tuple[str, ...] = ()
     yields_for_loss: bool = False
     """Whether the member leaves its layer 2 addresses to others, because its link loses packets or recently did."""
+
+
+class ApiServerState(StrEnum):
+    """What a speaker has found when it asked its own node's API server."""
+
+    READY = "ready"
+    NOT_READY = "notReady"
+    UNCHECKED = "unchecked"
+    """The speaker may not ask, or cannot verify the server's certificate. The server counts as ready."""
+
+
+class ApiServerStatus(msgspec.Struct, frozen=True):
+    """The check of the API server at the URL `server`. `state` is an `ApiServerState`, and `reason` explains it."""
+
+    server: str
+    state: str
+    reason: str = ""
+    yields: bool = False
+    """Whether this node leaves the API servers' address to others, because its server is not ready or recently was not."""
 
 
 class OutsiderStatus(msgspec.Struct, frozen=True):
@@ -584,6 +603,8 @@ class SpeakerStatus(msgspec.Struct, frozen=True):
     """The size limits (`Limit`) that each Service exceeds. Filled only in the `table` view."""
     undone: dict[str, list[str]] = {}
     """The status objects that another program keeps overwriting, by kind. Each is listed by its Service, if any."""
+    api_server: ApiServerStatus | None = None
+    """The check of this node's own API server. None unless the node has one behind the API servers' address."""
 
 
 def route_status(address: Address, decider: DecisionState, wires: Sequence[WireStatus]) -> RouteStatus | None:
@@ -608,12 +629,22 @@ def vip_status(
     wires: Sequence[WireStatus],
     wall: Callable[[float], str],
     is_lossy: Callable[[str], bool] = lambda _: False,
+    api_yielded: Callable[[str], Collection[Network]] = lambda _: (),
 ) -> VipStatus:
     """Build the status of a layer 2 address.
 
     `wires` has each announcer's state for the address. `wall` turns monotonic seconds into RFC 3339.
-    `is_lossy` tells whether a node yields its addresses because of packet loss.
+    `is_lossy` tells whether a node yields its addresses because of packet loss. `api_yielded` returns what a node
+    yields because of its API server.
     """
+
+    def named(node: str, reason: Reason) -> Reason:
+        if reason is not Reason.SEGMENT_LOST:
+            return reason
+        if any(address in prefix for prefix in api_yielded(node)):
+            return Reason.API_SERVER_NOT_READY
+        return Reason.PACKET_LOSS if is_lossy(node) else reason
+
     ranking = decider.ranking(address)
     return VipStatus(
         address=str(address),
@@ -622,10 +653,7 @@ def vip_status(
         announcing=any(wire.announcing for wire in wires if not wire.routes),
         since=wall(decider.since[address]),
         ranking=tuple(ranking.nodes),
-        excluded={
-            node: str(Reason.PACKET_LOSS if reason is Reason.SEGMENT_LOST and is_lossy(node) else reason)
-            for node, reason in sorted(ranking.excluded.items())
-        },
+        excluded={node: str(named(node, reason)) for node, reason in sorted(ranking.excluded.items())},
         interfaces=tuple(name for wire in wires for name in wire.interfaces),
         claim=next((wire.claim for wire in wires if wire.claim is not None), None),
     )

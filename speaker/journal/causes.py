@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from enum import StrEnum
 from typing import Final
 
+from cluster.address import Network
 from speaker.decide.changes import OwnerChange
 
 
@@ -21,6 +22,8 @@ class Cause(StrEnum):
     MAINTENANCE_OVER = "maintenanceOver"
     PACKET_LOSS = "packetLoss"
     PACKET_LOSS_OVER = "packetLossOver"
+    API_SERVER_NOT_READY = "apiServerNotReady"
+    API_SERVER_READY = "apiServerReady"
     NODE_CHANGED = "nodeChanged"
     ENDPOINTS_CHANGED = "endpointsChanged"
     CONFIG_CHANGED = "configChanged"
@@ -59,6 +62,8 @@ _WORDS: Final[dict[str, str]] = {
     Cause.MAINTENANCE_OVER: "the maintenance of {owner} is over",
     Cause.PACKET_LOSS: "the link of {previous} loses packets",
     Cause.PACKET_LOSS_OVER: "{owner} no longer yields for packet loss",
+    Cause.API_SERVER_NOT_READY: "the API server of {previous} is not ready",
+    Cause.API_SERVER_READY: "{owner} no longer yields for its API server",
     Cause.NODE_CHANGED: "a Node changed",
     Cause.ENDPOINTS_CHANGED: "the endpoints changed",
     Cause.CONFIG_CHANGED: "the configuration changed",
@@ -95,7 +100,14 @@ _OF_RING: Final = ("joined", "memberJoined", "memberAlive", "memberUpdated")
 _OF_GONE: Final = {"memberDead": Cause.NODE_DEAD, "memberLeft": Cause.SPEAKER_LEFT}
 
 OF_PREVIOUS: Final = frozenset(
-    {Cause.NODE_DEAD, Cause.SPEAKER_LEFT, Cause.LINK_LOST, Cause.MAINTENANCE, Cause.PACKET_LOSS}
+    {
+        Cause.NODE_DEAD,
+        Cause.SPEAKER_LEFT,
+        Cause.LINK_LOST,
+        Cause.MAINTENANCE,
+        Cause.PACKET_LOSS,
+        Cause.API_SERVER_NOT_READY,
+    }
 )
 """The causes that attribute an address's move to the state of its previously elected owner.
 
@@ -139,6 +151,7 @@ class Causes:
         self._able: set[str] = set()
         self._limited: set[str] = set()
         self._lossy: set[str] = set()
+        self._api_yielded: dict[str, Collection[Network]] = {}
         self._restored: dict[str, Cause] = {}
         self._maintained: set[str] = set()
 
@@ -149,6 +162,7 @@ class Causes:
             for names in (self._able, self._limited, self._lossy):
                 names.discard(name)
             self._restored.pop(name, None)
+            self._api_yielded.pop(name, None)
         elif event == "memberJoined":
             self._gone.pop(name, None)
 
@@ -176,6 +190,13 @@ class Causes:
             self._restored[name] = Cause.LINK_RESTORED
         return changed
 
+    def api_yield(self, name: str, yielded: Collection[Network]) -> None:
+        """Record what a live member gives up because its API server is not ready."""
+        if yielded:
+            self._api_yielded[name] = yielded
+        elif self._api_yielded.pop(name, None):
+            self._restored[name] = Cause.API_SERVER_READY
+
     def keep(self, exists: Callable[[str], bool]) -> None:
         """Forget the former members whose Node is gone."""
         self._gone = {name: cause for name, cause in self._gone.items() if exists(name)}
@@ -187,6 +208,8 @@ class Causes:
             return Cause.RELEASED
         if change.previous is None and not change.owned_before:
             return Cause.ASSIGNED
+        if any(change.ip in prefix for prefix in self._api_yielded.get(change.previous or "", ())):
+            return Cause.API_SERVER_NOT_READY
         lost = self._of_previous(change.previous, in_maintenance) if change.previous is not None else None
         return lost or self._of_owner(change.owner, change.reason)
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from itertools import accumulate
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import msgspec
 
-from cluster.address import Address
+from cluster.address import Address, Network
 from speaker.decide.changes import Decisions, OwnerChange
 from speaker.journal.causes import INTERRUPTED, OF_PREVIOUS, Cause, Causes
 from speaker.journal.entries import LOGS, OFF, AddressEntry, JournalPage, NodeEntry
@@ -169,6 +169,10 @@ class Journal:
         if self._causes.eligibility(name, full=full, lossy=lossy):
             for log in ("members", "local") if name == self._node else ("members",):
                 self._note(log, now, "restored" if full else "limited", name)
+
+    def api_yield(self, name: str, yielded: Collection[Network]) -> None:
+        """Set what a member gives up because its API server is not ready. That is named as the cause of the move."""
+        self._causes.api_yield(name, yielded)
 
     def session(self, peer: str, event: str, error: str, now: float) -> None:
         """Record an event of a BGP session. `event` is its name in the log, such as `sessionDown`."""

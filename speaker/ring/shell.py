@@ -83,6 +83,8 @@ def meta(
     segments: tuple[bytes, ...] = (),
     lossy: bool = False,
     lossy_peer: int | None = None,
+    api_unready: bool = False,
+    api_yielded: tuple[Network, ...] = (),
 ) -> bytes:
     """Encode the metadata that this speaker advertises in the ring. `instance` differs for each process start.
 
@@ -111,6 +113,8 @@ def meta(
         segments=segments,
         lossy=lossy,
         lossy_peer=lossy_peer,
+        api_unready=api_unready,
+        api_yielded=api_yielded,
     )
     try:
         return made.encode()
@@ -191,6 +195,8 @@ class RingKeeper:
         self._withheld: frozenset[Network] | None = frozenset()
         self._lossy: frozenset[Network] | None = None
         self._lossy_peer: int | None = None
+        self._api_unready = False
+        self._api_yielded: tuple[Network, ...] = ()
         self.ring: Ring | None = None
         self.table: Final = MemberTable(node)
         """The members as of the last call of `on_event`."""
@@ -294,6 +300,14 @@ class RingKeeper:
         if name_hash != before and self.ring is not None:
             self.ring.set_meta(self._meta())
 
+    def set_api_server(self, *, unready: bool, yielded: Network | None) -> None:
+        """Advertise whether this node's API server is `unready`, and the API servers' address if it is `yielded`."""
+        prefixes = () if yielded is None else (yielded,)
+        if (unready, prefixes) != (self._api_unready, self._api_yielded):
+            self._api_unready = unready
+            self._api_yielded = prefixes
+            self._advertise_meta(urgent=True)
+
     def _advertise_meta(self, *, urgent: bool = False) -> None:
         if self.ring is not None:
             self.ring.set_meta(self._meta(), urgent=urgent)
@@ -309,6 +323,13 @@ class RingKeeper:
     def is_lossy(self, name: str) -> bool:
         """Whether a member, which may be this speaker, yields its addresses because of packet loss."""
         return self._lossy is not None if name == self._node else name in self.table.lossy
+
+    def api_yielded(self, name: str) -> tuple[Network, ...]:
+        """The API servers' address, if a member gives it up for its API server's sake. That may be this speaker."""
+        if name == self._node:
+            return self._api_yielded
+        advertised = self.table.metas.get(name)
+        return advertised.api_yielded if advertised is not None else ()
 
     def members(self) -> Mapping[str, MemberView]:
         """Return a copy of all known members, including this speaker. Frequent callers should read `table` instead."""
@@ -457,7 +478,9 @@ class RingKeeper:
             ignores_label=self._ignores_label,
             always_ignores_label=self._always_ignores_label,
             label_inherited=self._label_inherited,
-            lost=self._eligibility.lost.union(self._withheld or self._lossy or (), self._yielded),
+            lost=self._eligibility.lost.union(
+                self._withheld or self._lossy or (), self._yielded, self._api_yielded
+            ),
             segments=self._blocked,
             relays=self._relays,
             unproven=self._unproven,
@@ -467,6 +490,8 @@ class RingKeeper:
             heeds_cordon=self._heeds_cordon,
             lossy=self._lossy is not None,
             lossy_peer=self._lossy_peer,
+            api_unready=self._api_unready,
+            api_yielded=self._api_yielded,
         )
 
     async def _become_eligible(self, ring: Ring, tasks: TaskGroup, api_synced: anyio.Event) -> None:

@@ -4,7 +4,7 @@ import pytest
 
 from tests.chart.helm import CHART, container, pod
 from tests.chart.rendered import rights
-from vipring.daemon.flags import parse_controller
+from vipring.daemon.flags import parse_controller, parse_speaker
 
 ON = {"apiServer": {"address": "198.18.1.1"}}
 
@@ -13,7 +13,10 @@ def test_it_adds_one_service_and_no_right_of_a_speaker(helm, default):
     found = helm.render(ON)
     assert found.keys() - default.keys() == {"Service/metallb-api"}
     assert rights(found, "metallb-speaker") == rights(default, "metallb-speaker") != set()
-    assert container(found, "speaker") == container(default, "speaker")
+    speaker = container(found, "speaker")
+    speaker["env"].remove({"name": "VIPRING_API_SERVICE", "value": "metallb-api"})
+    assert speaker == container(default, "speaker")
+    assert parse_speaker(["--node-name=n1"], {"VIPRING_API_SERVICE": "api"}).api_service == "api"
     assert "endpointslices" not in str(rights(default, "metallb-controller"))
     names = [
         parse_controller(container(each, "controller")["args"][1:], {}).api_service

@@ -18,6 +18,7 @@ from controller.options import ControllerOptions
 from reporter.options import DEFAULT_SPEAKER_LABELS, ReporterOptions
 from speaker.options import (
     ALWAYS,
+    API_SERVICE_VARIABLE,
     CORDON_FLAG,
     CORDON_VARIABLE,
     DEFAULT_GRACE_S,
@@ -293,6 +294,12 @@ def speaker_parser() -> argparse.ArgumentParser:
         "--ready-without-bgp",
         "become ready without waiting for a BGP session that other speakers have, so that a rolling update continues",
     )
+    parser.add_argument(
+        "--api-service",
+        metavar="NAME",
+        help="give up the address of this Service of the namespace while the node's own API server is not ready "
+        f"({API_SERVICE_VARIABLE}); the chart's apiServer.address sets it",
+    )
     _add_relay_flags(parser)
     parser.add_argument("--insecure-ring", action="store_true", help="run the ring without encryption")
     _without_effect(parser, *_IDLE_OF_SPEAKER)
@@ -426,6 +433,7 @@ def parse_speaker(argv: Sequence[str], env: Mapping[str, str]) -> SpeakerOptions
         connection_grace_s=source.duration(GRACE_FLAG, DEFAULT_GRACE_S, GRACE_ALLOWED_S, GRACE_VARIABLE),
         reset_idle_clients=source.switch(IDLE_CLIENTS_FLAG, IDLE_CLIENTS_VARIABLE, default=True),
         yield_on_loss=source.switch(YIELD_FLAG, YIELD_VARIABLE, default=True),
+        api_service=source.text("api-service", API_SERVICE_VARIABLE)[0],
         version=__version__,
     )
 

@@ -11,6 +11,7 @@ from vipring.health.catalog import CATALOG, SEVERITIES, Finding
 from vipring.health.checks import (
     addresses,
     apiaddress,
+    apiservers,
     boot,
     controllers,
     datapath,
@@ -106,6 +107,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     reachability.check_isolation,
     environment.check_environment,
     apiaddress.check_api_address,
+    apiservers.check_api_servers,
     undone.check_undone_writes,
     resilience.check_single_nodes,
     resilience.check_ingress_replicas,

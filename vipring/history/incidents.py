@@ -63,6 +63,7 @@ _PLANNED_MOVES: Final[dict[str, str]] = {
     Cause.MAINTENANCE: "handed over addresses for maintenance",
     Cause.MAINTENANCE_OVER: "took over addresses after maintenance",
     Cause.PACKET_LOSS_OVER: "took over addresses after packet loss",
+    Cause.API_SERVER_READY: "took over the API servers' address again",
     Cause.LINK_RESTORED: "took over addresses once able to announce",
 }
 _MEMBERS: Final = {

@@ -96,6 +96,11 @@ spec:
         - name: VIPRING_RESET_CONNECTIONS
           value: "true"
         {{- end }}
+        {{- if $v.apiServer.address }}
+        {{- /* A variable, because an image of an earlier release would refuse the flag. */}}
+        - name: VIPRING_API_SERVICE
+          value: {{ include "vipring.apiService" . | quote }}
+        {{- end }}
         {{- with include "vipring.https.env" $part }}{{ trim . | nindent 8 }}{{ end }}
         ports:
         - {name: monitoring, containerPort: {{ $v.prometheus.metricsPort }}}

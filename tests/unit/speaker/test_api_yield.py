@@ -1,0 +1,154 @@
+"""When a node gives up the API servers' address, given its own server's state and what the other members say."""
+
+from dataclasses import replace
+from ipaddress import ip_address, ip_network
+
+import msgspec
+import pytest
+
+from cluster.objects import EndpointPort, ServicePort
+from gossip.meta import Meta
+from speaker.apiyield import ApiYield
+from speaker.decide.changes import OwnerChange
+from speaker.journal.causes import Causes
+from speaker.ring.apiserver import CONFIRM_S, HOLD_S, LONGEST_HOLD_S, SETTLE_S
+from speaker.ring.members import lost_by
+from speaker.status import ApiServerStatus, vip_status
+from tests.unit.speaker.boot_builders import decider, settled
+from tests.unit.speaker.booted import RUNNING, WAITING, Booted
+from tests.unit.speaker.builders import view
+
+ADDRESS, OTHER = ip_address("198.18.1.7"), ip_address("198.18.1.204")
+SERVICE = "default/s0"
+SERVERS = {f"n{number}": f"198.18.0.{number}" for number in (1, 2, 3)}
+UNREADY = replace(RUNNING, api_unready=True)
+YIELDING = replace(UNREADY, lost=(ip_network(ADDRESS),), api_yielded=(ip_network(ADDRESS),))
+STEP_S = 0.5
+
+
+class Server:
+    """n1, which ranks first for ADDRESS, and n2 second. The worker n4 has no API server."""
+
+    def __init__(self, servers=SERVERS):
+        services = (str(ADDRESS), "Local", servers), (str(OTHER), "Local", {"n1": "198.19.1.2"})
+        self.decider = decider(*services, nodes=4)
+        booted = Booted(self.decider, booted=False)
+        self.ring = booted.ring
+        self.state = booted.state
+        self.now = 0.0
+        self.lines = []
+        self.others = dict.fromkeys(["n2", "n3", "n4"], RUNNING)
+        self.keeper = ApiYield(SERVICE, self.state, self.ring, self.lines.append)
+
+    def owner(self, state, seconds, **others):
+        """Let time pass with n1's server in this state, and return the address's owner. A member of None is dead."""
+        self.others |= others
+        alive = {name: said for name, said in self.others.items() if said is not None}
+        self.ring.table.replace(view(name, "", meta=said.encode()) for name, said in alive.items())
+        for name, said in self.others.items():
+            self.decider.set_member(name, said and lost_by(said), "memberUpdated")
+        settled(self.decider)
+        self.keeper.checked(ApiServerStatus("https://198.18.0.1:6443", state))
+        for _ in range(round(seconds / STEP_S) + 1):
+            self.keeper.update(self.now)
+            self.decider.set_member("n1", lost_by(self.ring.advertised_meta), "joined")
+            settled(self.decider)
+            self.now += STEP_S
+        assert self.decider.owner(OTHER) == "n1"
+        return self.decider.owner(ADDRESS)
+
+
+def test_it_yields_only_this_address_until_its_server_has_been_ready_for_a_while():
+    server = Server()
+    assert server.owner("ready", 10) == "n1"
+    assert server.owner("notReady", CONFIRM_S - STEP_S) == "n1"
+    assert server.ring.advertised_meta.api_unready
+    assert server.owner("notReady", 0) == "n2"
+    assert server.state.api_server.yields
+    status = vip_status(ADDRESS, server.decider, [], str, api_yielded=server.ring.api_yielded)
+    assert status.excluded["n1"] == "apiServerNotReady"
+    assert server.state._member(view("n1", "", meta=server.ring.advertised_meta.encode())).lost == ()
+    assert server.owner("ready", HOLD_S - STEP_S) == "n2"
+    assert server.owner("ready", 0) == "n1"
+    events = [line.event for line in server.lines]
+    assert events == ["apiServerNotReady", "apiYieldStarted", "apiServerReady", "apiYieldEnded"]
+
+
+def test_an_earlier_release_reads_the_yield_without_the_new_fields():
+    server = Server()
+    server.owner("notReady", 10)
+    earlier = replace(server.ring.advertised_meta, api_unready=False, api_yielded=())
+    assert lost_by(Meta.decode(earlier.encode())) == {ip_network(ADDRESS)}
+
+
+@pytest.mark.parametrize("others", [UNREADY, WAITING, YIELDING, None])
+def test_it_keeps_the_address_if_no_other_server_is_ready(others):
+    assert Server().owner("notReady", 100, n2=others, n3=others) == "n1"
+
+
+def test_it_keeps_the_address_if_the_servers_notice_a_common_fault_and_its_end_one_after_the_other():
+    server = Server()
+    assert server.owner("notReady", CONFIRM_S - STEP_S) == "n1"
+    assert server.owner("notReady", 100, n2=UNREADY, n3=UNREADY) == "n1"
+    assert server.owner("notReady", SETTLE_S - STEP_S, n2=RUNNING) == "n1"
+    assert server.owner("ready", 100) == "n1"
+
+
+def test_a_yielded_address_stays_with_its_new_owner_when_all_servers_fail():
+    server = Server()
+    assert server.owner("notReady", 10) == "n2"
+    assert server.owner("notReady", 100, n2=UNREADY, n3=UNREADY) == "n2"
+    assert server.owner("ready", CONFIRM_S) == "n1", "the only ready server does not wait for the hold time"
+
+
+def test_it_takes_the_address_back_at_once_if_that_would_have_no_owner():
+    server = Server()
+    assert server.owner("notReady", 10) == "n2"
+    assert server.owner("notReady", 0, n2=None, n3=YIELDING) == "n1"
+
+
+def test_a_server_that_cannot_be_checked_or_fails_single_checks_keeps_the_address():
+    server = Server()
+    assert server.owner("unchecked", 100) == "n1"
+    for _ in range(10):
+        assert server.owner("notReady", 1) == server.owner("ready", 1) == "n1"
+
+
+def test_a_server_that_keeps_failing_waits_longer_each_time():
+    server = Server()
+    for hold_s in (30, 60, 120, 240, 480, LONGEST_HOLD_S, LONGEST_HOLD_S):
+        assert server.owner("notReady", 10) == server.owner("ready", hold_s - 1) == "n2"
+        assert server.owner("ready", 1) == "n1"
+    server.owner("ready", LONGEST_HOLD_S)
+    assert (server.owner("notReady", 10), server.owner("ready", HOLD_S)) == ("n2", "n1")
+
+
+def test_it_yields_nothing_beside_a_member_that_cannot_read_single_prefixes():
+    assert Server().owner("notReady", 100, n4=replace(RUNNING, lost=None)) == "n1"
+
+
+def test_the_server_is_the_nodes_own_endpoint_on_the_port_that_is_no_further_one():
+    assert Server({"n2": "198.18.0.2"}).keeper.server() == ""
+    server = Server()
+    service = server.decider.services[SERVICE]
+    spec = msgspec.structs.replace(service.spec, ports=[ServicePort(443), ServicePort(80)])
+    server.decider.set_service(msgspec.structs.replace(service, spec=spec))
+    (piece,) = server.decider.slices(SERVICE)
+    server.decider.set_slice(msgspec.structs.replace(piece, ports=(EndpointPort(80), EndpointPort(6443))))
+    settled(server.decider)
+    assert server.keeper.server() == "https://198.18.0.1:6443"
+
+
+def test_the_journal_names_the_api_server_for_this_address_only():
+    causes = Causes()
+    causes.api_yield("n1", [ip_network(ADDRESS)])
+
+    def cause(address, previous, owner):
+        change = OwnerChange(
+            address, (SERVICE,), owner=owner, previous=previous, reason="memberUpdated", owned_before=True
+        )
+        return causes.of(change, lambda node: node == "n1")
+
+    assert (cause(ADDRESS, "n1", "n2"), cause(OTHER, "n1", "n2")) == ("apiServerNotReady", "maintenance")
+    causes.api_yield("n1", [])
+    assert cause(ADDRESS, "n2", "n1") == "apiServerReady"

@@ -1,0 +1,33 @@
+"""What the speakers have found when they asked their own nodes' API servers (docs/api-address.md). Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from speaker.status import ApiServerState
+from vipring.health.catalog import Finding
+from vipring.health.snapshot import Snapshot
+from vipring.health.wording.words import grouped, of_nodes
+
+
+def check_api_servers(snapshot: Snapshot) -> Iterator[Finding]:
+    """Report the API servers that are not ready, and those that their speakers cannot check."""
+    found = {node: status.api_server for node, status in snapshot.heard().items() if status.api_server}
+
+    def by_reason(state: ApiServerState) -> Iterator[tuple[str, list[str]]]:
+        yield from grouped([(check.reason, node) for node, check in found.items() if check.state == state])
+
+    for reason, nodes in by_reason(ApiServerState.NOT_READY):
+        yield of_nodes(
+            "ApiServerNotReady",
+            nodes,
+            f"the node's own API server is not ready ({reason})",
+            "read the logs of that API server and of its etcd",
+        )
+    for reason, nodes in by_reason(ApiServerState.UNCHECKED):
+        yield of_nodes(
+            "ApiServerCheckOff",
+            nodes,
+            f"the check of the node's own API server is off ({reason}), so the API servers' address would leave a sick server late",
+            "let the speakers read /readyz of each API server; see docs/api-address.md",
+        )
