@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
+from cluster.classes import is_served
 from cluster.flags import flags_of
 
 SERVICE_NAME = "kubernetes.io/service-name"
@@ -122,8 +123,8 @@ class Service(Object, frozen=True):
     """A bitmap of all ports (portbits.py), if `slim_service` has truncated `spec.ports`. It is not an API field."""
 
     def is_of_class(self, lb_class: str) -> bool:
-        """Whether the Service's loadBalancerClass equals `lb_class`. An empty one matches Services without a class."""
-        return self.spec.load_balancer_class == (lb_class or None)
+        """Whether a vipring with this `--lb-class` serves the Service's loadBalancerClass."""
+        return is_served(self.spec.load_balancer_class, lb_class)
 
 
 class EndpointConditions(Object, frozen=True):

@@ -32,6 +32,9 @@ rbac:
 apiServer:
   # IPv4 or IPv6, from a pool that exists already. Empty: none. The controllers then run on control-plane nodes.
   address: ""
+  # Give its Service the class vipring.io/api-server, which keeps other load balancers away. loadBalancerClass wins over it.
+  # Set it together with the address, because Kubernetes cannot change the class of an existing Service.
+  ownClass: false
   # The port on that address. It leads to the servers' own port, whichever that is.
   port: 6443
   # More TCP ports, which lead to the same port of the servers' nodes. RKE2's nodes join by 9345.

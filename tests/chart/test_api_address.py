@@ -2,6 +2,7 @@
 
 import pytest
 
+from cluster.classes import API_CLASS
 from tests.chart.helm import CHART, container, pod
 from tests.chart.rendered import rights
 from vipring.daemon.flags import parse_controller, parse_speaker
@@ -36,6 +37,15 @@ def test_the_service_has_the_family_the_class_and_the_ports(each_helm):
         "Local",
     )
     assert [each["port"] for each in spec["ports"]] == [443, 9345]
+
+
+def test_only_its_value_gives_the_service_a_class_and_the_users_class_wins(each_helm):
+    own = {"apiServer": ON["apiServer"] | {"ownClass": True}}
+    plain, classed, users = map(each_helm.render, (ON, own, own | {"loadBalancerClass": "a.b/c"}))
+    assert users["Service/metallb-api"]["spec"]["loadBalancerClass"] == "a.b/c"
+    assert classed["Service/metallb-api"]["spec"].pop("loadBalancerClass") == API_CLASS
+    # Nothing else differs, so replacing the Service restarts no Pod.
+    assert classed == plain
 
 
 def test_the_controllers_need_a_control_plane_node_beside_the_users_own_terms(helm):

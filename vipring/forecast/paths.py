@@ -36,9 +36,8 @@ class Paths:
         self._services: dict[str, ServiceFacts] = {}
         self._sites: dict[str, Site] = {}
         self.left_out: list[str] = []
-        classes = {each.pod.lb_class or None for each in snapshot.speakers if each.pod}
         for service in snapshot.services:
-            if service.lb_class in classes and service.addresses and self._serves(service.key):
+            if snapshot.announces_class(service) and service.addresses and self._serves(service.key):
                 self._services[service.key] = service
             else:
                 self.left_out.append(service.key)

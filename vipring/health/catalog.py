@@ -114,6 +114,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "OtherLoadBalancer": Kind("warning"),
     "KubeVipInPool": Kind("warning"),
     "ApiAddressNeededToStart": Kind("warning"),
+    "ApiAddressWithoutClass": Kind("warning"),
     "ApiAddressNotCertified": Kind("warning"),
     "ApiServerWithoutNode": Kind("warning"),
     "ApiServerNotReady": Kind("warning"),

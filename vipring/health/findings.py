@@ -106,6 +106,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     reachability.check_reachability,
     reachability.check_isolation,
     environment.check_environment,
+    apiaddress.check_api_class,
     apiaddress.check_api_address,
     apiservers.check_api_servers,
     undone.check_undone_writes,

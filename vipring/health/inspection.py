@@ -208,3 +208,5 @@ class Inspection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     certified: tuple[str, ...] | None = None
     meant: dict[str, MeantWorkload] = {}
     """The likely workload of each Service that has no endpoints, if there is one."""
+    kubernetes_version: str = ""
+    """The API server's gitVersion, such as v1.34.3+k3s1. It is read only for the API servers' address."""

@@ -13,6 +13,7 @@ from typing import Final
 
 import msgspec
 
+from cluster.classes import is_served
 from cluster.services.inventory import Entry, Use
 from controller.status import ControllerStatus
 from reporter.status import ReporterStatus
@@ -348,6 +349,14 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, di
         """Return `comparison`, or an empty one if the compared controller is no longer the leader."""
         pod = self.leader_pod()
         return self.comparison if pod and pod.name == self.comparison.controller else Comparison()
+
+    def announces_class(self, service: ServiceFacts) -> bool:
+        """Return whether any speaker serves the Service's loadBalancerClass."""
+        return any(is_served(service.lb_class, each) for each in self._speaker_classes)
+
+    @cached_property
+    def _speaker_classes(self) -> set[str]:
+        return {each.pod.lb_class or "" for each in self.speakers if each.pod}
 
     def age_s(self, since: str) -> float:
         """Return the seconds from the RFC 3339 time `since` to the snapshot, or infinity if it is invalid."""

@@ -15,6 +15,7 @@ rbac:
   viewers: []
 apiServer:
   address: ""
+  ownClass: false
   port: 6443
   extraPorts: []
 speaker:

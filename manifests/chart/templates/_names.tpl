@@ -20,6 +20,12 @@
 {{- include "vipring.fullname" . | trunc 59 | trimSuffix "-" }}-api
 {{- end -}}
 
+{{/* That Service's loadBalancerClass, if any. It is immutable, so only values decide it. cluster/classes.py has the same name. */}}
+{{- define "vipring.apiClass" -}}
+{{- $v := include "vipring.values" . | fromJson -}}
+{{- $v.loadBalancerClass | default ($v.apiServer.ownClass | ternary "vipring.io/api-server" "") -}}
+{{- end -}}
+
 {{- define "vipring.image" -}}
 {{- $image := (include "vipring.values" . | fromJson).image -}}
 {{- $image.repository }}:{{ $image.tag | default .Chart.AppVersion -}}

@@ -6,7 +6,7 @@ kind: Service
 metadata: {{- include "vipring.metadata" (list $ "" (include "vipring.apiService" $) nil (dict "metallb.io/loadBalancerIPs" .)) | nindent 2 }}
 spec:
   type: LoadBalancer
-  {{- with $v.loadBalancerClass }}
+  {{- with include "vipring.apiClass" $ }}
   loadBalancerClass: {{ quote . }}
   {{- end }}
   # Nodes with a working API server announce the address.

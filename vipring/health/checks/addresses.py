@@ -12,6 +12,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from cluster.classes import is_served
 from cluster.remedies.advice import Advice, Remedy
 from cluster.remedies.announcement import Announcement, Owner
 from cluster.text import few, shown
@@ -163,7 +164,7 @@ def _carries(status: SpeakerStatus, version: int) -> bool:
 def _without_speakers(snapshot: Snapshot) -> list[AddressRow]:
     """Build the address rows from the Services alone, for when no speaker responds and any table is stale."""
     ours = {key for row in (snapshot.table.addresses if snapshot.table else ()) for key in row.services}
-    services = (each for each in snapshot.services if each.lb_class is None or each.key in ours)
+    services = (each for each in snapshot.services if is_served(each.lb_class, "") or each.key in ours)
     hidden = any(each.state in {"silent", "down", "metallb"} for each in conditions(snapshot).values())
     state, reason = (
         ("unknown", "no speaker answers") if hidden or snapshot.failure else ("unannounced", _NO_SPEAKER)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from typing import Final
 
 import msgspec
 
@@ -11,8 +12,15 @@ from cluster.text import few
 from controller.apiservers import ApiServer
 from vipring.health.catalog import Finding, finding
 from vipring.health.checks.addresses import AddressRow
+from vipring.health.checks.environment import SERVICE_LB
 from vipring.health.inspection import Inspection
 from vipring.health.snapshot import Snapshot
+
+_WITH_SERVICE_LB: Final = {"+k3s": "k3s", "+rke2": "RKE2"}
+"""The distributions that contain ServiceLB, by their mark in the API server's version."""
+_TAKES_PORT: Final = (
+    "take the API servers' port on every node, so that even their own addresses stop answering"
+)
 
 
 class ApiAddressRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -38,6 +46,37 @@ def api_address_row(snapshot: Snapshot, rows: Iterable[AddressRow] = ()) -> ApiA
     row = next((each for each in rows if each.address == address and each.state != "unannounced"), None)
     owners = () if row is None else (row.owner,) if row.owner else row.nodes
     return ApiAddressRow(service=kept.service, address=address, owners=owners, servers=kept.servers)
+
+
+def check_api_class(snapshot: Snapshot) -> Iterator[Finding]:
+    """Report the Service of the API servers' address if ServiceLB would claim it, now or when it is turned on."""
+    row, seen = api_address_row(snapshot), snapshot.inspection
+    if row is None or seen is None:
+        return
+    if not any(each.key == row.service and each.lb_class is None for each in snapshot.services):
+        return
+    if _runs_service_lb(seen):
+        threat = f"ServiceLB runs, and will {_TAKES_PORT}"
+    elif name := _distribution_with_service_lb(seen):
+        threat = f"if {name}'s ServiceLB is ever turned on, it will {_TAKES_PORT}"
+    else:
+        return
+    yield finding(
+        "ApiAddressWithoutClass",
+        f"Service {row.service}",
+        f"it has no loadBalancerClass, and {threat}",
+        "Connect by a server's own address, and delete this Service, because its class cannot change. "
+        "Then run `helm upgrade` with --no-hooks and apiServer.ownClass=true. "
+        "The address is down between the two steps, whose commands are in docs/api-address.md.",
+    )
+
+
+def _runs_service_lb(seen: Inspection) -> bool:
+    return any(each.product == SERVICE_LB for each in seen.balancers)
+
+
+def _distribution_with_service_lb(seen: Inspection) -> str:
+    return next((name for mark, name in _WITH_SERVICE_LB.items() if mark in seen.kubernetes_version), "")
 
 
 def check_api_address(snapshot: Snapshot) -> Iterator[Finding]:

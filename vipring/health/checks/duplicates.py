@@ -27,10 +27,9 @@ def check_duplicates(snapshot: Snapshot) -> Iterator[Finding]:
     # Check only pool addresses. Another load balancer, such as k3s's, may write node IPs into every Service's status.
     pooled = {row.address for row in table.addresses}
     pooled.update(address for each in table.unserved if each.pools for address in each.addresses)
-    classes = {each.pod.lb_class or "" for each in snapshot.speakers if each.pod}
     having: dict[str, list[ServiceFacts]] = {}
     for each in snapshot.services:
-        if (each.lb_class or "") in classes and each.sharing is not None:
+        if snapshot.announces_class(each) and each.sharing is not None:
             for address in pooled.intersection(each.addresses):
                 having.setdefault(address, []).append(each)
     for address, services in sorted(having.items()):

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from cluster.address import Network
+from cluster.classes import is_served
 from cluster.remedies.allocation import Allocation
 from cluster.remedies.announcement import Announcement, Placement
 from cluster.text import few, shown
@@ -120,7 +121,7 @@ def check_classes(snapshot: Snapshot) -> Iterator[Finding]:
     if not classes or None in classes:
         return
     waiting = (each for each in snapshot.services if not (each.addresses or each.has_hostname))
-    others = (each for each in waiting if (each.lb_class or "") not in classes)
+    others = (each for each in waiting if not any(is_served(each.lb_class, one or "") for one in classes))
     ours = few(sorted(filter(None, classes)))
     for name, keys in grouped(
         (each.lb_class or "", each.key) for each in others if snapshot.age_s(each.created) >= FIRST_S

@@ -64,6 +64,7 @@ async def inspect(
             servers = {each.name for each in snapshot.nodes if each.control_plane}
             reads["who needs the API servers' address"] = partial(reader.api_hosts, servers)
             reads["the API server's certificate"] = reader.certificate
+            reads["the distribution of Kubernetes"] = reader.distribution
         if not snapshot.reporters:
             reads["ingress controllers"] = reader.ingress_classes
     unchecked = await failures_of(reads)
@@ -125,6 +126,10 @@ class _Reader:
     async def version(self) -> None:
         version = await self._client.get("/version", Tree)
         self.seen = replace(self.seen, obstacles=tuple(of_kubernetes(version)))
+
+    async def distribution(self) -> None:
+        version = await self._client.get("/version", Tree)
+        self.seen = replace(self.seen, kubernetes_version=version.get("gitVersion", ""))
 
     async def kube_proxy(self) -> None:
         found = await read_kube_proxy(self._client)

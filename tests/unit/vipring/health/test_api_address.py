@@ -9,13 +9,15 @@ import pytest
 from msgspec.structs import replace
 from rich.console import Console
 
+from cluster.classes import API_CLASS
 from cluster.errors import ClusterError
 from controller.apiservers import ApiServer, ApiServers
 from tests.clusters import snapshot
 from tests.unit.vipring.health.snapshots import leader_says
+from vipring.health.checks.environment import SERVICE_LB
 from vipring.health.collecting.apiaddress import api_hosts, certified_addresses
 from vipring.health.findings import findings
-from vipring.health.inspection import Inspection
+from vipring.health.inspection import Balancer, Inspection
 from vipring.health.overview import overview
 from vipring.status import render
 
@@ -57,6 +59,36 @@ def test_each_way_to_be_locked_out_has_its_finding():
     assert said(kept(), api_hosts={"Pod": ADDRESS}) == ["ApiAddressNeededToStart"]
     assert said(kept((ApiServer("198.18.7.7"),))) == ["ApiServerWithoutNode"]
     assert said(PLAIN, certified=(), api_hosts={"Pod": ADDRESS}) == []
+
+
+def of_class(known, name):
+    return replace(known, services=(replace(SERVICE, lb_class=name), *known.services[1:]))
+
+
+@pytest.mark.parametrize(
+    "seen",
+    [
+        {"kubernetes_version": "v1.34.3+k3s1"},
+        {"kubernetes_version": "v1.34.3+rke2r1"},
+        {"balancers": (Balancer(product=SERVICE_LB),)},
+    ],
+)
+def test_the_service_needs_a_class_wherever_service_lb_can_run(seen):
+    assert said(kept(), **seen) == ["ApiAddressWithoutClass"]
+    assert said(of_class(kept(), API_CLASS), **seen) == []
+    assert said(PLAIN, **seen) == []
+    assert said(kept(), kubernetes_version="v1.34.3") == []
+
+
+def test_a_pending_service_of_the_own_class_is_not_taken_for_another_load_balancers():
+    def found(name):
+        pending = replace(SERVICE, key="a/b", addresses=(), lb_class=name, created="2020-01-01T00:00:00Z")
+        controllers = tuple(replace(each, pod=replace(each.pod, lb_class="")) for each in PLAIN.controllers)
+        known = replace(PLAIN, services=(*PLAIN.services, pending), controllers=controllers)
+        return {each.id for each in findings(known)}
+
+    assert "ClassNotServed" in found("a.b/c")
+    assert found(API_CLASS) == found(None)
 
 
 def test_the_hosts_come_from_kubeadm_kube_proxy_and_the_pods_of_control_plane_nodes():
