@@ -14,6 +14,7 @@ EXAMPLES: Final = examples(
     "vipring doctor",
     "vipring doctor --connect",
     "vipring doctor --pre --context staging",
+    "vipring doctor --api-address 192.168.1.10",
     "vipring doctor --bundle report.json.gz",
     "vipring doctor --from report.json.gz --json",
 )
@@ -37,6 +38,14 @@ def doctor(
     context: Context = None,
     namespace: Namespace = None,
     as_json: Json = False,
+    api_address: Annotated[
+        str | None,
+        typer.Option(
+            "--api-address",
+            metavar="IP",
+            help="Also check whether the API servers can safely get this address, before you set apiServer.address.",
+        ),
+    ] = None,
 ) -> None:
     """Show the cause, the node and a remedy for each problem.
 
@@ -45,14 +54,19 @@ def doctor(
     Exit 0 if the load balancer is healthy, 1 if clients are affected or at risk, and 2 if its health is unknown. If you
     lack the permissions for a check, it is reported as not checked. With --pre, that causes exit status 2.
     """
+    from cluster.address import parsed
     from vipring.doctor import run
 
     if saved is not None and (pre or connect or bundle):
         fail("--from reads no cluster, so it excludes --pre, --connect and --bundle", 2)
+    if api_address is not None and saved is not None:
+        fail("--from reads no cluster, so it excludes --api-address", 2)
+    if api_address is not None and parsed(api_address) is None:
+        fail("--api-address takes one IPv4 or IPv6 address, without a port", 2)
     if pre and connect:
         fail("--pre and --connect exclude each other", 2)
     where = Where(kubeconfig=kubeconfig, context=context)
     if saved is not None:
         raise typer.Exit(run.from_bundle(saved, where, as_json=as_json))
-    wanted = run.Wanted(pre=pre, connect=connect, bundle=bundle)
+    wanted = run.Wanted(pre=pre, connect=connect, bundle=bundle, api_address=api_address or "")
     raise typer.Exit(run.from_cluster(where, namespace, wanted, as_json=as_json))

@@ -40,11 +40,12 @@ _HINT: Final = 1000
 
 
 class Wanted(NamedTuple):
-    """The options --pre, --connect and --bundle."""
+    """The options --pre, --connect, --bundle and --api-address."""
 
     pre: bool = False
     connect: bool = False
     bundle: Path | None = None
+    api_address: str = ""
 
 
 def from_bundle(path: Path, where: Where, *, as_json: bool) -> int:
@@ -84,7 +85,9 @@ async def examine(where: Where, wanted: Wanted, progress: Progress) -> tuple[Sna
         if snapshot.failure:
             return snapshot, None
         progress("reading the cluster's objects")
-        seen = await inspect(opened.client, snapshot, opened.pods, before_install=wanted.pre)
+        seen = await inspect(
+            opened.client, snapshot, opened.pods, before_install=wanted.pre, api_address=wanted.api_address
+        )
         if not wanted.pre:
             journals = await _journals(where, opened, snapshot, progress)
             seen = _with_moves(seen, journals)

@@ -116,6 +116,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "ApiAddressNeededToStart": Kind("warning"),
     "ApiAddressWithoutClass": Kind("warning"),
     "ApiAddressNotCertified": Kind("warning"),
+    "ApiAddressInIpvsMode": Kind("warning"),
     "ApiServerWithoutNode": Kind("warning"),
     "ApiServerNotReady": Kind("warning"),
     "LeftoverWebhook": Kind("warning"),

@@ -106,6 +106,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     reachability.check_reachability,
     reachability.check_isolation,
     environment.check_environment,
+    apiaddress.check_planned_address,
     apiaddress.check_api_class,
     apiaddress.check_api_address,
     apiservers.check_api_servers,
@@ -128,7 +129,7 @@ def findings(snapshot: Snapshot) -> list[Finding]:
     """
     checks = CHECKS
     if snapshot.inspection is not None and snapshot.inspection.before_install:
-        checks = (environment.check_environment,)
+        checks = (environment.check_environment, apiaddress.check_planned_address)
     elif blind := [*installation.check_access(snapshot)]:
         return blind
     if installation.lacks_table(snapshot):

@@ -185,8 +185,8 @@ class Inspection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     `ingress_classes` are the IngressClasses and GatewayClasses, by kind and name.
     `ingress_backends` are the Services behind an Ingress.
     `pooled_vips` are kube-vip's own addresses inside a pool.
-    `api_hosts` has the API server's host in each object that control-plane nodes need to start.
-    `certified` are the IP addresses in the API server's certificate. Both are read only if vipring keeps the servers' address.
+    `api_hosts` has the API server's host in each object that control-plane nodes need to start, or "" if that is unknown.
+    `certified` are the IP addresses in the API server's certificate. Both are read only for the API servers' address.
     `unchecked` maps each check whose data is missing to the reason.
     """
 
@@ -210,3 +210,7 @@ class Inspection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The likely workload of each Service that has no endpoints, if there is one."""
     kubernetes_version: str = ""
     """The API server's gitVersion, such as v1.34.3+k3s1. It is read only for the API servers' address."""
+    planned_api_address: str = ""
+    """The address of --api-address. It is checked in place of the one that the API servers may have."""
+    resolved: dict[str, tuple[str, ...]] = {}
+    """The addresses of each DNS name in `api_hosts`, on the user's machine."""

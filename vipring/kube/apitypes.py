@@ -127,6 +127,45 @@ class ServingPod(Object, frozen=True):
         return [port for each in containers for port in each.ports if port.protocol == "TCP"]
 
 
+class _ConfigMapReference(Object, frozen=True):
+    name: str = ""
+    key: str = ""
+
+
+class _ValueSource(Object, frozen=True):
+    config_map_key_ref: _ConfigMapReference | None = None
+
+
+class _SourcedVariable(Object, frozen=True):
+    name: str = ""
+    value: str = ""
+    value_from: _ValueSource = _ValueSource()
+
+
+class _EnvironmentSource(Object, frozen=True):
+    prefix: str = ""
+    config_map_ref: _ConfigMapReference | None = None
+
+
+class ConfiguredContainer(Object, frozen=True):
+    """A container's environment variables, with the ConfigMaps that they come from."""
+
+    env: tuple[_SourcedVariable, ...] = ()
+    env_from: tuple[_EnvironmentSource, ...] = ()
+
+
+class _ConfiguredSpec(Object, frozen=True):
+    host_network: bool = False
+    containers: tuple[ConfiguredContainer, ...] = ()
+
+
+class ConfiguredPod(Object, frozen=True):
+    """A Pod with the environment of its containers."""
+
+    metadata: ObjectMeta = ObjectMeta()
+    spec: _ConfiguredSpec = _ConfiguredSpec()
+
+
 class _TemplateSpec(Placement, frozen=True):
     containers: tuple[_Container, ...] = ()
     host_network: bool = False

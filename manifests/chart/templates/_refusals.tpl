@@ -101,7 +101,7 @@ speaker.relay: with `on`, no speaker becomes ready without NET_ADMIN. Set speake
 {{- end }}
 {{- end -}}
 
-{{/* Values and clusters under which the API servers' address would not come. Once it exists, no upgrade is held up by a lookup. */}}
+{{/* Values and clusters under which the API servers' address would not come, or would lock people out. Once it exists, no upgrade is held up by a lookup. */}}
 {{- define "vipring.refusals.apiServer" -}}
 {{- $v := include "vipring.values" . | fromJson -}}
 {{- $namespace := .Release.Namespace -}}
@@ -109,7 +109,18 @@ speaker.relay: with `on`, no speaker becomes ready without NET_ADMIN. Set speake
 apiServer.address: it needs the speakers and the controller. Set speaker.enabled and controller.enabled to true.
 {{- end }}
 {{- /* Under `helm template`, a lookup finds no Nodes. */}}
-{{- if not (lookup "v1" "Service" $namespace (include "vipring.apiService" .)) }}
+{{- $service := lookup "v1" "Service" $namespace (include "vipring.apiService" .) }}
+{{- /* While its Service is being replaced, only the controller's flag shows that the release has an address. */}}
+{{- $controller := lookup "apps/v1" "Deployment" $namespace (print (include "vipring.fullname" .) "-controller") }}
+{{- $hasAddress := or $service (contains "--api-service=" (toJson $controller.spec)) }}
+{{- $present := dig "metadata" "annotations" "metallb.io/loadBalancerIPs" $v.apiServer.address $service }}
+{{- if and (or (not $hasAddress) (ne $present $v.apiServer.address)) (eq (lower $v.apiServer.address) (include "vipring.kubeadmHost" .)) }}
+apiServer.address: {{ $v.apiServer.address }} is kubeadm's controlPlaneEndpoint, so after a power failure the control-plane nodes would wait for ever. Leave it to kube-vip or keepalived, and give vipring another address.
+{{- end }}
+{{- if and (not $service) (not (include "vipring.apiClass" .)) (include "vipring.serviceLB" .) }}
+apiServer.address: k3s's ServiceLB runs, and would take port {{ int $v.apiServer.port }} of every node, which can lock everybody out. Also set apiServer.ownClass=true.
+{{- end }}
+{{- if not $hasAddress }}
 {{- with (lookup "v1" "Node" "" "").items }}
 {{- $nodes := . }}
 {{- range $part := list "controller" "speaker" }}
@@ -135,6 +146,15 @@ apiServer.address: the namespace {{ $namespace }} has no pool, so `helm --wait` 
 {{- end }}
 {{- end }}
 {{- end }}
+{{- end -}}
+
+{{/* The host of kubeadm's controlPlaneEndpoint, in lower case. A forbidden lookup would fail the release, so it needs rbac.create. */}}
+{{- define "vipring.kubeadmHost" -}}
+{{- if (include "vipring.values" . | fromJson).rbac.create -}}
+  {{- $configuration := dig "data" "ClusterConfiguration" "" (lookup "v1" "ConfigMap" "kube-system" "kubeadm-config") | fromYaml -}}
+  {{- $endpoint := $configuration.controlPlaneEndpoint | default "" | toString | lower -}}
+  {{- regexReplaceAll `^(?:\[(.*)\]|([^:]*))(?::[0-9]+)?$` $endpoint "${1}${2}" -}}
+{{- end -}}
 {{- end -}}
 
 {{/* Values and clusters under which the reporter cannot work, or cannot be confined. */}}

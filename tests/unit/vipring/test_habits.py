@@ -65,6 +65,8 @@ def test_each_format_has_the_same_document(command):
         ("timeline --since-time yesterday", "is no time; allowed: 2026-11-22"),
         ("timeline --until yesterday", "is no time; allowed: 2026-11-22"),
         (f"timeline --since 1h --until 2h --from {BUNDLE}", "the period starts after its end"),
+        ("doctor --api-address api.example.test", "takes one IPv4 or IPv6 address"),
+        (f"doctor --api-address 198.18.1.1 --from {BUNDLE}", "excludes --api-address"),
         ("help BfdDwn", "did you mean BfdDown?"),
         ("help ../README.md", "no help on"),
         ("-n shop", "a command is missing"),

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 import msgspec
 
-from cluster.address import parsed
-from cluster.text import few
+from cluster.address import Address, parsed
+from cluster.text import few, shown
 from controller.apiservers import ApiServer
-from vipring.health.catalog import Finding, finding
+from vipring.health.catalog import Finding, Severity, finding
 from vipring.health.checks.addresses import AddressRow
-from vipring.health.checks.environment import SERVICE_LB
+from vipring.health.checks.environment import SERVICE_LB, not_checked
+from vipring.health.checks.strictarp import reports_ipvs
 from vipring.health.inspection import Inspection
 from vipring.health.snapshot import Snapshot
+from vipring.health.wording.words import grouped, named
 
 _WITH_SERVICE_LB: Final = {"+k3s": "k3s", "+rke2": "RKE2"}
 """The distributions that contain ServiceLB, by their mark in the API server's version."""
@@ -83,25 +85,96 @@ def check_api_address(snapshot: Snapshot) -> Iterator[Finding]:
     """Report what can lock users out of the API servers' address."""
     if (row := api_address_row(snapshot)) is None or (address := parsed(row.address)) is None:
         return
-    subject, seen = f"address {address}", snapshot.inspection or Inspection()
+    seen = snapshot.inspection or Inspection()
     if strangers := [each.address for each in row.servers if not each.node]:
         yield finding(
             "ApiServerWithoutNode",
-            subject,
+            f"address {address}",
             f"no single Node has the address of the API server {few(strangers)}, so speakers cannot tell where it runs",
             "run a kubelet beside each API server, and let the server advertise that Node's address",
         )
-    if users := sorted(name for name, host in seen.api_hosts.items() if parsed(host) == address):
+    if not seen.planned_api_address:
+        yield from _needed_to_start(seen, address)
+        yield from _not_certified(seen, address)
+        # The user has accepted this limit, and could end a warning only by changing kube-proxy's mode.
+        yield from _ipvs_workers(snapshot, seen, address, "note")
+
+
+def check_planned_address(snapshot: Snapshot) -> Iterator[Finding]:
+    """Report what would lock users out if the API servers got the address of `doctor --api-address`."""
+    seen = snapshot.inspection or Inspection()
+    if (address := parsed(seen.planned_api_address)) is None:
+        return
+    has_class = any(each.pod.lb_class for each in snapshot.controllers)
+    # check_api_class judges a Service that exists already.
+    if _runs_service_lb(seen) and not has_class and api_address_row(snapshot) is None:
+        yield finding(
+            "ApiAddressWithoutClass",
+            f"address {address}",
+            f"ServiceLB runs, and unless the address's Service has a class, it will {_TAKES_PORT}",
+            "Set apiServer.ownClass=true in the same command as apiServer.address.",
+        )
+    yield from _needed_to_start(seen, address)
+    yield from _not_certified(seen, address)
+    yield from _ipvs_workers(snapshot, seen, address, "warning")
+
+
+def _needed_to_start(seen: Inspection, address: Address) -> Iterator[Finding]:
+    users: list[str] = []
+    for host, objects in grouped((host, name) for name, host in sorted(seen.api_hosts.items())):
+        if (literal := parsed(host)) is not None:
+            users += objects if literal == address else ()
+        elif not (answers := seen.resolved.get(host)):
+            yield _unknown_host(host, objects, address)
+        elif address in map(parsed, answers):
+            users += (f"{name} (as {shown(host)})" for name in objects)
+    if users:
         yield finding(
             "ApiAddressNeededToStart",
-            subject,
-            f"control-plane nodes use it by {few(users)}, so after a power failure they would wait for ever",
-            "give the control-plane nodes their own API server, or keep kube-vip or keepalived; see docs/api-address.md",
+            f"address {address}",
+            f"control-plane nodes use it by {few(sorted(users))}, so after a power failure they would wait for ever",
+            "Point those objects at each node's own API server, or leave this address to kube-vip or keepalived "
+            "and give vipring another one.",
         )
+
+
+def _unknown_host(host: str, objects: Sequence[str], address: Address) -> Finding:
+    what = f"whether control-plane nodes need {address} to start"
+    if not host:
+        return not_checked(
+            what,
+            f"you may not read a ConfigMap in the environment of {few(objects)}",
+            "Run doctor with the right to read it, or check by hand that it does not set KUBERNETES_SERVICE_HOST to this address.",
+        )
+    return not_checked(
+        what,
+        f"this machine cannot resolve {shown(host)}, which they use by {few(objects)}",
+        f"Resolve that name on a control-plane node. If it leads to {address}, give vipring another address.",
+    )
+
+
+def _not_certified(seen: Inspection, address: Address) -> Iterator[Finding]:
     if seen.certified is not None and address not in map(parsed, seen.certified):
         yield finding(
             "ApiAddressNotCertified",
-            subject,
+            f"address {address}",
             "the certificate of the API server that answered lacks it, so clients refuse to connect",
             f"add {address} to the certificate of every server, on k3s and RKE2 with tls-san",
+        )
+
+
+def _ipvs_workers(
+    snapshot: Snapshot, seen: Inspection, address: Address, severity: Severity
+) -> Iterator[Finding]:
+    everywhere = seen.kube_proxy is not None and seen.kube_proxy.ipvs
+    reported = {node for node, status in snapshot.heard().items() if reports_ipvs(status)}
+    workers = (each.name for each in snapshot.nodes if not each.control_plane)
+    if affected := sorted(name for name in workers if everywhere or name in reported):
+        yield finding(
+            "ApiAddressInIpvsMode",
+            f"address {address}",
+            f"kube-proxy runs in IPVS mode, so {named('worker', affected)} cannot reach this address",
+            "Do not point the workers' kubelets or kube-proxy at this address, or first change kube-proxy's mode "
+            "to nftables or iptables. Clients outside the cluster can use it.",
+            severity=severity,
         )

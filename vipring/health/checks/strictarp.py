@@ -61,5 +61,10 @@ def _knows(status: SpeakerStatus) -> bool:
     """
     relay = status.relay
     relays = relay is not None and relay.state == "active"
-    ipvs = relay is not None and any(each.reason_code == Reason.IPVS for each in relay.parts.values())
-    return status.responder.kernel_answers is not None or (relays and not ipvs)
+    return status.responder.kernel_answers is not None or (relays and not reports_ipvs(status))
+
+
+def reports_ipvs(status: SpeakerStatus) -> bool:
+    """Return whether a speaker's relay has found kube-proxy in IPVS mode on its node."""
+    relay = status.relay
+    return relay is not None and any(each.reason_code == Reason.IPVS for each in relay.parts.values())

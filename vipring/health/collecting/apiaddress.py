@@ -3,16 +3,25 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
+import socket
+from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 
+import anyio
+
+from cluster.address import parsed
 from cluster.api.client import ApiClient
 from cluster.errors import ClusterError
-from cluster.objects import ConfigMap, Pod
+from cluster.objects import ConfigMap
+from vipring.kube.apitypes import ConfiguredContainer, ConfiguredPod
 from vipring.kube.client import if_allowed, if_there
+from vipring.kube.fanout import AT_ONCE, side_by_side
 from vipring.kube.objects import Ref
 
+RESOLVE_S: Final = 10.0
+"""How long the look-up of one DNS name may take."""
 _SYSTEM: Final = "kube-system"
+_VARIABLE: Final = "KUBERNETES_SERVICE_HOST"
 _HOST: Final = re.compile(
     r"""\b(?:controlPlaneEndpoint:\s*|server:\s*)["']?(?:https://)?(\[[^]]+\]|[^\s:"']+)"""
 )
@@ -20,19 +29,80 @@ _HOST: Final = re.compile(
 
 
 async def api_hosts(client: ApiClient, control_plane: Collection[str]) -> dict[str, str]:
-    """Map each ConfigMap and Pod that the `control_plane` nodes need at boot to its API server host. Raises ClusterError."""
+    """Map each ConfigMap and Pod that the `control_plane` nodes need at boot to its API server host. Raises ClusterError.
+
+    The host is empty if it may come from a ConfigMap that the user may not read.
+    """
     hosts = {}
     for name in ("kubeadm-config", "kube-proxy"):
         # A read-only user may be denied kubeadm-config. kubeadm copies the same address to kube-proxy's ConfigMap.
-        found = await if_allowed(if_there(client.get(Ref("ConfigMap", _SYSTEM, name).path, ConfigMap)))
-        if found and (match := _HOST.search("\n".join((found.data or {}).values()))):
+        files = await _data(client, _SYSTEM, name) or {}
+        if match := _HOST.search("\n".join(files.values())):
             hosts[f"ConfigMap {_SYSTEM}/{name}"] = match[1].strip("[]")
-    pods, _ = await client.list(Ref("Pod", _SYSTEM).path, Pod)
-    for pod in pods:
-        for each in pod.spec.containers if pod.spec.node_name in control_plane else ():
-            if host := each.variable("KUBERNETES_SERVICE_HOST"):
+    for pod in await _boot_pods(client, control_plane):
+        for container in pod.spec.containers:
+            host = await _host_of(client, pod.metadata.namespace, container)
+            if host:
                 hosts[f"Pod {pod.metadata.key}"] = host
+            elif host is None:
+                hosts.setdefault(f"Pod {pod.metadata.key}", "")
     return hosts
+
+
+async def _boot_pods(client: ApiClient, nodes: Collection[str]) -> list[ConfiguredPod]:
+    """List the Pods that `nodes` may need to start. A network plugin can be in any namespace, but is on the host's network."""
+    found: list[ConfiguredPod] = []
+    for node in sorted(nodes):
+        pods, _ = await client.list(Ref("Pod").path, ConfiguredPod, field_selector=f"spec.nodeName={node}")
+        found += (pod for pod in pods if pod.spec.host_network or pod.metadata.namespace == _SYSTEM)
+    return found
+
+
+async def _host_of(client: ApiClient, namespace: str, container: ConfiguredContainer) -> str | None:
+    """Return the container's own API server host, "" if it has none, or None if a ConfigMap may not be read.
+
+    As in Kubernetes, `env` wins over `envFrom`, and a later entry over an earlier one.
+    """
+    for variable in reversed(container.env):
+        if variable.name != _VARIABLE:
+            continue
+        if (source := variable.value_from.config_map_key_ref) is None:
+            return variable.value
+        data = await _data(client, namespace, source.name)
+        return None if data is None else data.get(source.key, "")
+    for each in reversed(container.env_from):
+        if each.config_map_ref is None or not _VARIABLE.startswith(each.prefix):
+            continue
+        if (data := await _data(client, namespace, each.config_map_ref.name)) is None:
+            return None
+        if host := data.get(_VARIABLE.removeprefix(each.prefix)):
+            return host
+    return ""
+
+
+async def _data(client: ApiClient, namespace: str, name: str) -> Mapping[str, str] | None:
+    """Return a ConfigMap's data, which is empty if it does not exist. None if the user may not read it."""
+
+    async def read() -> Mapping[str, str]:
+        found = await if_there(client.get(Ref("ConfigMap", namespace, name).path, ConfigMap))
+        return (found or ConfigMap()).data or {}
+
+    return await if_allowed(read())
+
+
+async def resolved_names(hosts: Iterable[str]) -> dict[str, tuple[str, ...]]:
+    """Map each DNS name among `hosts` to its addresses on this machine. A name that cannot be resolved has none."""
+    names = sorted({host for host in hosts if host and parsed(host) is None})
+    return await side_by_side(_resolve, names, AT_ONCE)
+
+
+async def _resolve(name: str) -> tuple[str, ...]:
+    try:
+        with anyio.fail_after(RESOLVE_S):
+            answers = await anyio.getaddrinfo(name, None, type=socket.SOCK_STREAM)
+    except (OSError, ValueError):  # A timeout is an OSError, and a malformed name gives a ValueError.
+        return ()
+    return tuple(sorted({address for *_, (address, _) in answers}))
 
 
 async def certified_addresses(client: ApiClient) -> tuple[str, ...]:

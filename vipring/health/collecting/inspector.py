@@ -42,10 +42,18 @@ _CLASSES: Final = (
 
 
 async def inspect(
-    client: ApiClient, snapshot: Snapshot, speakers: Sequence[RunningPod], *, before_install: bool = False
+    client: ApiClient,
+    snapshot: Snapshot,
+    speakers: Sequence[RunningPod],
+    *,
+    before_install: bool = False,
+    api_address: str = "",
 ) -> Inspection:
-    """Read the data for doctor's checks concurrently. Errors go into the result's `unchecked`, and are not raised."""
-    reader = _Reader(client, Inspection(before_install=before_install))
+    """Read the data for doctor's checks concurrently. Errors go into the result's `unchecked`, and are not raised.
+
+    `api_address` is the address that the user plans to give to the API servers, if any.
+    """
+    reader = _Reader(client, Inspection(before_install=before_install, planned_api_address=api_address))
     reads: Reads = {
         STRICT_ARP: reader.kube_proxy,
         BALANCERS: reader.balancers,
@@ -60,13 +68,13 @@ async def inspect(
         if speakers:
             source = snapshot.table.config.source if snapshot.table else "resources"
             reads["kube-vip's address"] = partial(reader.kube_vip, speakers[0], source)
-        if api_address_row(snapshot) is not None:
-            servers = {each.name for each in snapshot.nodes if each.control_plane}
-            reads["who needs the API servers' address"] = partial(reader.api_hosts, servers)
-            reads["the API server's certificate"] = reader.certificate
-            reads["the distribution of Kubernetes"] = reader.distribution
         if not snapshot.reporters:
             reads["ingress controllers"] = reader.ingress_classes
+    if api_address or (not before_install and api_address_row(snapshot) is not None):
+        servers = {each.name for each in snapshot.nodes if each.control_plane}
+        reads["who needs the API servers' address"] = partial(reader.api_hosts, servers)
+        reads["the API server's certificate"] = reader.certificate
+        reads["the distribution of Kubernetes"] = reader.distribution
     unchecked = await failures_of(reads)
     services = {*(each.key for each in snapshot.services), *reader.seen.ingress_backends}
     return replace(
@@ -169,6 +177,8 @@ class _Reader:
     async def api_hosts(self, control_plane: Collection[str]) -> None:
         found = await apiaddress.api_hosts(self._client, control_plane)
         self.seen = replace(self.seen, api_hosts=found)
+        resolved = await apiaddress.resolved_names(found.values())
+        self.seen = replace(self.seen, resolved=resolved)
 
     async def certificate(self) -> None:
         found = await apiaddress.certified_addresses(self._client)

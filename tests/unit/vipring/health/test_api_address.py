@@ -1,6 +1,7 @@
 """What `status` and `doctor` say of the API servers' address."""
 
 import io
+import socket
 from types import SimpleNamespace
 
 import anyio
@@ -10,18 +11,19 @@ from msgspec.structs import replace
 from rich.console import Console
 
 from cluster.classes import API_CLASS
-from cluster.errors import ClusterError
+from cluster.errors import ApiError, ClusterError
 from controller.apiservers import ApiServer, ApiServers
 from tests.clusters import snapshot
 from tests.unit.vipring.health.snapshots import leader_says
 from vipring.health.checks.environment import SERVICE_LB
-from vipring.health.collecting.apiaddress import api_hosts, certified_addresses
+from vipring.health.collecting.apiaddress import api_hosts, certified_addresses, resolved_names
 from vipring.health.findings import findings
-from vipring.health.inspection import Balancer, Inspection
+from vipring.health.inspection import Balancer, Inspection, KubeProxy
 from vipring.health.overview import overview
 from vipring.status import render
 
 SERVERS = (ApiServer("198.18.0.1", "n1"), ApiServer("198.18.0.2", "n2"))
+PLANNED = "198.18.1.10"
 PLAIN = snapshot()
 SERVICE = PLAIN.services[0]
 (ADDRESS,) = SERVICE.addresses
@@ -91,27 +93,112 @@ def test_a_pending_service_of_the_own_class_is_not_taken_for_another_load_balanc
     assert found(API_CLASS) == found(None)
 
 
-def test_the_hosts_come_from_kubeadm_kube_proxy_and_the_pods_of_control_plane_nodes():
-    files = {
-        "kubeadm-config": "apiServer:\n  certSANs: []\ncontrolPlaneEndpoint: '[2001:2::50]:6443'\n",
-        "kube-proxy": "clusters:\n- cluster:\n    server: https://198.18.1.1:6443\n",
+def test_a_planned_address_is_checked_before_it_exists_and_before_the_installation():
+    nodes = (replace(PLAIN.nodes[0], control_plane=True), *PLAIN.nodes[1:])
+    seen = {
+        "api_hosts": {"ConfigMap": "api.example.test"},
+        "resolved": {"api.example.test": ("2001:2::50", PLANNED)},
+        "balancers": (Balancer(product=SERVICE_LB),),
+        "kube_proxy": KubeProxy(ipvs=True, strict_arp=True),
+        "certified": (),
     }
-    containers = [{"env": [{"name": "KUBERNETES_SERVICE_HOST", "value": "198.18.1.2"}]}]
+    known = replace(PLAIN, nodes=nodes)
+    assert said(known, **seen) == said(known, planned_api_address=PLANNED) == []
+    for before_install in (False, True):
+        assert said(known, planned_api_address=PLANNED, before_install=before_install, **seen) == [
+            "ApiAddressNeededToStart",
+            "ApiAddressWithoutClass",
+            "ApiAddressNotCertified",
+            "ApiAddressInIpvsMode",
+        ]
+
+
+def test_a_planned_address_is_checked_in_place_of_the_present_one():
+    assert said(kept(), planned_api_address=PLANNED, certified=(PLANNED,), api_hosts={"Pod": ADDRESS}) == []
+
+
+def test_ipvs_mode_concerns_only_workers_and_is_a_note_once_the_address_is_in_use():
+    seen = Inspection(kube_proxy=KubeProxy(ipvs=True, strict_arp=True))
+    found = findings(replace(kept(), inspection=seen))
+    assert [each.severity for each in found if each.id == "ApiAddressInIpvsMode"] == ["note"]
+    servers = tuple(replace(each, control_plane=True) for each in PLAIN.nodes)
+    assert said(replace(kept(), nodes=servers), kube_proxy=seen.kube_proxy) == []
+
+
+@pytest.mark.parametrize(
+    ("host", "resolved", "expected"),
+    [
+        ("api.example.test", (ADDRESS,), ["ApiAddressNeededToStart"]),
+        ("api.example.test", ("198.18.7.7",), []),
+        ("api.example.test", (), ["NotChecked"]),
+        ("", (), ["NotChecked"]),
+    ],
+)
+def test_a_name_counts_by_its_addresses_and_an_unknown_one_is_not_checked(host, resolved, expected):
+    seen = Inspection(api_hosts={"Pod a/b": host}, resolved={host: resolved})
+    assert [
+        each.id for each in findings(replace(kept(), inspection=seen)) if "Pod a/b" in each.cause
+    ] == expected
+
+
+def test_only_names_are_resolved_and_a_failure_gives_no_address(monkeypatch):
+    async def look_up(name, *_, **__):
+        if name != "api.example.test":
+            raise socket.gaierror
+        return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (PLANNED, 0))]
+
+    monkeypatch.setattr("anyio.getaddrinfo", look_up)
+    assert anyio.run(resolved_names, ["api.example.test", "gone.example.test", "2001:2::50", ""]) == {
+        "api.example.test": (PLANNED,),
+        "gone.example.test": (),
+    }
+
+
+def test_the_hosts_come_from_kubeadm_kube_proxy_and_the_pods_of_control_plane_nodes():
+    variable = "KUBERNETES_SERVICE_HOST"
+    maps = {
+        "kubeadm-config": {"file": "apiServer:\n  certSANs: []\ncontrolPlaneEndpoint: '[2001:2::50]:6443'\n"},
+        "kube-proxy": {"file": "clusters:\n- cluster:\n    server: https://198.18.1.1:6443\n"},
+        "endpoint": {variable: "198.18.1.3", "host": "api.example.test"},
+    }
+
+    def pod(key, *, host_network=True, **container):
+        namespace, name = key.split("/")
+        spec = {"hostNetwork": host_network, "containers": [container, {}]}
+        return {"metadata": {"namespace": namespace, "name": name}, "spec": spec}
+
+    def sources(*names):
+        return [{"configMapRef": {"name": name}} for name in names]
+
+    literal = [{"name": variable, "value": "198.18.1.2"}]
+    by_key = [{"name": variable, "valueFrom": {"configMapKeyRef": {"name": "endpoint", "key": "host"}}}]
     pods = [
-        {"metadata": {"name": node}, "spec": {"nodeName": node, "containers": containers}}
-        for node in ("n1", "n4")
+        pod("kube-system/dns", host_network=False, env=literal),
+        pod("shop/web", host_network=False, env=literal),
+        pod("net/literal", env=literal, envFrom=sources("endpoint")),
+        pod("net/whole", envFrom=sources("endpoint", "absent")),
+        pod("net/key", env=by_key),
+        pod("net/denied", envFrom=sources("denied")),
     ]
 
     async def get(path, model):
-        return model(data={"file": files[path.rpartition("/")[2]]})
+        name = path.rpartition("/")[2]
+        if name not in maps:
+            raise ApiError(403 if name == "denied" else 404, "", name)
+        return model(data=maps[name])
 
-    async def listed(_path, model):
+    async def listed(path, model, field_selector):
+        assert (path, field_selector) == ("/api/v1/pods", "spec.nodeName=n1")
         return msgspec.convert(pods, list[model]), ""
 
     assert anyio.run(api_hosts, SimpleNamespace(get=get, list=listed), {"n1"}) == {
         "ConfigMap kube-system/kubeadm-config": "2001:2::50",
         "ConfigMap kube-system/kube-proxy": "198.18.1.1",
-        "Pod n1": "198.18.1.2",
+        "Pod kube-system/dns": "198.18.1.2",
+        "Pod net/literal": "198.18.1.2",
+        "Pod net/whole": "198.18.1.3",
+        "Pod net/key": "api.example.test",
+        "Pod net/denied": "",
     }
 
 
