@@ -277,8 +277,11 @@ def test_an_unknown_flag_fails_in_spite_of_help(kubectl: Kubectl, helm: Helm) ->
 def test_helm_takes_the_flags_and_each_value_has_an_effect(called: list[list[str]], helm: Helm) -> None:
     for arguments in called:
         helm(*arguments, "--help")
+        # A value may have its effect only together with those before it.
+        earlier: list[str] = []
         for value in re.findall(r"--set[ =](\S+)", " ".join(arguments)):
-            assert helm("template", CHART, "--set", value) != helm("template", CHART)
+            assert helm("template", CHART, *earlier, f"--set={value}") != helm("template", CHART, *earlier)
+            earlier.append(f"--set={value}")
 
 
 @pytest.mark.system
