@@ -49,10 +49,10 @@ class Helm:
         await self._run("install", *self._chart(commit), "--wait")
         self.revisions = [commit]
 
-    async def upgrade(self, *arguments: str) -> None:
-        """Upgrade to today's chart."""
-        await self._run("upgrade", *self._chart(None), *arguments)
-        self.revisions.append(None)
+    async def upgrade(self, *arguments: str, commit: str | None = None) -> None:
+        """Upgrade to today's chart, or to that of a commit."""
+        await self._run("upgrade", *self._chart(commit), *arguments)
+        self.revisions.append(commit)
 
     async def roll_back(self) -> None:
         """Return to the revision before."""

@@ -17,8 +17,8 @@ import yaml
 
 from bench.apiaddress.results import KEEPALIVED, TIMEOUT_S, VIPRING, Result, is_lost, outage
 from bench.facts import ROOT
-from chaos import install
-from chaos.helm import Helm
+from chaos import install, released
+from chaos.helm import Helm, build_image
 from chaos.instruments.webclient import Client
 from chaos.lab.lab import Lab
 from chaos.lab.plan import API_PORT, API_VIP, CLIENT
@@ -35,6 +35,7 @@ OWNER, SUCCESSOR, _ = SERVERS
 WORKER: Final = "n4"
 ADDRESS: Final = "198.18.1.7"
 """Its election ranks the servers in the order of their names, as keepalived's priorities do."""
+VALUES: Final = ("--set=reporter.enabled=true", f"--set=apiServer.address={ADDRESS}")
 WITHIN_S: Final = 240.0
 _PAGE: Final = ROOT / "docs" / "api-address.md"
 _PAGES_ADDRESS: Final = "192.168.1.10"
@@ -133,7 +134,7 @@ class Trial:
             result.outages[name] = outage(self._clients.requests(), name, since, ended)
         self._results.append(result)
         outages = "; ".join(f"{name}: {found}" for name, found in result.outages.items())
-        print(f"  {event}: {outages}; {result.moves} moves at load {result.load:.0f}", flush=True)
+        print(f"  {event}: {outages}; load {result.load:.0f}", flush=True)
 
 
 async def _is_whole(api: ApiClient) -> bool:
@@ -147,10 +148,11 @@ async def _is_whole(api: ApiClient) -> bool:
             for condition in pod["status"].get("conditions", ())
         )
         for pod in pods["items"]
+        if pod["status"]["phase"] != "Succeeded"
     )
 
 
-async def _install(lab: Lab) -> None:
+async def _install(lab: Lab, commit: str | None) -> None:
     """Follow the manual's page, with the labels that kubeadm gives its servers. The worker then uses the address."""
     labels = {CONTROL_PLANE: "", "node.kubernetes.io/exclude-from-external-load-balancers": ""}
     await lab.apply(
@@ -159,19 +161,26 @@ async def _install(lab: Lab) -> None:
     await lab.apply(install.manifest("namespace.yaml"))
     await lab.apply(install.manifest("crds.yaml"))
     await lab.apply(pages_objects())
-    values = ("--set=reporter.enabled=true", f"--set=apiServer.address={ADDRESS}")
-    await Helm(lab, "helm3").upgrade("--install", "--take-ownership", *values)
+    await Helm(lab, "helm3").upgrade("--install", "--take-ownership", *VALUES, commit=commit)
     await until("vipring's Pods and the slice", lambda: _is_whole(lab.api), WITHIN_S)
     await lab.use_api_server(WORKER, ADDRESS)
 
 
 @contextlib.asynccontextmanager
-async def running_trial(image: Path, results: list[Result], logs: Path | None) -> AsyncIterator[Trial]:
-    """Start the lab, vipring and the clients. `logs` gets the lab's logs at the end."""
+async def running_trial(
+    image: Path, results: list[Result], logs: Path | None, commit: str | None = None
+) -> AsyncIterator[Trial]:
+    """Start the lab, vipring and the clients. `logs` gets the lab's logs at the end.
+
+    With `commit`, that release is installed, and `image` waits on the nodes for an upgrade.
+    """
     archives = {install.image_name(): image}
+    if commit is not None:
+        repository, _, _ = install.image_name().rpartition(":")
+        archives[f"{repository}:v{released.VERSIONS[commit]}"] = await build_image(commit)
     async with Lab(len(SERVERS) + 1, settings=_SETTINGS, archives=archives) as lab:
         try:
-            await _install(lab)
+            await _install(lab, commit)
             token = yaml.safe_load(lab.kubeconfig.read_text(encoding="utf-8"))["users"][0]["user"]["token"]
             # Reading an object needs etcd, which /version and /livez do not.
             path = "/api/v1/namespaces/default"
