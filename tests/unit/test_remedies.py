@@ -42,7 +42,13 @@ def test_every_session_error_and_allocation_error_has_a_remedy():
 
 def test_every_reason_that_can_leave_an_address_without_a_node_has_a_remedy():
     # These leave another node, or reach the election as another reason, or come only from earlier releases.
-    harmless = {Reason.NOT_OWNER, Reason.NODE_IN_MAINTENANCE, Reason.PACKET_LOSS, Reason.SHARED_WITH_SELECTOR}
+    harmless = {
+        Reason.NOT_OWNER,
+        Reason.NODE_IN_MAINTENANCE,
+        Reason.PACKET_LOSS,
+        Reason.API_SERVER_NOT_READY,
+        Reason.SHARED_WITH_SELECTOR,
+    }
     assert {each for each in Reason if Announcement.of(each) is None} == harmless
 
 
