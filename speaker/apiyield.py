@@ -6,6 +6,7 @@ earlier releases read that field too, so all speakers elect the same new owner, 
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable
 from ipaddress import ip_network
 
@@ -41,9 +42,9 @@ class ApiYield:
         if (service := decider.services.get(self._service)) is None or self._address() is None:
             return ""
         # The Service's first port leads to the servers' port. Each further one has the same number on the servers.
-        further = {port.port for port in service.spec.ports[1:]}
+        further = Counter(port.port for port in service.spec.ports[1:])
         for piece in decider.slices(self._service):
-            ports = [port.port for port in piece.ports or () if port.port not in further]
+            ports = list(Counter(port.port for port in piece.ports or () if port.port) - further)
             own = (endpoint for endpoint in piece.endpoints or () if endpoint.node_name == decider.node)
             address = next((parsed(text) for endpoint in own for text in endpoint.addresses), None)
             if address is not None and ports:
@@ -69,7 +70,8 @@ class ApiYield:
             yielding.update(now, ready=ready, has_taker=False, has_owner=False)
         elif not self._state.decider.pending:
             has_owner = self._state.decider.owner(address) is not None
-            yielding.update(now, ready=ready, has_taker=self._has_taker(address), has_owner=has_owner)
+            has_taker = self._has_taker(address, ready=ready)
+            yielding.update(now, ready=ready, has_taker=has_taker, has_owner=has_owner)
         yielded = ip_network(address) if address is not None and yielding.yields else None
         self._ring.set_api_server(unready=not ready, yielded=yielded)
         self._state.api_server = found and replace(found, yields=yielding.yields)
@@ -83,16 +85,21 @@ class ApiYield:
         decider = self._state.decider
         return next(filter(decider.is_elected, decider.announced_for(self._service)), None)
 
-    def _has_taker(self, address: Address) -> bool:
-        """Whether another node with a ready server can announce the address."""
+    def _has_taker(self, address: Address, *, ready: bool) -> bool:
+        """Whether another node with a ready server can announce the address. `ready` is this node's server's state.
+
+        A ready server leaves the address to no node in maintenance, which is next in a rolling restart.
+        """
         decider, members = self._state.decider, self._ring.table
         servers = {endpoint.node_name for endpoint in decider.endpoints(self._service)}
-        ready = (
+        if ready and not decider.in_maintenance():
+            servers -= decider.maintenance_nodes()
+        takers = (
             node
             for node in filter(None, servers)
             if (meta := members.metas.get(node)) is not None and not (meta.api_unready or meta.waiting)
         )
-        return decider.election.can_serve(address, ready)
+        return decider.election.can_serve(address, takers)
 
 
 def _result_line(found: ApiServerStatus) -> Line:

@@ -246,7 +246,7 @@ def _pass_own_packets(words: Words, send: str) -> str:
     They do not suit IPVS mode, where no entry has DNAT.
     """
     ip, ttl, floor = words.ip, words.ttl, CONNECTION_RELAYING_SMALL.floor
-    without_dnat = "ct status & (seen-reply | dnat) == seen-reply"
+    without_dnat = "ct direction original ct status & (seen-reply | dnat) == seen-reply"
     relays = f"iifname . {ip} daddr @iif_addresses meta pkttype @live {FROM_SEGMENT}"
     return f"""# This node knows the connection only as its client, so the search goes on.
         {ttl} {floor}-{SPREADING.floor} {unknown.IN_SEARCH} {without_dnat} {relays} goto second_chance

@@ -10,13 +10,15 @@ from cluster.objects import EndpointPort, ServicePort
 from gossip.meta import Meta
 from speaker.apiyield import ApiYield
 from speaker.decide.changes import OwnerChange
+from speaker.decide.views import MAINTENANCE_LABEL
 from speaker.journal.causes import Causes
 from speaker.ring.apiserver import CONFIRM_S, HOLD_S, LONGEST_HOLD_S, SETTLE_S
 from speaker.ring.members import lost_by
 from speaker.status import ApiServerStatus, vip_status
+from tests.edits import edited
 from tests.unit.speaker.boot_builders import decider, settled
 from tests.unit.speaker.booted import RUNNING, WAITING, Booted
-from tests.unit.speaker.builders import view
+from tests.unit.speaker.builders import node, view
 
 ADDRESS, OTHER = ip_address("198.18.1.7"), ip_address("198.18.1.204")
 SERVICE = "default/s0"
@@ -127,14 +129,25 @@ def test_it_yields_nothing_beside_a_member_that_cannot_read_single_prefixes():
     assert Server().owner("notReady", 100, n4=replace(RUNNING, lost=None)) == "n1"
 
 
-def test_the_server_is_the_nodes_own_endpoint_on_the_port_that_is_no_further_one():
+def test_a_ready_server_does_not_wait_while_the_owner_is_in_maintenance():
+    server = Server()
+    assert server.owner("notReady", 10, n3=YIELDING) == "n2"
+    server.decider.set_node(edited(node("n2"), {"metadata labels": {MAINTENANCE_LABEL: "true"}}))
+    assert server.owner("notReady", 10) == "n2"
+    assert server.owner("ready", CONFIRM_S) == "n1"
+
+
+@pytest.mark.parametrize("further", [80, 6443])
+def test_the_server_is_the_nodes_own_endpoint_on_the_port_that_is_no_further_one(further):
     assert Server({"n2": "198.18.0.2"}).keeper.server() == ""
     server = Server()
     service = server.decider.services[SERVICE]
-    spec = msgspec.structs.replace(service.spec, ports=[ServicePort(443), ServicePort(80)])
+    spec = msgspec.structs.replace(service.spec, ports=[ServicePort(443), ServicePort(further)])
     server.decider.set_service(msgspec.structs.replace(service, spec=spec))
     (piece,) = server.decider.slices(SERVICE)
-    server.decider.set_slice(msgspec.structs.replace(piece, ports=(EndpointPort(80), EndpointPort(6443))))
+    server.decider.set_slice(
+        msgspec.structs.replace(piece, ports=(EndpointPort(further), EndpointPort(6443)))
+    )
     settled(server.decider)
     assert server.keeper.server() == "https://198.18.0.1:6443"
 

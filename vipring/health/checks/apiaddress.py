@@ -107,11 +107,13 @@ def check_planned_address(snapshot: Snapshot) -> Iterator[Finding]:
         return
     has_class = any(each.pod.lb_class for each in snapshot.controllers)
     # check_api_class judges a Service that exists already.
-    if _runs_service_lb(seen) and not has_class and api_address_row(snapshot) is None:
+    # A ServiceLB without a Service has no DaemonSet, so it cannot be seen.
+    runs = "runs" if _runs_service_lb(seen) else "may be on" if _distribution_with_service_lb(seen) else ""
+    if runs and not has_class and api_address_row(snapshot) is None:
         yield finding(
             "ApiAddressWithoutClass",
             f"address {address}",
-            f"ServiceLB runs, and unless the address's Service has a class, it will {_TAKES_PORT}",
+            f"ServiceLB {runs}, and unless the address's Service has a class, it will {_TAKES_PORT}",
             "Set apiServer.ownClass=true in the same command as apiServer.address.",
         )
     yield from _needed_to_start(seen, address)

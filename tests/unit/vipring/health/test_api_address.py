@@ -113,6 +113,12 @@ def test_a_planned_address_is_checked_before_it_exists_and_before_the_installati
         ]
 
 
+def test_a_planned_address_on_k3s_needs_the_class_although_no_servicelb_is_seen():
+    assert said(PLAIN, planned_api_address=PLANNED, kubernetes_version="v1.34.3+k3s1") == [
+        "ApiAddressWithoutClass"
+    ]
+
+
 def test_a_planned_address_is_checked_in_place_of_the_present_one():
     assert said(kept(), planned_api_address=PLANNED, certified=(PLANNED,), api_hosts={"Pod": ADDRESS}) == []
 
