@@ -174,7 +174,7 @@ async def test_a_leaving_speaker_waits_longer_for_a_takeover_under_an_arp_limit(
         for number in (1, 2):
             made._ring_events.heard(MemberJoined(view(f"n{number}", f"198.18.0.1{number}")))
         async with anyio.create_task_group() as tasks:
-            tasks.start_soon(made._leave)
+            tasks.start_soon(made._leave, Mock())
             await run_ready_tasks()
             assert lines[-1]["event"] == ("leaving" if waits else "left")
             holder.taken.set()
