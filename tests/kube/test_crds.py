@@ -55,7 +55,7 @@ def test_stored_objects_mean_what_their_files_mean(api, kubectl):
     ]
     assert config(*stored) == config(*RIGHT)
     head, row = (" ".join(line.split()) for line in kubectl("get", "ipaddresspool", "a").splitlines())
-    assert head == "NAME AUTO ASSIGN AVOID BUGGY IPS ADDRESSES"
+    assert head == "NAME AUTO ASSIGN AVOID BUGGY IPS ADDRESSES VALID"
     assert row.startswith('a true false ["198.18.1.240')
 
 
