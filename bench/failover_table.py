@@ -26,7 +26,10 @@ def spread(result: Result, name: str) -> str:
 
 
 def further(result: Result) -> str:
-    """The promised figures that have no column. A count that must be zero in every scenario is shown only if it was not."""
+    """The promised figures that have no column.
+
+    A count that must be zero in every scenario is shown only if it was not.
+    """
     shown = [
         f"{label(name)} {spread(result, name)}"
         for name in result.promise

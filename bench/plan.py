@@ -110,7 +110,10 @@ PLAN: Final[Mapping[str, Plan]] = {
     "bgp-storm": Plan(1, 90),
     "bgp-storm-bird": Plan(1, 90),
 }
-"""The scenarios that differ from the default. Those with 200 addresses or a starved speaker are sensitive to load, so they lack `beside`."""
+"""The scenarios that differ from the default.
+
+Those with 200 addresses or a starved speaker are sensitive to load, so they lack `beside`.
+"""
 ROUTED: Final = tuple(name for name, scenario in SCENARIOS.items() if scenario.routing is not None)
 """What `--bgp` measures: scenarios behind a router."""
 CASES: Final = (

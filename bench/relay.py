@@ -49,7 +49,10 @@ SIDES: Final = {
     SPREAD: Variant(nodes=NODES, reporter=True, spread=True),
     CONTROL: Variant(nodes=NODES, relay="off"),
 }
-"""The first two labs serve all parts. The others run only for the traffic. The relay has the reporter, as in the README."""
+"""The first two labs serve all parts.
+
+The others run only for the traffic. The relay has the reporter, as in the README.
+"""
 
 
 class Size(NamedTuple):

@@ -220,7 +220,10 @@ async def _named(site: Site) -> tuple[str, ...]:
 
 
 async def measure(off: Site, on: Site, connections: int, changes: int, refresh_s: float) -> Facts:
-    """The labs take turns. The speakers get up to `refresh_s` to count their lists. Raises ChaosError, LabError or ClusterError."""
+    """The labs take turns.
+
+    The speakers get up to `refresh_s` to count their lists. Raises ChaosError, LabError or ClusterError.
+    """
     addresses, ports = await _addresses(on), itertools.count(2)
     times: Mapping[Site, list[dict[str, float]]] = {off: [], on: []}
     async with _held(on, addresses, connections), _held(off, addresses, connections):

@@ -52,7 +52,10 @@ class Case(NamedTuple):
     kind: Literal["new connection", "keep-alive request", "download"]
     bounds: Mapping[str, float]
     connections: int = 8
-    """wrk's connections. More of them leave more work unfinished at the end of a turn, but too few are spread unevenly."""
+    """wrk's connections.
+
+    More of them leave more work unfinished at the end of a turn, but too few are spread unevenly.
+    """
 
     @property
     def name(self) -> str:

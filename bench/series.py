@@ -44,10 +44,16 @@ def _share(number: int) -> tuple[str, ...]:
 MEDIAN_S: Final = {"layer2": 0.7, "next-hops": 0.7, "bgp": 1.2}
 """How long requests may fail after a death: the README's half second, or BFD's 0.9 s, and the time to act on the verdict."""
 SINGLE_RUN_S: Final = 3.0
-"""The limit of a single run. On a busy machine, the ring waits up to 2 s for a member that has stalled before. Kubernetes alone needs 40 s."""
+"""The limit of a single run.
+
+On a busy machine, the ring waits up to 2 s for a member that has stalled before. Kubernetes alone needs 40 s.
+"""
 BFD_S: Final = 0.9
 MEDIAN_HUNG: Final = 10
-"""How many connections may hang at the median when a node dies that is not the owner. Without the relay, 21 or more hang."""
+"""How many connections may hang at the median when a node dies that is not the owner.
+
+Without the relay, 21 or more hang.
+"""
 
 
 class Series(NamedTuple):

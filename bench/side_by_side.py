@@ -21,7 +21,10 @@ class Turns(NamedTuple):
 
     @contextmanager
     def starting(self) -> Iterator[None]:
-        """Start one subject at a time, because 15 starting speakers starve each other on two cores. Then wait for all."""
+        """Start one subject at a time, because 15 starting speakers starve each other on two cores.
+
+        Then wait for all.
+        """
         try:
             with self.lock:
                 yield

@@ -77,7 +77,10 @@ class Side(NamedTuple):
 
 
 class Row(msgspec.Struct, frozen=True):
-    """Five speakers with so many Services, and --relay=off. `ndp`: the responders of IPv6, if a pool has such addresses."""
+    """Five speakers with so many Services, and --relay=off.
+
+    `ndp`: the responders of IPv6, if a pool has such addresses.
+    """
 
     services: int
     speakers: tuple[Usage, ...]

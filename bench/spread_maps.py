@@ -130,7 +130,10 @@ class Speaker(relay_verdict.Speaker):
 
 
 def _spread(decider: Decider, names: list[str], hosts: int) -> None:
-    """Annotate every Service. Under Local each has Pods on the first two nodes, of which one dies, and on random others."""
+    """Annotate every Service.
+
+    Under Local each has Pods on the first two nodes, of which one dies, and on random others.
+    """
     rng = random.Random(0)
     for key, service in list(decider.services.items()):
         metadata = replace(service.metadata, annotations={SPREAD: "true"})

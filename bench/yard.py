@@ -134,7 +134,10 @@ class Host:
         subprocess.run([*self.enter, "sh", "-ec", script], check=True)
 
     def close(self) -> None:
-        """Release the namespace and its link's name. The kernel alone would free that name too late for the next host."""
+        """Release the namespace and its link's name.
+
+        The kernel alone would free that name too late for the next host.
+        """
         ip(f"link delete to-{self.name}")
         self._sleeper.kill()
         self._sleeper.wait()

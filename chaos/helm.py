@@ -26,7 +26,10 @@ def _checkout(commit: str | None) -> Path:
 
 
 async def build_image(commit: str | None = None) -> Path:
-    """The archive of `make image BASE=debian`, which is built unless it is up to date. Raises LabError or ChaosError."""
+    """The archive of `make image BASE=debian`, which is built unless it is up to date.
+
+    Raises LabError or ChaosError.
+    """
     checkout = _checkout(commit)
     # Releases up to 0.3.0 have the script in the root.
     (script,) = (*checkout.glob("tools/build_image.py"), *checkout.glob("build_image.py"))

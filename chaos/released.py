@@ -1,4 +1,7 @@
-"""The programs and the manifests of the releases, from this repository's history. Today's speakers have to work beside them."""
+"""The programs and the manifests of the releases, from this repository's history.
+
+Today's speakers have to work beside them.
+"""
 
 from __future__ import annotations
 

@@ -57,7 +57,10 @@ class Scene:
     """Counts from 1."""
     rng: random.Random
     vip: str
-    """What the client asks through. Behind a router it is a next hop of the routes, where several nodes may answer for those."""
+    """What the client asks through.
+
+    Behind a router it is a next hop of the routes, where several nodes may answer for those.
+    """
     twins: tuple[str, ...] = ()
     """Other addresses of the same Service; the client asks through these too."""
     owners: Mapping[str, str]

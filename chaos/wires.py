@@ -165,7 +165,10 @@ def _ask_by_nd(mac: bytes, sender: bytes, vip: bytes) -> bytes:
 
 
 def _answer_nd(said: Said, source: bytes, mac: bytes) -> bytes:
-    """As Linux answers for others' addresses. A host that asks from none is answered with all others (RFC 4861, 7.2.4)."""
+    """As Linux answers for others' addresses.
+
+    A host that asks from none is answered with all others (RFC 4861, 7.2.4).
+    """
     if any(said.sender):
         return _nd(_ADVERTISEMENT, _SOLICITED, said.target, mac, said.mac, source, said.target, said.sender)
     return _nd(_ADVERTISEMENT, 0, said.target, mac, _to_group(_ALL_NODES), source, said.target, _ALL_NODES)

@@ -36,14 +36,20 @@ ServiceLB writes at each change of a Service's endpoints. The short pauses let a
 begin. With more entries, a real loop would cause over 100 writes in its first hour.
 """
 OF_ANNOTATIONS: Final = Pace(SETTLED_S, (0,) * 5 + (60, 240, 300))
-"""A wrong annotation affects no traffic. The immediate rewrites are for `kubectl replace`, which removes annotations."""
+"""A wrong annotation affects no traffic.
+
+The immediate rewrites are for `kubectl replace`, which removes annotations.
+"""
 OVER_S: Final = 600.0
 """A write conflict ends once no other controller has overwritten the Service's status for this long.
 
 It must exceed the longest pause, or a lasting conflict would count as new at every write.
 """
 REMIND_S: Final = 1800.0
-"""The interval at which a lasting conflict's Event is repeated. The API server deletes an Event after an hour by default."""
+"""The interval at which a lasting conflict's Event is repeated.
+
+The API server deletes an Event after an hour by default.
+"""
 NAMED: Final = 5
 
 

@@ -134,7 +134,10 @@ class LeaderElection:
             self._news = anyio.Event()
 
     async def give_up(self, client: ApiClient) -> None:
-        """Release the Lease, so that another controller leads at once. Call it after `run` and all writes have ended."""
+        """Release the Lease, so that another controller leads at once.
+
+        Call it after `run` and all writes have ended.
+        """
         if self.candidate.unguarded:
             return
         with anyio.move_on_after(GIVE_UP_S), suppress(ClusterError):

@@ -182,7 +182,10 @@ class Findings:
         self._events.append(EventFact("Warning", "AllocationFailed", text))
 
     def assigned(self, addresses: Sequence[Address], pool: str | None, *, additional: bool = False) -> None:
-        """Record the log lines and the Event for newly assigned addresses. `additional` marks a Service's second one."""
+        """Record the log lines and the Event for newly assigned addresses.
+
+        `additional` marks a Service's second one.
+        """
         for address in addresses:
             self._facts.append(
                 LogFact("ipAllocated", {"service": self._key, "ip": str(address), "pool": pool or ""})

@@ -117,7 +117,10 @@ class Taken:
 
 
 class Pools:
-    """The active pools, by name and by address. The configuration's parser ensures that their networks do not overlap."""
+    """The active pools, by name and by address.
+
+    The configuration's parser ensures that their networks do not overlap.
+    """
 
     def __init__(self, pools: Sequence[Pool]) -> None:
         self.states = {pool.name: PoolState(pool) for pool in pools}

@@ -83,7 +83,10 @@ class Rounds:
         self._requests: deque[Request] = deque()
         self._others: deque[str] = deque()
         self._blocked: list[Request] = []
-        """The requests that were tried while their address was taken. They are retried if it is freed during this pass."""
+        """The requests that were tried while their address was taken.
+
+        They are retried if it is freed during this pass.
+        """
         self._releases = self._allocator.releases
 
     def next(self, queue: Collection[str]) -> str:

@@ -139,7 +139,10 @@ def why_none_fits(pools: Sequence[Pool], versions: Sequence[int], asked: str | N
 def remedy_for_none_left(
     pools: Sequence[Pool], tried: Sequence[str], versions: Sequence[int], asked: str | None
 ) -> tuple[Allocation, tuple[str, ...]]:
-    """Return the remedy for the error of `nothing_left`, and the pools that it names. `tried` are the searched pools."""
+    """Return the remedy for the error of `nothing_left`, and the pools that it names.
+
+    `tried` are the searched pools.
+    """
     if not pools:
         return Allocation.NO_POOL, ()
     usable = [pool for pool in pools if (pool.name == asked if asked else pool.auto_assign)]

@@ -442,7 +442,10 @@ class Reconciler:
         yield from ((self._services[key], event) for key, event in self._notices.reminders())
 
     def _take(self, found: Config | Refusal, *, post: bool) -> list[LogFact]:
-        """Apply a configuration if it is acceptable, or log a new refusal. With `post`, a refusal also gets an Event."""
+        """Apply a configuration if it is acceptable, or log a new refusal.
+
+        With `post`, a refusal also gets an Event.
+        """
         before, facts = self.config_error, []
         config = self._gate.take(found, self.allocator.conflict, loaded=self.config is not None)
         refusal = self.refusal

@@ -32,7 +32,10 @@ _MOST: Final = 2**63 - 1
 def statuses(
     resources: Resources, verdict: Verdict, unused: str, usage: Mapping[str, PoolUsage]
 ) -> Iterator[tuple[Kind, Resource, Checked]]:
-    """The desired status of each resource. `unused` says why the resources are not the active configuration, or is empty."""
+    """The desired status of each resource.
+
+    `unused` says why the resources are not the active configuration, or is empty.
+    """
     errors, remarks = _by_object(verdict.errors), _by_object(verdict.remarks)
     refused = (
         ""

@@ -80,7 +80,10 @@ def is_router_anycast(address: Address) -> bool:
 
 
 def capacity(networks: Iterable[Network], *, avoid_buggy: bool) -> int:
-    """The number of addresses that can be assigned. As in MetalLB, a network with 62 or more host bits gives SATURATED."""
+    """The number of addresses that can be assigned.
+
+    As in MetalLB, a network with 62 or more host bits gives SATURATED.
+    """
     total = 0
     for network in networks:
         host_bits = network.max_prefixlen - network.prefixlen

@@ -18,7 +18,10 @@ _CAP_S = 30.0
 
 
 class WorkQueue:
-    """A FIFO queue. Only one worker has a key at a time. A key that is added meanwhile is handed out again afterwards."""
+    """A FIFO queue.
+
+    Only one worker has a key at a time. A key that is added meanwhile is handed out again afterwards.
+    """
 
     def __init__(self, rng: random.Random) -> None:
         self._rng = rng
@@ -51,7 +54,10 @@ class WorkQueue:
             heapq.heappush(self._delayed, (due, key))
 
     def take(self, now: float) -> str | None:
-        """Dequeue the next due key, or return None. No other worker gets that key until `done` or `failed` is called."""
+        """Dequeue the next due key, or return None.
+
+        No other worker gets that key until `done` or `failed` is called.
+        """
         if now < self._paused_until:
             return None
         while self._delayed and self._delayed[0][0] <= now:

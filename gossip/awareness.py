@@ -2,7 +2,10 @@
 
 
 class Awareness:
-    """The local health score, from 0 (healthy) to `multiplier` - 1. A higher score extends this node's probe timeouts."""
+    """The local health score, from 0 (healthy) to `multiplier` - 1.
+
+    A higher score extends this node's probe timeouts.
+    """
 
     __slots__ = ("_ceiling", "score")
 

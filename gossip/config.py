@@ -99,7 +99,10 @@ class SwimConfig:
     addresses.
     """
     max_members: int = 8192
-    """The maximum size of the member table. Further names are rejected, so that a malicious peer cannot exhaust memory."""
+    """The maximum size of the member table.
+
+    Further names are rejected, so that a malicious peer cannot exhaust memory.
+    """
     max_streams: int = 127
     """The maximum number of concurrent TCP streams in each direction (memberlist state.go)."""
     max_relays: int = 512

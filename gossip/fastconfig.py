@@ -32,7 +32,10 @@ class FastLaneConfig:
     must first expire from the member table.
     """
     quick: bool = False
-    """Whether an unanswered ICMP echo is retried every QUICK_RETRY_S. `misses` failed retries then cause an accusation."""
+    """Whether an unanswered ICMP echo is retried every QUICK_RETRY_S.
+
+    `misses` failed retries then cause an accusation.
+    """
 
     def __post_init__(self) -> None:
         for name, low, high in _RANGES:

@@ -193,7 +193,10 @@ class Meta:
 
 
 _DECODED: Final = WeakValueDictionary[bytes, Meta]()
-"""A cache of decoded metadata, which many parts of a speaker read. An entry lasts only while its value is referenced."""
+"""A cache of decoded metadata, which many parts of a speaker read.
+
+An entry lasts only while its value is referenced.
+"""
 
 
 def _numbers(value: object) -> tuple[int, ...] | None:
@@ -205,7 +208,10 @@ def _packed(prefixes: Iterable[Network]) -> list[bytes]:
 
 
 def _prefixes(value: object) -> tuple[Network, ...] | None:
-    """Decode a list of IP prefixes from metadata. Other entries are skipped, because a later release may add new kinds."""
+    """Decode a list of IP prefixes from metadata.
+
+    Other entries are skipped, because a later release may add new kinds.
+    """
     if not isinstance(value, list):
         return None
     return tuple(prefix for one in value if isinstance(one, bytes) for prefix in _prefix(one))

@@ -57,7 +57,10 @@ class Partners:
         return self.ring_size > SMALL_RING and not self._plain
 
     def names(self, count: int = PARTNERS) -> list[str]:
-        """Return the first `count` live members in this node's hash ranking. By default, these are its gossip targets."""
+        """Return the first `count` live members in this node's hash ranking.
+
+        By default, these are its gossip targets.
+        """
         return [name for _, name in self._ranked[:count]]
 
 

@@ -30,7 +30,10 @@ It must exceed the 4 s by which Gatekeeper's admission webhooks can delay a requ
 holds up the pending writes for longer.
 """
 LONGEST_FIRST_PAUSE_S: Final = 2.0
-"""The longest delay before a first retry. A higher value delays the writes that etcd drops soon after a slow response."""
+"""The longest delay before a first retry.
+
+A higher value delays the writes that etcd drops soon after a slow response.
+"""
 _MARGIN: Final = 3
 """A response is overdue after this multiple of the average response time."""
 _WEIGHT: Final = 0.25

@@ -219,7 +219,10 @@ class Reporter:
     async def _check_policy(
         self, kind: str, check: Callable[[], Awaitable[str]], apply: Callable[[str, float], None]
     ) -> None:
-        """Test an admission policy periodically, and pass each result to `apply`. An API error keeps the last result."""
+        """Test an admission policy periodically, and pass each result to `apply`.
+
+        An API error keeps the last result.
+        """
         while True:
             settled = False
             try:

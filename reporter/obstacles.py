@@ -145,7 +145,10 @@ class Obstacles:
         """
 
     def update(self, found: list[ObstacleStatus], now: float) -> tuple[list[ObstacleStatus], list[str]]:
-        """Set the currently failing self-checks. Returns the newly reported ones, and the codes of the resolved ones."""
+        """Set the currently failing self-checks.
+
+        Returns the newly reported ones, and the codes of the resolved ones.
+        """
         self._since = {each.code: self._began(each, now) for each in found}
         before, shown = self.shown, {}
         for each in found:

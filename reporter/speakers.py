@@ -122,7 +122,10 @@ class Speakers:
 
     @property
     def needed(self) -> int:
-        """The number of speakers' votes needed to declare a node dead or alive. Unreachable speakers do not lower it."""
+        """The number of speakers' votes needed to declare a node dead or alive.
+
+        Unreachable speakers do not lower it.
+        """
         return min(FOLLOWED, max(1, len(self) - 1)) // 2 + 1
 
     def follow(self, now: float) -> list[Ask]:

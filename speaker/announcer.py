@@ -127,11 +127,17 @@ class Announcer(ABC):
 
     @abstractmethod
     def decided(self, decisions: Decisions) -> Sequence[Output]:
-        """Carry out one batch of decisions. The returned outputs are applied after all announcers have had the batch."""
+        """Carry out one batch of decisions.
+
+        The returned outputs are applied after all announcers have had the batch.
+        """
 
     @abstractmethod
     def tick(self, now: float) -> None:
-        """Do periodic work, three times a second unless the speaker is idle (speaker/ticks.py). `now` is monotonic seconds."""
+        """Do periodic work, three times a second unless the speaker is idle (speaker/ticks.py).
+
+        `now` is monotonic seconds.
+        """
 
     @abstractmethod
     def add_status(self, document: SpeakerStatus, wall: Callable[[float], str]) -> SpeakerStatus:

@@ -114,7 +114,10 @@ class SpeakerCollector(Collector):
         yield named
 
     def _moves(self) -> Iterator[Metric]:
-        """Yield the metrics on address takeovers. Only the new owner counts one, so they can be summed over speakers."""
+        """Yield the metrics on address takeovers.
+
+        Only the new owner counts one, so they can be summed over speakers.
+        """
         journal = self._state.journal
         moves = CounterMetricFamily("vipring_moves", "Addresses that this node took over.", labels=["cause"])
         for cause, count in journal.moves.items():

@@ -120,7 +120,10 @@ class SpeakerOptions:
     relay: str = "auto"
     cordon_is_maintenance: bool = False
     excluded_interfaces: tuple[str, ...] = ()
-    """The regular expressions of the ConfigMap `metallb-excludel2`. The relay expects no clients on those interfaces."""
+    """The regular expressions of the ConfigMap `metallb-excludel2`.
+
+    The relay expects no clients on those interfaces.
+    """
     reset_connections: bool = False
     gratuitous_interval_s: int = 0
     """How often each owned address is announced again; 0 for never."""

@@ -332,7 +332,10 @@ class KubernetesWatches:
 
 
 def _differs(change: Upserted[Node] | Upserted[Pod]) -> bool:
-    """Whether a field that speakers read has changed. A kubelet's periodic status update changes only the resourceVersion."""
+    """Whether a field that speakers read has changed.
+
+    A kubelet's periodic status update changes only the resourceVersion.
+    """
     new, old = change.obj, change.old
     if old is None:
         return True

@@ -38,7 +38,10 @@ ISOLATED = (
     *as_root("--net", "--pid", "--fork", "--kill-child", "--mount-proc"),
     *("/bin/sh", "-c", f'{sysctls.RESET_SCRIPT}exec "$@"', "sh"),
 )
-"""A command's prefix: it is process 1 in an empty network. All its processes end with it, or with the thread that started it."""
+"""A command's prefix: it is process 1 in an empty network.
+
+All its processes end with it, or with the thread that started it.
+"""
 
 
 class Namespace:

@@ -90,7 +90,10 @@ def config(*trees):
 
 
 class Wrong(NamedTuple):
-    """The last object is refused at `field` with `words`. `server` is in the API server's refusal; None where it takes the object."""
+    """The last object is refused at `field` with `words`.
+
+    `server` is in the API server's refusal; None where it takes the object.
+    """
 
     objects: tuple
     field: str

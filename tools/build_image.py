@@ -230,7 +230,10 @@ _PATH: Final = "PATH=/usr/local/bin:/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bi
 
 
 def cached_base(source: str, platform: str) -> Path:
-    """The cache's file for a base. Its name follows from all that makes the base, so no other commit's file passes for it."""
+    """The cache's file for a base.
+
+    Its name follows from all that makes the base, so no other commit's file passes for it.
+    """
     recipe = BASE if source == "registry" else (_MMDEBSTRAP, _PATH)
     digest = hashlib.sha256(repr(recipe).encode()).hexdigest()
     return cache() / f"base-{source}-{_architecture(platform)}-{digest[:12]}.tar"

@@ -31,7 +31,10 @@ _PORTABLE: Final = frozenset((
     "functools", "hashlib", "heapq", "ipaddress", "itertools", "json", "math", "operator", "random", "re",
     "statistics", "struct", "types", "typing",
 ))  # fmt: skip
-"""These parts of the standard library are alike on all systems. Leaving out the modules that need no others saves time."""
+"""These parts of the standard library are alike on all systems.
+
+Leaving out the modules that need no others saves time.
+"""
 
 
 def modules() -> list[str]:

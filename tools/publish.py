@@ -85,7 +85,10 @@ class Registry(NamedTuple):
         return cls(found["host"], found[0])
 
     def speaks_plain_http(self, *, requested: bool = False) -> bool:
-        """Whether it has no TLS. Beyond loopback it must have TLS, unless plain HTTP is `requested`. Raises BuildError."""
+        """Whether it has no TLS.
+
+        Beyond loopback it must have TLS, unless plain HTTP is `requested`. Raises BuildError.
+        """
         try:
             address = urlsplit(f"//{self.host}")
             if not (
@@ -108,7 +111,10 @@ class Registry(NamedTuple):
 
 
 def package_chart(repository: str, work: Path, name: str = "vipring") -> Path:
-    """The chart as an archive below `work`, named as one of CHARTS, with `repository` as its default image. Raises BuildError."""
+    """The chart as an archive below `work`, named as one of CHARTS, with `repository` as its default image.
+
+    Raises BuildError.
+    """
     chart = shutil.copytree(ROOT / "manifests/chart", work / name)
 
     def change(file: str, key: str, old: str, new: str) -> None:
@@ -213,7 +219,10 @@ def _push_chart(package: Path, charts: str, options: Sequence[str]) -> str:
 def push_charts(
     registry: Registry, packages: Mapping[str, Path], layout: str, *, plain: bool
 ) -> tuple[str, dict[str, str]]:
-    """Push to the first path of `layout` that the registry accepts; that place, and the digests by name. Raises BuildError."""
+    """Push to the first path of `layout` that the registry accepts; that place, and the digests by name.
+
+    Raises BuildError.
+    """
     place, *others = (registry.prefix + path for path in LAYOUTS[layout])
     digests: dict[str, str] = {}
     try:
@@ -273,7 +282,10 @@ def _require_helm() -> None:
 
 
 def push_only_charts(registry: Registry, *, layout: str = "auto", plain_http: bool = False) -> None:
-    """Push the charts for an image that is in the registry already. The arguments are those of `push`. Raises BuildError."""
+    """Push the charts for an image that is in the registry already.
+
+    The arguments are those of `push`. Raises BuildError.
+    """
     _require_helm()
     plain = registry.speaks_plain_http(requested=plain_http)
     with tempfile.TemporaryDirectory(prefix="vipring-charts-") as work:

@@ -37,7 +37,10 @@ EXPIRED, SIGNALED_DOWN, ADMINISTRATIVELY_DOWN = 1, 3, 7
 
 
 class Packet(NamedTuple):
-    """A control packet. Intervals are in microseconds; `mine` and `yours` are discriminators, as its sender sees them."""
+    """A control packet.
+
+    Intervals are in microseconds; `mine` and `yours` are discriminators, as its sender sees them.
+    """
 
     state: State
     mine: int

@@ -58,7 +58,10 @@ class Terms:
     my_as: int = 0
 
     def next_hop(self, family: Family, wanted: Address | None) -> Address | None:
-        """Choose a route's next hop: `wanted` if given, else an address of this node. None if the peer cannot use it."""
+        """Choose a route's next hop: `wanted` if given, else an address of this node.
+
+        None if the peer cannot use it.
+        """
         if wanted is not None:
             return wanted if self._takes(family, wanted) else None
         same, six = self.own.get(family), self.own.get(Family.IPV6)

@@ -1,4 +1,7 @@
-"""This node's addresses on the interface that leads to a peer, and the next hops and router ID that follow from them. Pure."""
+"""This node's addresses on the interface that leads to a peer, and the next hops and router ID that follow from them.
+
+Pure.
+"""
 
 from __future__ import annotations
 

@@ -259,7 +259,10 @@ class Session:
     # Events of the TCP connection
 
     def connected(self, own: Mapping[Family, Address], router_id: IPv4Address, now: float) -> None:
-        """Send the OPEN on a newly established TCP connection. `own` has this node's addresses in the peer's network."""
+        """Send the OPEN on a newly established TCP connection.
+
+        `own` has this node's addresses in the peer's network.
+        """
         if self.state is not State.CONNECT:
             return
         self._own, self._router_id = own, router_id
@@ -376,7 +379,10 @@ class Session:
         self._notified_reason = ""
 
     def _take(self, kind: Kind, body: bytes, now: float) -> bool:
-        """Process one message. Returns True if it ended the session, so that later buffered messages must be ignored."""
+        """Process one message.
+
+        Returns True if it ended the session, so that later buffered messages must be ignored.
+        """
         if kind is Kind.NOTIFICATION:
             notification = Notification(body[0], body[1], body[2:])
             reason, ending = f"the peer said: {notification}", _ending_of(notification)

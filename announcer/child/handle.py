@@ -63,7 +63,10 @@ def running(pid: int) -> bool:
 
 
 def reap(pid: int, grace_s: float = STOP_S) -> int | None:
-    """Wait for a child, and kill it after `grace_s`. Returns its exit status: negative for a signal, None if unknown."""
+    """Wait for a child, and kill it after `grace_s`.
+
+    Returns its exit status: negative for a signal, None if unknown.
+    """
     # Polls, because pidfd_open is missing before Linux 5.3, under some seccomp profiles and in some builds of Python.
     deadline = time.monotonic() + grace_s
     while running(pid) and time.monotonic() < deadline:

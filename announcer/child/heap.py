@@ -23,7 +23,10 @@ class Heap:
         self._most_blocks = 0
 
     def trim(self, now: float) -> None:
-        """Return free memory to the kernel. If the heap has grown, empty Python's free lists and attribute cache first."""
+        """Return free memory to the kernel.
+
+        If the heap has grown, empty Python's free lists and attribute cache first.
+        """
         if self._next_at is None:
             # Postpone the first garbage collection, so that it does not slow down the start of the process.
             self._next_at = now + PAUSE_S

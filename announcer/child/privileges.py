@@ -35,7 +35,10 @@ def keep_only(capabilities: Collection[Capability]) -> None:
 
 
 def drop(capability: Capability) -> None:
-    """Drop one capability for good, also for programs that are executed later. Call it before threads start. Raises OSError."""
+    """Drop one capability for good, also for programs that are executed later.
+
+    Call it before threads start. Raises OSError.
+    """
     _prctl(_PR_SET_NO_NEW_PRIVS, 1)
     sets = _capability_call("capget")
     _capability_call("capset", (*(each & ~_CAPABILITIES[capability] for each in sets[:3]), *sets[3:]))

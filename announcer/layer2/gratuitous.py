@@ -140,7 +140,10 @@ class GratuitousSchedule:
 
     @property
     def allowed_at(self) -> float:
-        """When the rate limit allows the next frame. After `take(now)`, it is later than `now` if a frame still waits."""
+        """When the rate limit allows the next frame.
+
+        After `take(now)`, it is later than `now` if a frame still waits.
+        """
         if not self._limit.frames_per_s:
             return self._allowed_at
         use = _USES.get(self._ready[0].step, Use.REPEAT) if self._ready else Use.REPEAT

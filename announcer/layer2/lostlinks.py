@@ -64,7 +64,10 @@ class LostLinks:
         return self.report(*sorted(self._reported.keys() - but), proven=True)
 
     def report_ports(self, is_silent: Callable[[int], bool]) -> list[PortsChanged]:
-        """Return an event if any interface's state has changed. `is_silent(index)` is true after a failed link check."""
+        """Return an event if any interface's state has changed.
+
+        `is_silent(index)` is true after a failed link check.
+        """
         silent = [view.name for index, view in self._selection.interfaces.items() if is_silent(index)]
         states = dict(self.unusable)
         for name in sorted(self.left.union(silent)):

@@ -113,7 +113,10 @@ class MemberFrames:
         return signer.sign(answer, Kind.ANSWER, to=probe.name, flags=flags, nonce=probe.proof)
 
     def receive(self, interface: int, frame: bytes, heard: Said, trailer: Trailer, now: float) -> bool:
-        """Handle a frame that has a signature trailer and is not a probe. Return whether timers or frames may be due."""
+        """Handle a frame that has a signature trailer and is not a probe.
+
+        Return whether timers or frames may be due.
+        """
         signer = self._neighbours.sender.signer
         assert signer is not None
         if trailer.kind is Kind.ANSWER:

@@ -1,4 +1,7 @@
-"""Repeats the gratuitous announcement of every owned address at a fixed interval (--gratuitous-arp-interval). Sans-IO."""
+"""Repeats the gratuitous announcement of every owned address at a fixed interval (--gratuitous-arp-interval).
+
+Sans-IO.
+"""
 
 from collections.abc import Callable, Collection, Iterator
 from typing import Final

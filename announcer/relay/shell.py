@@ -45,7 +45,10 @@ from announcer.relay.ruleset.elements import version_of_entry
 from announcer.relay.table import Table
 
 CHECK_S: Final = 4.0
-"""How often the node's rules and interfaces are checked for a change. Derived: a flushed table must be back within 5 s."""
+"""How often the node's rules and interfaces are checked for a change.
+
+Derived: a flushed table must be back within 5 s.
+"""
 WAITING_CHECK_S: Final = 2.0
 """The interval between checks of the node's netfilter rules while the relay has no working IPv4 or IPv6 table.
 

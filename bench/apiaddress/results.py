@@ -52,7 +52,10 @@ def is_lost(request: Request) -> bool:
 
 
 def outage(requests: Iterable[Request], client: str, since: float, until: float) -> Outage:
-    """Judge the requests that began between two monotonic times. They work again with the first answer after the last loss."""
+    """Judge the requests that began between two monotonic times.
+
+    They work again with the first answer after the last loss.
+    """
     own = [request for request in requests if request.client == client and since <= request.started < until]
     lost = [request.started for request in own if is_lost(request)]
     last_lost = max(lost, default=since)

@@ -75,7 +75,10 @@ async def there_and_back(trial: Trial) -> None:
 
 
 async def change_class(trial: Trial) -> None:
-    """Replace the Service by one with the class, and roll back to the first revision. A server's own address is used."""
+    """Replace the Service by one with the class, and roll back to the first revision.
+
+    A server's own address is used.
+    """
     operator = Operator(trial, trial.lab.node_address(SERVERS[-1]))
     steps = {
         "The Service gets its class": (

@@ -76,7 +76,10 @@ def compare(
     logs: Path | None,
     only: Collection[Step],
 ) -> Comparison:
-    """The products take turns, so that a change in the machine's load hits all of them. A failed lab is kept, and repeated."""
+    """The products take turns, so that a change in the machine's load hits all of them.
+
+    A failed lab is kept, and repeated.
+    """
     fresh = services.fresh_facts()
     found = Comparison(fresh.kubernetes, metallb.version if metallb else "", [], __version__)
     labs = [product for product in products if metallb or product is not Product.METALLB] * rounds

@@ -54,7 +54,10 @@ class Step(StrEnum):
 
 
 class Resets(msgspec.Struct, frozen=True):
-    """When connections got their reset, in seconds from the power cut. The rest of `total` got none within PATIENCE_S."""
+    """When connections got their reset, in seconds from the power cut.
+
+    The rest of `total` got none within PATIENCE_S.
+    """
 
     total: int
     seconds: list[float]

@@ -21,7 +21,10 @@ _SINGLE: Final = range(199, SERVICES, 200)
 
 
 def measure(scratch: Path) -> dict[str, list[float]]:
-    """The seconds of each run, by command. Raises ChaosError if one reads too little, or the forecast exceeds a screen."""
+    """The seconds of each run, by command.
+
+    Raises ChaosError if one reads too little, or the forecast exceeds a screen.
+    """
     cluster = Cluster(NODES, SERVICES, routed=4, reporters=("n1", "n2"))
     applications, nodes = Applications(cluster), list(cluster.nodes)
     for number, row in enumerate(cluster.rows):

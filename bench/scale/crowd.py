@@ -40,7 +40,10 @@ _VERSION: Final = "import vipring; print(vipring.__version__)"
 
 
 def _host_rules(address: str) -> str:
-    """Rules that answer proofs like a speaker's, and drop all that is for a dead stub. A proof names its node in the payload."""
+    """Rules that answer proofs like a speaker's, and drop all that is for a dead stub.
+
+    A proof names its node in the payload.
+    """
     proof = f"icmp type echo-request @th,64,64 0x{Kind.PROOF.value.hex()}"
     answer = f"ip saddr set {address} icmp type set echo-reply @th,64,64 set 0x{PROVEN.hex()}"
     return f"""
@@ -248,7 +251,10 @@ class Crowd:
         return self._die([self._layout.victims[-20:]])
 
     def watcher(self) -> Figures:
-        """A stub dies that a real speaker watches. The other watchers only suspect it, so the speaker must spread the verdict."""
+        """A stub dies that a real speaker watches.
+
+        The other watchers only suspect it, so the speaker must spread the verdict.
+        """
         layout = self._layout
         watched = (stub for stub in layout.stubs if len({*REAL} & {*layout.watchers(stub)}) == 1)
         self._outlast_start()

@@ -87,7 +87,10 @@ def _now() -> str:
 
 
 class Site:
-    """Runs the vipring in the directory `source` on the nodes n1, n2 and so on. `logs` gets the output of all its processes."""
+    """Runs the vipring in the directory `source` on the nodes n1, n2 and so on.
+
+    `logs` gets the output of all its processes.
+    """
 
     def __init__(self, nodes: int, source: Path, logs: Path, speaker_flags: Sequence[str] = ()) -> None:
         if os.getpid() != 1:

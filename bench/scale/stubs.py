@@ -162,7 +162,10 @@ class Members:
 
 
 class Responders:
-    """The stubs on the segment. They send hellos, greet on request, and answer signed probes for their own addresses."""
+    """The stubs on the segment.
+
+    They send hellos, greet on request, and answer signed probes for their own addresses.
+    """
 
     def __init__(self, settings: Settings, members: Members, wire: socket.socket) -> None:
         key = signed.claim_key(derive_key(settings.secret.encode()))

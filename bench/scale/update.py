@@ -24,7 +24,10 @@ _SETTLE_S: Final = 5.0
 
 
 class Update:
-    """A cluster of `size` real speakers. Each connection is masqueraded on its first node, so only the relay saves it at a move."""
+    """A cluster of `size` real speakers.
+
+    Each connection is masqueraded on its first node, so only the relay saves it at a move.
+    """
 
     def __init__(self, size: int, source: Path, logs: Path, *, relay: bool) -> None:
         site = self._site = Site(size, source, logs, [] if relay else ["--relay=off"])

@@ -95,7 +95,10 @@ def record(runs: Sequence[Run]) -> None:
 
 
 def kept(runs: Iterable[Run], product: Product, version: str, *, add: bool) -> list[Run]:
-    """The runs that stay beside a new measurement. Neither MetalLB nor vipring keeps runs of another version or commit."""
+    """The runs that stay beside a new measurement.
+
+    Neither MetalLB nor vipring keeps runs of another version or commit.
+    """
     return [
         run
         for run in runs

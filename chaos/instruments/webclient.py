@@ -63,7 +63,10 @@ class Client(NamedTuple):
     """The client sends the server's cookie back, and has only one request pending at a time."""
     path: str = "/"
     token: str = ""
-    """With a bearer token, the client uses TLS, as for a lab's API server. It then reads only the status, and keeps nothing."""
+    """With a bearer token, the client uses TLS, as for a lab's API server.
+
+    It then reads only the status, and keeps nothing.
+    """
 
 
 class _Sender:

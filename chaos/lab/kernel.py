@@ -166,7 +166,10 @@ def _mounts_below(path: str) -> list[str]:
 
 
 def pidfd(pid: int) -> int | None:
-    """A descriptor that is readable once the child has ended. None where Python, kernel or seccomp profile lacks pidfd_open(2)."""
+    """A descriptor that is readable once the child has ended.
+
+    None where Python, kernel or seccomp profile lacks pidfd_open(2).
+    """
     try:
         return os.pidfd_open(pid)
     except (AttributeError, OSError):

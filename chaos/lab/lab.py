@@ -437,7 +437,10 @@ class Lab:
     async def far_client_exec(
         self, arguments: Sequence[str], *, stdout: int | None = None, stderr: int | None = None
     ) -> Process:
-        """The same in the network namespace of the client behind the BGP routers. Raises LabError where there are none."""
+        """The same in the network namespace of the client behind the BGP routers.
+
+        Raises LabError where there are none.
+        """
         if not self.plan.routers:
             raise LabError("there is no far client: the lab was started without routers")
         return await self._exec(FAR_CLIENT.name, arguments, stdout, stderr)

@@ -30,7 +30,10 @@ class LabSettings(msgspec.Struct, frozen=True):
     internal_network: Network = "data"
     """Where the nodes' InternalIP is: with "mgmt" the ring runs there too, apart from the addresses that are announced."""
     data_addresses: bool = True
-    """False leaves the nodes without an address on the data network. It needs "mgmt" above, routed Pods and no routers."""
+    """False leaves the nodes without an address on the data network.
+
+    It needs "mgmt" above, routed Pods and no routers.
+    """
     pod_network: PodNetwork = "routed"
     ipv6: bool = True
     """Nodes, Pods and Services have IPv6 addresses beside their IPv4 ones. Never so where the kernel has no IPv6."""
@@ -56,23 +59,35 @@ class LabSettings(msgspec.Struct, frozen=True):
     """With "real", Kubernetes' own API server, controller manager and kube-proxy run. The lab still schedules and runs the Pods.
     `kubectl logs` and the embedded server's faults do not work then."""
     proxy_mode: Literal["nftables", "iptables", "ipvs"] = "nftables"
-    """The mode of Kubernetes' own kube-proxy. The stand-in has no IPVS, so "ipvs" runs kube-proxy with either API server."""
+    """The mode of Kubernetes' own kube-proxy.
+
+    The stand-in has no IPVS, so "ipvs" runs kube-proxy with either API server.
+    """
     relay: bool = False
     """The embedded lab's stand-in for kube-proxy gives its table kube-proxy's name, so the speakers run their relay."""
     api_in_client: bool = True
-    """The API server also listens on the client's loopback, so the kubeconfig works there. That takes one of the client's ports."""
+    """The API server also listens on the client's loopback, so the kubeconfig works there.
+
+    That takes one of the client's ports.
+    """
     kubelet: bool = False
     """Real kubelets run the Pods with containerd, and kube-proxy is a DaemonSet. It needs `kubernetes="real"` and root.
     Only the images of the lab's `archives` exist then. The kubelet's timers have their defaults, and no Pod may be privileged."""
     throttled_manager: bool = False
-    """The real controller manager has its default rate limits and leader election. Otherwise it sends 200 requests a second."""
+    """The real controller manager has its default rate limits and leader election.
+
+    Otherwise it sends 200 requests a second.
+    """
     stacked: bool = False
     """With `kubelet`, each node runs etcd, an API server, a controller manager and a scheduler, which die and boot with it.
     They talk over the data network. The lab's kubeconfig leads to a node that is on and connected."""
     etcd_election_s: float = 1.0
     """With `stacked`, etcd's election timeout. Its heartbeats come ten times as often. k3s sets 5."""
     api_vip: bool = False
-    """With `stacked`, kube-proxy reaches the API servers at an address of keepalived. Otherwise it uses its own node's."""
+    """With `stacked`, kube-proxy reaches the API servers at an address of keepalived.
+
+    Otherwise it uses its own node's.
+    """
     webhooks: bool = False
     """A real API server calls webhooks at their Pods' addresses. Without `stacked`, it reaches no ClusterIP."""
     lone_server: bool = False

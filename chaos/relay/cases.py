@@ -63,7 +63,10 @@ class Case:
     keeps_connections: bool = True
     """False where the relay cannot work. Connections may then be reset, but must not hang."""
     resets_within_s: float | None = None
-    """Every connection must survive, or get its reset so soon after the fault. The idle ones send nothing in that time."""
+    """Every connection must survive, or get its reset so soon after the fault.
+
+    The idle ones send nothing in that time.
+    """
     hang_s: float = traffic.HANG_S
     """A connection that sends waits so long for an answer or a reset."""
     pauses: bool = False

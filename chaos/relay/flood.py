@@ -1,4 +1,7 @@
-"""What a flood of bare ACKs at a Service's address costs. `python -m chaos.relay.flood` measures it beside --relay=off."""
+"""What a flood of bare ACKs at a Service's address costs.
+
+`python -m chaos.relay.flood` measures it beside --relay=off.
+"""
 
 from __future__ import annotations
 

@@ -113,7 +113,10 @@ async def _rules_are(site: Site, mode: str, *, present: bool) -> None:
 
 
 async def _change_modes(site: Site, *, rounds: int, stall_s: float = 0.0) -> None:
-    """kube-proxy deletes the other mode's rules, reads the Services, and then writes its own. It stalls between the two."""
+    """kube-proxy deletes the other mode's rules, reads the Services, and then writes its own.
+
+    It stalls between the two.
+    """
     modes = ["nftables", "iptables"][:: 1 if site.variant.proxy_mode == "nftables" else -1]
     for old, new in itertools.islice(itertools.pairwise(itertools.cycle(modes)), rounds):
         for node in sorted(site.up, key=lambda node: node == site.owner):

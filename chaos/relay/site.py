@@ -188,13 +188,19 @@ class Site:
         return next(masqueraded, self.node_of(pod))
 
     def first_port(self, *, trial: bool = False) -> int:
-        """The first of PORT_BLOCK source ports for one client. A trial, whose SYNs may fail, gets TRIAL_BLOCK others."""
+        """The first of PORT_BLOCK source ports for one client.
+
+        A trial, whose SYNs may fail, gets TRIAL_BLOCK others.
+        """
         return next(self._trial_blocks if trial else self._port_blocks)
 
     async def start_client(
         self, mode: str, service: str, ports: int, *, hang_s: float = traffic.HANG_S
     ) -> running.Traffic:
-        """Start one mode of chaos/instruments/traffic.py, with so many source ports. Open connections have their own."""
+        """Start one mode of chaos/instruments/traffic.py, with so many source ports.
+
+        Open connections have their own.
+        """
         first, ports = (_KEPT_PORTS[mode], _KEPT_BLOCK) if mode in _KEPT_PORTS else (self.first_port(), ports)
         port = PORT_SHIFT + (backend.BULK_PORT if mode in _BULK_MODES else backend.LINE_PORT)
         return await running.start_traffic(

@@ -1,4 +1,7 @@
-"""The cases of `vipring.io/spread`. Played without the annotation they are the baseline, which breaks their promises."""
+"""The cases of `vipring.io/spread`.
+
+Played without the annotation they are the baseline, which breaks their promises.
+"""
 
 from __future__ import annotations
 

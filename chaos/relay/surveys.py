@@ -114,7 +114,10 @@ class Throughput(msgspec.Struct, frozen=True, tag="throughput"):
 
     @property
     def kept(self) -> bool:
-        """Without the annotation one link must be the limit. Under Cluster most bytes cross two links, so nothing is promised."""
+        """Without the annotation one link must be the limit.
+
+        Under Cluster most bytes cross two links, so nothing is promised.
+        """
         return (self.service == CLUSTER or self.links >= 3) if self.spread else self.links < 1.1
 
     @override
@@ -343,7 +346,10 @@ async def _too_big(site: Site) -> int:
 
 
 async def small_mtu(site: Site) -> Shares:
-    """Answers that arrive only if the router's ICMP errors reach the right Pod. For layer 2. Raises ChaosError if it sends none."""
+    """Answers that arrive only if the router's ICMP errors reach the right Pod.
+
+    For layer 2. Raises ChaosError if it sends none.
+    """
     options, before = ["--size=4000", *await _more_clients(site)], await _too_big(site)
     found = await shares(site, LOCAL, what=f"answers over an MTU of {SMALL_MTU}", options=options)
     if await _too_big(site) == before:

@@ -1,4 +1,7 @@
-"""Rolling updates and orderly reboots behind FRR. Beside its echoes, the client opens TCP connections, so the relay runs."""
+"""Rolling updates and orderly reboots behind FRR.
+
+Beside its echoes, the client opens TCP connections, so the relay runs.
+"""
 
 from __future__ import annotations
 

@@ -60,7 +60,10 @@ class _Run:
             file.write(msgspec.json.encode(value) + b"\n")
 
     async def play(self) -> bool:
-        """Play all rounds, and return whether the run has passed. Raises ChaosError, LabError, ClusterError or OSError."""
+        """Play all rounds, and return whether the run has passed.
+
+        Raises ChaosError, LabError, ClusterError or OSError.
+        """
         self._out.mkdir(parents=True, exist_ok=True)
         for name in ("schedule.jsonl", "rounds.jsonl", "samples.jsonl", "result.json"):
             (self._out / name).write_bytes(b"")

@@ -75,7 +75,10 @@ def _is_on_a_rebooted_node(site: Site, element: _Element) -> bool:
 
 
 async def read(site: Site, node: str) -> Tables:
-    """Both tables of a node, without the avoided Pods of nodes that have just booted. Raises LabError if one is missing."""
+    """Both tables of a node, without the avoided Pods of nodes that have just booted.
+
+    Raises LabError if one is missing.
+    """
     rules, sets = 0, {}
     for family in ("ip", "ip6"):
         listed = await site.shell(node, f"nft --json list table {family} vipring_relay")

@@ -193,7 +193,10 @@ async def harmless(site: Site, *, node: str, fault: Callable[[Site, str], Awaita
 async def _while_called_dead(
     site: Site, node: str, each_turn: Callable[[], Awaitable[None]] | None = None
 ) -> None:
-    """Return when the other speakers have called the node dead for CLEAN_S. Without that verdict a case shows nothing."""
+    """Return when the other speakers have called the node dead for CLEAN_S.
+
+    Without that verdict a case shows nothing.
+    """
     others = [other for other in site.lab.nodes if other != node]
     since = time.monotonic()
 

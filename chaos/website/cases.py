@@ -20,7 +20,10 @@ _IN_NO_CUT: Final = (Count.WRONGED, Count.CUT_SHORT, Count.RESET_OTHERS, Count.O
 
 @dataclass(frozen=True)
 class Case:
-    """The median of `runs` runs must keep the limits `at_most` and `at_least`, in seconds. No run may have a count of `never`."""
+    """The median of `runs` runs must keep the limits `at_most` and `at_least`, in seconds.
+
+    No run may have a count of `never`.
+    """
 
     name: str
     summary: str

@@ -32,7 +32,10 @@ TO_CLUSTER_IP: Final = "Pod to ClusterIP"
 WITH_AFFINITY: Final = "Pod to ClusterIP with affinity"
 REUSING: Final = "Pod to ClusterIP with reused ports"
 _FRESH_PORTS: Final = 7000
-"""A failed SYN leaves a conntrack entry that leads to the dead Pod for two minutes. So many source ports last longer."""
+"""A failed SYN leaves a conntrack entry that leads to the dead Pod for two minutes.
+
+So many source ports last longer.
+"""
 _FIRST_PORT: Final = 2000
 _PER_SITE: Final = 10
 """Requests a second."""
@@ -162,7 +165,10 @@ def _through_traefik(site: Site) -> list[Client]:
 
 
 def of_sites(site: Site, names: Sequence[str], first_port: int, ports: int) -> list[Client]:
-    """A patient client with so many source ports for each site. They take turns with Traefik's Services, and with new and kept connections."""
+    """A patient client with so many source ports for each site.
+
+    They take turns with Traefik's Services, and with new and kept connections.
+    """
     kinds = itertools.cycle((service, keep) for keep in (False, True) for service in (CLUSTER, LOCAL))
     return [
         Client(
@@ -182,7 +188,10 @@ def of_sites(site: Site, names: Sequence[str], first_port: int, ports: int) -> l
 async def running(
     directory: Path, places: Mapping[str, tuple[Sequence[str], Sequence[Client]]]
 ) -> AsyncIterator[Clients]:
-    """One process for each place, which has the words that enter its namespace, and its clients. `directory` gets the records."""
+    """One process for each place, which has the words that enter its namespace, and its clients.
+
+    `directory` gets the records.
+    """
     processes = {}
     async with contextlib.AsyncExitStack() as stack:
         for name, (enter, clients) in places.items():

@@ -1,4 +1,7 @@
-"""Fills a node with Pods that are API objects only. Each is behind a Service that has real endpoints on the other nodes."""
+"""Fills a node with Pods that are API objects only.
+
+Each is behind a Service that has real endpoints on the other nodes.
+"""
 
 from __future__ import annotations
 

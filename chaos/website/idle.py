@@ -28,7 +28,10 @@ class Target(StrEnum):
 
 
 class Path(NamedTuple):
-    """One connection from a Pod on `source` to something on `node`. For a LoadBalancer, it comes from outside to that owner."""
+    """One connection from a Pod on `source` to something on `node`.
+
+    For a LoadBalancer, it comes from outside to that owner.
+    """
 
     source: str
     node: str
@@ -43,7 +46,10 @@ class Path(NamedTuple):
 def tally(
     paths: Collection[Path], broken: Collection[Path], told: Collection[Path], node: str
 ) -> dict[Count, int]:
-    """Sort the broken connections by whether the death of `node` would explain them. The `told` ones got their error while idle."""
+    """Sort the broken connections by whether the death of `node` would explain them.
+
+    The `told` ones got their error while idle.
+    """
 
     def kind(path: Path) -> Count:
         through = path.target is Target.LOAD_BALANCER and path.source == node

@@ -21,7 +21,10 @@ STICKY: Final = "sticky"
 """A second Service of those Pods, with ClientIP affinity. The ordinary cluster lacks it."""
 COOKIE: Final = "cookie"
 AFFINITY: Final = "affinity"
-"""Two more Deployments of nginx and their Services, with sticky sessions. Only chaos/website/sticky.py installs them."""
+"""Two more Deployments of nginx and their Services, with sticky sessions.
+
+Only chaos/website/sticky.py installs them.
+"""
 TRAEFIK: Final = "traefik"
 TUNED: Final = "tuned"
 """A second Traefik with the recommended settings, which only chaos/website/visitors.py installs."""

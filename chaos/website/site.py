@@ -149,7 +149,10 @@ class Site:
         return self.last_cut
 
     async def boot(self) -> None:
-        """Power on the node that is off, and wait until its Pods run again. Kubernetes may not have noticed its death."""
+        """Power on the node that is off, and wait until its Pods run again.
+
+        Kubernetes may not have noticed its death.
+        """
         node, self._off = self._off, ""
         if not node:
             return
@@ -275,7 +278,10 @@ def ready_after(pod: objects.Object, since: float) -> bool:
 
 
 def processes(pod: Pod) -> list[int]:
-    """The machine's pids of what runs in a Pod's containers. Only these have the Pod's /etc/hosts, whose path has its uid."""
+    """The machine's pids of what runs in a Pod's containers.
+
+    Only these have the Pod's /etc/hosts, whose path has its uid.
+    """
     found = []
     for mounts in Path("/proc").glob("[0-9]*/mountinfo"):
         with contextlib.suppress(OSError):
@@ -299,7 +305,10 @@ async def add_addresses(pod: Pod, addresses: Iterable[str]) -> None:
 
 @contextlib.asynccontextmanager
 async def running_site(layout: Layout, image: Path, logs: Path | None = None) -> AsyncIterator[Site]:
-    """Start a lab, and install everything. `logs` gets the logs at the end. Raises ChaosError, LabError or ClusterError."""
+    """Start a lab, and install everything.
+
+    `logs` gets the logs at the end. Raises ChaosError, LabError or ClusterError.
+    """
     async with running_website(layout, {install.image_name(): image}, logs) as site:
         await install_vipring(site)
         yield site
@@ -309,7 +318,10 @@ async def running_site(layout: Layout, image: Path, logs: Path | None = None) ->
 async def running_website(
     layout: Layout, archives: Mapping[str, Path], logs: Path | None, more_services: Sequence[str] = ()
 ) -> AsyncIterator[Site]:
-    """The same without a load balancer. The nodes import the `archives`. `more_services` get an address of OWNER too."""
+    """The same without a load balancer.
+
+    The nodes import the `archives`. `more_services` get an address of OWNER too.
+    """
     if not await anyio.Path("/usr/sbin/nginx").exists():
         raise ChaosError("nginx is missing; install it with: apt-get install nginx-light")
     if layout.ordinary and not await anyio.Path(_GRPC).exists():

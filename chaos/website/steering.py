@@ -87,7 +87,10 @@ async def traefiks_served_by(site: Site, node: str) -> list[str]:
 
 
 async def lead_traefiks_to(site: Site, node: str) -> None:
-    """Close the connections of the other nodes' Traefiks to other API servers. A temporary rule leads the new ones here."""
+    """Close the connections of the other nodes' Traefiks to other API servers.
+
+    A temporary rule leads the new ones here.
+    """
     lab, sources = site.lab, await _other_traefiks(site, node)
 
     async def led() -> bool:

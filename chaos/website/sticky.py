@@ -31,7 +31,10 @@ _SOURCES: Final = range(100, 250, SESSIONS)
 
 
 async def pause(site: Site, *, seconds: float) -> Result:
-    """The node's other Pods must get their marks, because otherwise the case shows nothing. So etcd's leader is elsewhere."""
+    """The node's other Pods must get their marks, because otherwise the case shows nothing.
+
+    So etcd's leader is elsewhere.
+    """
     await _prepare(site)
     await steering.move_etcd_leader(site.lab, OWNER)
     async with _sessions(site) as running, acts.recorded(site) as changes:

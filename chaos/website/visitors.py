@@ -51,7 +51,10 @@ _TLS_FLAGS: Final = (
     "--entrypoints.websecure.http.tls=true",
 )
 _SETTLE_S: Final = 8.0, 10.0
-"""Chromium's start keeps the machine busy for some seconds. The fault must not always meet the same moment of a timer."""
+"""Chromium's start keeps the machine busy for some seconds.
+
+The fault must not always meet the same moment of a timer.
+"""
 _DAEMON_SETS: Final = "/apis/apps/v1/namespaces/default/daemonsets"
 
 

@@ -254,7 +254,10 @@ class EventQueue:
             self._drop(waiting.ref, waiting.count)
 
     def give_up(self) -> None:
-        """Drop all queued Events at shutdown. They are added to `dropped` and to the summary that `take_lost` returns."""
+        """Drop all queued Events at shutdown.
+
+        They are added to `dropped` and to the summary that `take_lost` returns.
+        """
         for share in self._shares.values():
             for waiting in share.pending.values():
                 self._drop(waiting.ref, waiting.count)

@@ -1,4 +1,7 @@
-"""Decompresses a gzip response in small pieces, so that the caller can enforce a size limit and yield between them. Pure."""
+"""Decompresses a gzip response in small pieces, so that the caller can enforce a size limit and yield between them.
+
+Pure.
+"""
 
 from __future__ import annotations
 

@@ -21,7 +21,10 @@ class Rate:
     burst: int
 
     def taken(self, full_at: float, now: float) -> float | None:
-        """Take one token from a bucket that will be full at `full_at`. Returns the new `full_at`, or None if it is empty."""
+        """Take one token from a bucket that will be full at `full_at`.
+
+        Returns the new `full_at`, or None if it is empty.
+        """
         owed_s = max(0.0, full_at - now)
         return now + owed_s + 1 / self.per_s if owed_s * self.per_s <= self.burst - 1 + 1e-6 else None
 

@@ -23,7 +23,10 @@ _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----(.*?)-----END CERTIFICAT
 
 
 def client_context(*, verify: bool = True) -> ssl.SSLContext:
-    """A client's context that trusts no CA yet. Unlike `ssl.create_default_context`, it verifies alike on every Python."""
+    """A client's context that trusts no CA yet.
+
+    Unlike `ssl.create_default_context`, it verifies alike on every Python.
+    """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     # Private CAs often lack extensions that RFC 5280 asks for. Go and curl accept them.

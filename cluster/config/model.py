@@ -352,7 +352,10 @@ class Config:
         )
 
     def pool_of(self, address: Address) -> Pool | None:
-        """The pool whose networks hold the address, None if there is none. Fast for any number of addresses and networks."""
+        """The pool whose networks hold the address, None if there is none.
+
+        Fast for any number of addresses and networks.
+        """
         return self._homes.find(address)
 
     def allows(self, address: Address) -> bool:

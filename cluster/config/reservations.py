@@ -62,7 +62,10 @@ class Reservations:
         }
 
     def set_labels(self, namespace: str, labels: Mapping[str, str]) -> set[str]:
-        """Store a Namespace's labels. Returns the Namespaces whose Services may have gained or lost access to a pool."""
+        """Store a Namespace's labels.
+
+        Returns the Namespaces whose Services may have gained or lost access to a pool.
+        """
         changed = {namespace} if self.lacks_labels(namespace) else set()
         self._labels[namespace] = labels
         for pool, matching in self._matching.items():

@@ -1,4 +1,7 @@
-"""A Service's ports as a bitmap. It has at most 24 KiB, where 65,535 ports as objects would take 30 MB in the controller. Pure."""
+"""A Service's ports as a bitmap.
+
+It has at most 24 KiB, where 65,535 ports as objects would take 30 MB in the controller. Pure.
+"""
 
 from __future__ import annotations
 

@@ -69,7 +69,10 @@ class SliceWatch:
         )
 
     def service(self, change: Change[Service]) -> None:
-        """Start or stop tracking a Service's EndpointSlices. The slices of a deleted Service are reported as deleted."""
+        """Start or stop tracking a Service's EndpointSlices.
+
+        The slices of a deleted Service are reported as deleted.
+        """
         if isinstance(change, Upserted):
             self._own.add(change.obj.metadata.key)
         elif isinstance(change, Deleted):

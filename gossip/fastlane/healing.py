@@ -83,7 +83,10 @@ class Healing:
             self._context.timers.set((TimerKind.HEAL, 0), max(now, soonest))
 
     def remove(self, name: str) -> tuple[float, bytes] | None:
-        """Stop pinging a dead member. Return its time of death and last metadata, or None if it was not being pinged."""
+        """Stop pinging a dead member.
+
+        Return its time of death and last metadata, or None if it was not being pinged.
+        """
         dead = self._dead.pop(name, None)
         return None if dead is None else (dead.at, dead.meta)
 

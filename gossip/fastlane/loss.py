@@ -9,7 +9,10 @@ from gossip.diagnostics import PathQuality
 from gossip.fastlane.probes import LIFETIME_S
 
 WINDOW_S: Final = 30.0
-"""The period over which loss is measured. A longer one reports past loss for longer, and a shorter one misses low rates."""
+"""The period over which loss is measured.
+
+A longer one reports past loss for longer, and a shorter one misses low rates.
+"""
 ROUND_TRIP_S: Final = 10.0
 """The period over which the round-trip time is measured."""
 _OUTAGE: Final = 8

@@ -69,9 +69,15 @@ class Monitor:
         self._nonce = b""
         self._watches: dict[str, Watch] = {}
         self._losses: dict[str, PacketLoss] = {}
-        """Each monitored member's loss statistics. They are kept when it is declared dead, which heavy loss can cause."""
+        """Each monitored member's loss statistics.
+
+        They are kept when it is declared dead, which heavy loss can cause.
+        """
         self._targets: frozenset[str] = frozenset()
-        """The members that this node monitors permanently. Others, added on a suspected failure, stay until they answer."""
+        """The members that this node monitors permanently.
+
+        Others, added on a suspected failure, stay until they answer.
+        """
         self._nearest = ""
         self._chosen = True
 

@@ -1,4 +1,7 @@
-"""Tracks unanswered pings. An ack that matches one proves that a member is alive, while other packets may be replays."""
+"""Tracks unanswered pings.
+
+An ack that matches one proves that a member is alive, while other packets may be replays.
+"""
 
 from enum import Enum, auto
 from typing import Final

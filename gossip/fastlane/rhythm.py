@@ -33,7 +33,10 @@ Derived: it must exceed 0.5, because a heartbeat that was sent late may be follo
 
 
 class Rhythm:
-    """Computes the deadlines of the heartbeat timer, in monotonic seconds. `rng` randomises its start and its jitter."""
+    """Computes the deadlines of the heartbeat timer, in monotonic seconds.
+
+    `rng` randomises its start and its jitter.
+    """
 
     __slots__ = ("_due", "_interval_s", "_rng", "_shift_s", "_ticked_at", "skipped")
 

@@ -38,7 +38,10 @@ class Schedule:
         self._timers.set(_TICK, self.rhythm.ticked(now))
 
     def postpone(self, until: float, now: float) -> bool:
-        """Delay the due heartbeat to `until`. Return False, and change nothing, if the delay is negligible or too long."""
+        """Delay the due heartbeat to `until`.
+
+        Return False, and change nothing, if the delay is negligible or too long.
+        """
         if postponed := self.rhythm.postpone(until, now):
             self._timers.set(_TICK, until)
         return postponed

@@ -39,7 +39,10 @@ its own. That is normally 1, but can stay 2 where the order wraps around from th
 
 
 class HeartbeatSlots:
-    """Decides which of this node's heartbeats include a signed ping, and which it may skip. Times are monotonic seconds."""
+    """Decides which of this node's heartbeats include a signed ping, and which it may skip.
+
+    Times are monotonic seconds.
+    """
 
     __slots__ = (
         "_allowed",
@@ -62,7 +65,10 @@ class HeartbeatSlots:
             self._intervals == WATCHERS and not config.quick and config.misses >= MISSES_ALLOWED[0] + 2
         )
         self._place = 0
-        """The latest heartbeat's index in the cycle from one signed ping to the next. The signed ping is due at index 0."""
+        """The latest heartbeat's index in the cycle from one signed ping to the next.
+
+        The signed ping is due at index 0.
+        """
         self._unsigned = 0
         """The heartbeat intervals since the latest signed ping."""
         self._covered = 0

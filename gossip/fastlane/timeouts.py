@@ -35,7 +35,10 @@ detection for longer.
 
 
 class Silences:
-    """One member's recent gaps in answering heartbeats. They extend its timeout, because loss bursts and stalls recur."""
+    """One member's recent gaps in answering heartbeats.
+
+    They extend its timeout, because loss bursts and stalls recur.
+    """
 
     __slots__ = ("_ended",)
 

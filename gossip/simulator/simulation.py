@@ -244,7 +244,10 @@ class Simulation:
         self.partition()
 
     def set_loss(self, name: str, *, loss_in: float | None = None, loss_out: float | None = None) -> None:
-        """Set the fraction of incoming and outgoing packets that a member's link drops. None keeps the current value."""
+        """Set the fraction of incoming and outgoing packets that a member's link drops.
+
+        None keeps the current value.
+        """
         host = self._hosts[name]
         if loss_in is not None:
             host.link.loss_in = loss_in

@@ -107,7 +107,10 @@ class Keyring:
     def decrypt(
         self, ciphertext: bytes, nonce: bytes, associated: bytes, likely: bytes | None = None
     ) -> Opened | None:
-        """Decrypt with the first key that authenticates the data, trying the key `likely` first. None if all keys fail."""
+        """Decrypt with the first key that authenticates the data, trying the key `likely` first.
+
+        None if all keys fail.
+        """
         cipher = self._ciphers.get(likely) if likely is not None else None
         if cipher is not None and likely is not None:
             with suppress(InvalidTag):

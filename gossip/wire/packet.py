@@ -45,7 +45,10 @@ _COMPRESS: Final = int(MessageType.COMPRESS)
 _COMPOUND: Final = int(MessageType.COMPOUND)
 
 _BARE: Final = frozenset((int(MessageType.PING), int(MessageType.ACK)))
-"""The type bytes of pings and acks, which are nearly all of an idle ring's traffic. `unpack` has a fast path for them."""
+"""The type bytes of pings and acks, which are nearly all of an idle ring's traffic.
+
+`unpack` has a fast path for them.
+"""
 
 
 def compound(parts: Sequence[bytes]) -> bytes:

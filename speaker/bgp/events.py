@@ -39,7 +39,10 @@ class Recorder(Protocol):
 
 
 class _Fault(NamedTuple):
-    """What tells two failures apart. After an edit of the peer, or with another error, the operator needs a new Event."""
+    """What tells two failures apart.
+
+    After an edit of the peer, or with another error, the operator needs a new Event.
+    """
 
     peer: str
     config: Peer | None

@@ -125,7 +125,10 @@ class PeerSession:
 
     @property
     def address(self) -> Address | None:
-        """The router's address, with its zone if it is link-local. None until the router or its interface is discovered."""
+        """The router's address, with its zone if it is link-local.
+
+        None until the router or its interface is discovered.
+        """
         address = self.config.peer_address
         return self._peering.address if address is None or is_link_local_v6(address) else address
 
@@ -177,7 +180,10 @@ class PeerSession:
         return self._peering.session.received
 
     def status(self, wall: Callable[[float], str], bfd: str) -> PeerStatus:
-        """Build the session's entry in /status. `bfd` is its BFD state, and `wall` turns monotonic seconds into RFC 3339."""
+        """Build the session's entry in /status.
+
+        `bfd` is its BFD state, and `wall` turns monotonic seconds into RFC 3339.
+        """
         session, up = self._peering.session, self.state is State.ESTABLISHED
         return PeerStatus(
             peer=self.name,

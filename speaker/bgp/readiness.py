@@ -1,4 +1,7 @@
-"""Decides whether a new speaker has enough BGP sessions to be ready (docs/decisions/043-readiness-waits-for-bgp.md). Pure."""
+"""Decides whether a new speaker has enough BGP sessions to be ready (docs/decisions/043-readiness-waits-for-bgp.md).
+
+Pure.
+"""
 
 from __future__ import annotations
 
@@ -87,7 +90,10 @@ class Expectation:
         ]
 
     def missed(self, other: OtherSession) -> str | None:
-        """Describe the session or route that another speaker has and this one lacks, for /readyz. None if there is none."""
+        """Describe the session or route that another speaker has and this one lacks, for /readyz.
+
+        None if there is none.
+        """
         unknown = self._config_error and other.services and not _is_with(other, self._peers)
         if unknown or _is_with(other, self._lacking):
             return f"the speaker on {other.node} has a session with {other.peer}"

@@ -77,7 +77,10 @@ class PeerSessions:
             self._change(router, prefixes)
 
     def reconcile(self, peers: Iterable[Peer], labels: Mapping[str, str]) -> bool:
-        """Keep sessions with the peers that select these node labels. Unchanged ones stay up. Returns whether any was closed."""
+        """Keep sessions with the peers that select these node labels.
+
+        Unchanged ones stay up. Returns whether any was closed.
+        """
         every = list(peers)
         running = {name: router.config for name, router in self.by_name.items()}
         wanted = sessions_of((peer for peer in every if peer.selects(labels)), running)

@@ -34,7 +34,10 @@ def uptime_s() -> float:
 
 
 def _has_own_uptime() -> bool:
-    """Whether a time namespace gives this container its own uptime. The addresses' timestamps then use another clock."""
+    """Whether a time namespace gives this container its own uptime.
+
+    The addresses' timestamps then use another clock.
+    """
     try:
         return "boottime -" in " ".join(Path("/proc/self/timens_offsets").read_text(encoding="ascii").split())
     except OSError:

@@ -58,7 +58,10 @@ class BootWait:
         self.gave_up = False
         """Whether the wait timed out while the service proxy or the Pod network was still unverified."""
         self.unproven = booted
-        """Whether the service proxy or the Pod network is unverified. Other nodes then yield no address to this node."""
+        """Whether the service proxy or the Pod network is unverified.
+
+        Other nodes then yield no address to this node.
+        """
         self.leaves_to = frozenset[str]()
         """The nodes to which this node yields its addresses. It announces only those that none of them can."""
 

@@ -470,7 +470,10 @@ class Decider(DecisionState):
         self._moved(self._elect(view), cause)
 
     def _elect(self, view: ServiceView) -> set[Address]:
-        """Pass those of a Service's addresses that need an owner to the election. Returns the addresses whose owner changed."""
+        """Pass those of a Service's addresses that need an owner to the election.
+
+        Returns the addresses whose owner changed.
+        """
         elected = tuple(
             address for address in view.addresses if self._announced_by(address, view.key) - ANYCAST
         )
@@ -548,7 +551,10 @@ class Decider(DecisionState):
             offers[address] = {key: Offer(key, address, pool.name, protocol, pool.priority) for key in users}
 
     def _hold_next_hop(self, address: Address) -> None:
-        """Start or stop answering ARP or NDP for a floating next hop. It has no Service, so its entry has no `Offer`."""
+        """Start or stop answering ARP or NDP for a floating next hop.
+
+        It has no Service, so its entry has no `Offer`.
+        """
         if self._owners.get(address) == self.node:
             self._offers[LAYER2][address] = {}
         else:

@@ -1,4 +1,7 @@
-"""Keeps a Service's last pool address while another controller, such as k3s's ServiceLB, overwrites its status. Pure."""
+"""Keeps a Service's last pool address while another controller, such as k3s's ServiceLB, overwrites its status.
+
+Pure.
+"""
 
 from __future__ import annotations
 

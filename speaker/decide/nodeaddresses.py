@@ -1,4 +1,7 @@
-"""The warning about pools that contain node addresses, shared by `vipring plan`, `vipring explain` and an Event. Pure."""
+"""The warning about pools that contain node addresses, shared by `vipring plan`, `vipring explain` and an Event.
+
+Pure.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Notes on an announced address that clients may not reach, for the Event `nodeAssigned`. Each can be intended. Pure."""
+"""Notes on an announced address that clients may not reach, for the Event `nodeAssigned`.
+
+Each can be intended. Pure.
+"""
 
 from __future__ import annotations
 

@@ -143,7 +143,10 @@ class DecisionState:
         return ranks_first(self.node, self.announcing(offer.ip, {}), offer.service)
 
     def gives_way(self) -> bool:
-        """Whether this node is in maintenance or excluded. It still forwards, but leaves its addresses to other nodes."""
+        """Whether this node is in maintenance or excluded.
+
+        It still forwards, but leaves its addresses to other nodes.
+        """
         view = self.election.node(self.node)
         return self.in_maintenance() or (view is not None and view.excluded)
 
@@ -225,7 +228,10 @@ class DecisionState:
         return self._anycast.backups(address, self._services_of(address), cordoned)
 
     def announcing(self, address: Address, known: Alike) -> frozenset[str]:
-        """Return the nodes that advertise an anycast address to a BGP peer. `known` is a cache to reuse across calls."""
+        """Return the nodes that advertise an anycast address to a BGP peer.
+
+        `known` is a cache to reuse across calls.
+        """
         return self._anycast.announcing(address, self._services_of(address), known)
 
     def goes_everywhere(self, address: Address) -> bool:

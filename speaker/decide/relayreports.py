@@ -98,6 +98,9 @@ class RelayReporter:
         return RelayReport(frozenset(filter(works.get, works)), listed)
 
     def _unreached_on(self, segment: HopSegment) -> set[str] | None:
-        """Return the segment's other nodes that have not answered this node's relay probes. None if no node answered."""
+        """Return the segment's other nodes that have not answered this node's relay probes.
+
+        None if no node answered.
+        """
         reached = set(map(segment.nodes.__getitem__, self.proven.intersection(segment.nodes)))
         return set(segment.nodes.values()) - reached - {self._node} if reached else None

@@ -1,4 +1,7 @@
-"""Endpoint warm-up: a node waits until its kube-proxy accepts a Service's traffic, before it takes over the address. Pure."""
+"""Endpoint warm-up: a node waits until its kube-proxy accepts a Service's traffic, before it takes over the address.
+
+Pure.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Why an address changed its owner or is unannounced, for the journal, the Event `nodeAssigned` and the metrics. Pure."""
+"""Why an address changed its owner or is unannounced, for the journal, the Event `nodeAssigned` and the metrics.
+
+Pure.
+"""
 
 from __future__ import annotations
 

@@ -20,7 +20,10 @@ _ENCODER: Final = msgspec.json.Encoder()
 
 @dataclass(slots=True)
 class _Chunk:
-    """Consecutive JSON entries, numbered from `first`, each preceded by a newline. `latest` is their newest timestamp."""
+    """Consecutive JSON entries, numbered from `first`, each preceded by a newline.
+
+    `latest` is their newest timestamp.
+    """
 
     first: int
     data: bytes | bytearray = field(default_factory=bytearray)

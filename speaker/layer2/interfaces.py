@@ -38,7 +38,10 @@ class InterfaceRestrictions:
         return found
 
     def ended(self, touched: Iterable[Address]) -> list[Address]:
-        """Drop the interface restrictions of the `touched` addresses that layer 2 no longer uses. Return those addresses."""
+        """Drop the interface restrictions of the `touched` addresses that layer 2 no longer uses.
+
+        Return those addresses.
+        """
         gone = [each for each in touched if each in self._restricted and not self._decider.is_elected(each)]
         for address in gone:
             del self._restricted[address]

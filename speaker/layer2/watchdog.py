@@ -41,7 +41,10 @@ class Watchdog:
         self._limit = STARTUP_CHECKS
 
     def check(self, waiting: int) -> bool:
-        """Return whether the responder is stalled. Call it before sending, with the socket's unread bytes as `waiting`."""
+        """Return whether the responder is stalled.
+
+        Call it before sending, with the socket's unread bytes as `waiting`.
+        """
         self._checks = self._checks + 1 if waiting and waiting >= self._unread else 0
         return self._checks >= self._limit
 

@@ -137,7 +137,10 @@ class Relay(Announcer, ReadinessCheck, Listener):
 
     @override
     def decided(self, decisions: Decisions) -> list[Output]:
-        """Queue the changed addresses. Their rules are planned later in the relay's task, so announcements do not wait."""
+        """Queue the changed addresses.
+
+        Their rules are planned later in the relay's task, so announcements do not wait.
+        """
         self._addresses_changed |= bool(decisions.touched)
         if decisions.table is not None:
             self._announcing = bool(decisions.table)
@@ -173,7 +176,10 @@ class Relay(Announcer, ReadinessCheck, Listener):
         self._input(partial(self._core.set_marked, nodes))
 
     def on_api_server_dead(self, callback: Callable[[], None]) -> None:
-        """Register a callback for when connections to a dead API server are reset. The speaker's own are reset later."""
+        """Register a callback for when connections to a dead API server are reset.
+
+        The speaker's own are reset later.
+        """
         self._api_server_dead = callback
 
     def set_wait(self, *, held: bool, expired: bool) -> None:
@@ -228,7 +234,10 @@ class Relay(Announcer, ReadinessCheck, Listener):
         return self._core.kube_proxy.waiting
 
     def missing_rules(self) -> MissingRules | None:
-        """Return the IP versions in which kube-proxy's rules are unexpectedly missing. None if no Service is affected."""
+        """Return the IP versions in which kube-proxy's rules are unexpectedly missing.
+
+        None if no Service is affected.
+        """
         return self._core.kube_proxy.missing_rules(self._availability.needed)
 
     @override

@@ -49,7 +49,10 @@ class Availability:
         """The IP versions that are relayed, each with kube-proxy's mode."""
         self._logged: Line | None = None
         self._logged_for: Collection[int] | None = None
-        """The IP versions that were in use when `take_line` last checked for a change to log. None forces a new check."""
+        """The IP versions that were in use when `take_line` last checked for a change to log.
+
+        None forces a new check.
+        """
 
     def report(self, event: Available | Unavailable) -> None:
         """Store the relay process's report on whether one IP version works."""
@@ -95,7 +98,10 @@ class Availability:
 
     @property
     def parts(self) -> dict[str, RelayPartStatus]:
-        """The status of each relay feature: on if it works for all IP versions in use. Empty unless the relay is active."""
+        """The status of each relay feature: on if it works for all IP versions in use.
+
+        Empty unless the relay is active.
+        """
         if self.state != "active":
             return {}
         found = {part: [self._part(part, version) for version in self._versions()] for part in RelayPart}
@@ -124,7 +130,10 @@ class Availability:
         return {each.value: _LIMITS[each] for each in limits if marked_pods or each is not ResetLimit.CILIUM}
 
     def cannot_spread(self, version: int) -> str:
-        """Return why spreading is unavailable for an IP version. Empty if it works, or its rules have not been tried yet."""
+        """Return why spreading is unavailable for an IP version.
+
+        Empty if it works, or its rules have not been tried yet.
+        """
         return self._part(RelayPart.SPREADING, version).reason
 
     def take_line(self) -> Line | None:

@@ -119,7 +119,10 @@ class RelayCore:
         interfaces: Mapping[int, str] = MappingProxyType({}),
         unusable: Collection[Link] = (),
     ) -> None:
-        """Set this node's segments, and the interfaces on which clients may arrive. Does nothing if they are unchanged."""
+        """Set this node's segments, and the interfaces on which clients may arrive.
+
+        Does nothing if they are unchanged.
+        """
         found, networks = list(segments), self._planner.networks
         if (found, interfaces, unusable) != (self._segments, self._interfaces, networks.unusable):
             networks.unusable = unusable

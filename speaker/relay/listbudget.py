@@ -47,7 +47,10 @@ class ListBudget:
 
     @property
     def is_decided(self) -> bool:
-        """Whether enough is known about kube-proxy to size the client lists. Until then, they keep their previous size."""
+        """Whether enough is known about kube-proxy to size the client lists.
+
+        Until then, they keep their previous size.
+        """
         return bool(self.modes) and not (self.needs_version and self.version is None)
 
     @property

@@ -69,7 +69,10 @@ class ProxyVersion:
 
 
 async def read_version(hosts: Iterable[str], port: int = PORT) -> str:
-    """Return kube-proxy's version, such as `v1.34.3`, from the first of `hosts` that reports one. Empty if none does."""
+    """Return kube-proxy's version, such as `v1.34.3`, from the first of `hosts` that reports one.
+
+    Empty if none does.
+    """
     # Pass an explicit TLS context, or httpx2 would load all of the system's CA certificates.
     async with httpx2.AsyncClient(timeout=_TIMEOUT_S, trust_env=False, verify=client_context()) as client:
         for host in filter(None, hosts):

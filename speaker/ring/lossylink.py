@@ -45,7 +45,10 @@ class LossyLink:
         self._lossy_at = self._heavy_at = self._ended_at = self._other_yielded_at = -math.inf
         self._due = math.inf
         self._overloaded = False
-        """Whether the loss followed the addresses to another node. Their traffic then causes it, so moves are futile."""
+        """Whether the loss followed the addresses to another node.
+
+        Their traffic then causes it, so moves are futile.
+        """
 
     def update(
         self,
@@ -100,7 +103,10 @@ class LossyLink:
         self.yields, self._ended_at = False, now
 
     def _name_peer(self, paths: Mapping[str, PathQuality], impaired: list[str]) -> None:
-        """Update `lossy_peer`. A member is named once its loss is heavy, and for as long as only its path is impaired."""
+        """Update `lossy_peer`.
+
+        A member is named once its loss is heavy, and for as long as only its path is impaired.
+        """
         named, self.lossy_peer = self.lossy_peer, None
         if len(paths) > len(impaired) == 1:
             peer = _name_hash(impaired[0])

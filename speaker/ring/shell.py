@@ -289,7 +289,10 @@ class RingKeeper:
             self._advertise_meta(urgent=True)
 
     def set_lossy(self, yielded: frozenset[Network] | None) -> None:
-        """Advertise the prefixes that this node leaves to others because of packet loss. With None it takes them back."""
+        """Advertise the prefixes that this node leaves to others because of packet loss.
+
+        With None it takes them back.
+        """
         if yielded != self._lossy:
             self._lossy = yielded
             self._advertise_meta(urgent=True)
@@ -396,7 +399,10 @@ class RingKeeper:
             yield echoes
 
     async def _live(self, api_synced: anyio.Event, echoes: EchoTransport | None) -> None:
-        """Join the ring and stay in it. Return only if this speaker must leave until it has synced with the API server."""
+        """Join the ring and stay in it.
+
+        Return only if this speaker must leave until it has synced with the API server.
+        """
         async with self._made(echoes) as ring, anyio.create_task_group() as tasks:
             if self._leaving:
                 return  # Shutdown began while the sockets were opening, and no peer knows this member yet.

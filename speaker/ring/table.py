@@ -65,7 +65,10 @@ class MemberTable:
                 self._store(view.name, None)
 
     def take_changed(self) -> set[str]:
-        """Return and clear the names of the members whose metadata may have changed. Only one consumer may call this."""
+        """Return and clear the names of the members whose metadata may have changed.
+
+        Only one consumer may call this.
+        """
         changed, self._changed = self._changed, set()
         return changed
 

@@ -28,7 +28,10 @@ FOR_METALLB = {
     *itertools.product(["Role"], ["metallb.io"], ["addresspools"], ["list", "watch"], [""]),
     ("Role", "", "pods", "get", ""),
 }
-"""What MetalLB's speakers read, beyond what vipring's do. They run under the chart's roles until the last is replaced."""
+"""What MetalLB's speakers read, beyond what vipring's do.
+
+They run under the chart's roles until the last is replaced.
+"""
 
 
 @pytest.fixture(scope="module")

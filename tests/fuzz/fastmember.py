@@ -264,7 +264,10 @@ class FastMember(LivingNode):
 
 
 class EchoingMember(FastMember):
-    """The same with ICMP echoes, whose replies anybody can forge. The witness counts none of them as a sign of life or a proof."""
+    """The same with ICMP echoes, whose replies anybody can forge.
+
+    The witness counts none of them as a sign of life or a proof.
+    """
 
     name = "living member, echoes"
     kinds = 12

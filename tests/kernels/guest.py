@@ -1,4 +1,7 @@
-"""A QEMU guest without KVM and without a network device. It sees this machine's files, and keeps its changes in memory."""
+"""A QEMU guest without KVM and without a network device.
+
+It sees this machine's files, and keeps its changes in memory.
+"""
 
 import compileall
 import contextlib
@@ -57,7 +60,10 @@ _OPTIONS = "console=ttyS0 quiet panic=-1 norandmaps mitigations=off init_on_allo
 _AS_ON_UBUNTU = " sysctl.net.ipv4.conf.all.rp_filter=2 sysctl.net.ipv4.conf.default.rp_filter=2"
 """Each new network namespace inherits these."""
 _WAKE_S = 10
-"""QEMU can leave an idle guest asleep for good, with its timers. A space on the serial port wakes it, and JSON ignores that."""
+"""QEMU can leave an idle guest asleep for good, with its timers.
+
+A space on the serial port wakes it, and JSON ignores that.
+"""
 WITHOUT_DUP = "-nodup"
 """After a kernel's version, it names a guest whose nft_dup cannot load."""
 

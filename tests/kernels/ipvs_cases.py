@@ -178,7 +178,10 @@ async def parts_are_reported(site: Site) -> None:
 
 
 async def maintenance_of(site: Site, node: str, owners: dict[str, str], first_port: int) -> None:
-    """Connections from before it and from during it survive its end. The latter reuse ports that the node's IPVS knows."""
+    """Connections from before it and from during it survive its end.
+
+    The latter reuse ports that the node's IPVS knows.
+    """
     (other,) = set(site.lab.nodes) - {node}
     own = {address: node for address, owner in owners.items() if owner == node}
     before = site.connect(own, first_port)

@@ -1,4 +1,7 @@
-"""The rules load with the manifest's capabilities. These cases run first, so the kernel must load each module on demand."""
+"""The rules load with the manifest's capabilities.
+
+These cases run first, so the kernel must load each module on demand.
+"""
 
 import contextlib
 import ctypes

@@ -1,4 +1,7 @@
-"""A real control plane for each test module that asks for one. A whole lab gets its own by `LabSettings(kubernetes="real")`."""
+"""A real control plane for each test module that asks for one.
+
+A whole lab gets its own by `LabSettings(kubernetes="real")`.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""A program for the image's Python, in an empty network namespace. It fails if the image lacks something that vipring uses."""
+"""A program for the image's Python, in an empty network namespace.
+
+It fails if the image lacks something that vipring uses.
+"""
 
 import contextlib
 import fcntl

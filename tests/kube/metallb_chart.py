@@ -68,7 +68,10 @@ def install(helm, kubectl, chart, configuration):
 
 
 def sync(release, chart, *flags):
-    """What Argo CD does without pruning: render without `lookup`, run the hook, apply. Returns whether the hook passed."""
+    """What Argo CD does without pruning: render without `lookup`, run the hook, apply.
+
+    Returns whether the hook passed.
+    """
     rendered = list(objects(release.helm("template", "metallb", chart, *flags)).values())
     for tree in rendered:
         tree["metadata"].setdefault("labels", {})["app.kubernetes.io/instance"] = "metallb"

@@ -79,7 +79,10 @@ async def registry(
 
 @asynccontextmanager
 async def flat_registry(directory: Path, address: str, enter: Sequence[str]) -> AsyncIterator[Registry]:
-    """A secure registry on port 443 of a lab's host. It answers 401 for any name but ACCOUNT/NAME, as Docker Hub is reported to."""
+    """A secure registry on port 443 of a lab's host.
+
+    It answers 401 for any name but ACCOUNT/NAME, as Docker Hub is reported to.
+    """
     async with registry(directory, secure=True, address=address, enter=enter) as behind:
         (directory / "nginx.conf").write_text(f"""
             daemon off; master_process off; pid nginx.pid; events {{}}

@@ -1,4 +1,7 @@
-"""The chart over a release of MetalLB, on a real API server without nodes. Only the hook's Pod runs, with its own rights."""
+"""The chart over a release of MetalLB, on a real API server without nodes.
+
+Only the hook's Pod runs, with its own rights.
+"""
 
 import json
 import subprocess
@@ -28,7 +31,10 @@ def either(usual):
 
 @pytest.fixture
 def plane(tmp_path_factory):
-    """One for each test, because deleted CRDs can linger for minutes. It makes the controller's Pods, which stay Pending."""
+    """One for each test, because deleted CRDs can linger for minutes.
+
+    It makes the controller's Pods, which stay Pending.
+    """
     controllers = (*HOUSEKEEPING, "daemonset", "deployment", "replicaset")
     with ControlPlane(tmp_path_factory.mktemp("plane"), controllers=controllers) as found:
         yield found

@@ -1,4 +1,7 @@
-"""From MetalLB's config/native to manifests/gitops/kustomize and back, as docs/gitops.md says. The API server has no nodes."""
+"""From MetalLB's config/native to manifests/gitops/kustomize and back, as docs/gitops.md says.
+
+The API server has no nodes.
+"""
 
 import json
 

@@ -189,7 +189,10 @@ def manual_commands() -> list[str]:
 
 @pytest.fixture(scope="module")
 async def releaser(user: User, tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[User]:
-    """A user who has pushed the archives again as a release does, but with a key. No program may ask for another host."""
+    """A user who has pushed the archives again as a release does, but with a key.
+
+    No program may ask for another host.
+    """
     found = User(tmp_path_factory.mktemp("releaser"), user.registry, "helm4")
     for name in ("cosign", "syft"):
         (found.home / "bin" / name).symlink_to(await anyio.to_thread.run_sync(tool, name))
@@ -443,7 +446,10 @@ async def test_nodes_install_from_a_registry_without_tls(tmp_path: Path) -> None
 
 @pytest.fixture(scope="module")
 async def emulated(user: User, tmp_path_factory: pytest.TempPathFactory) -> Program:
-    """The pushed image of the other architecture. Its command is its Python, behind an emulator that is copied into it."""
+    """The pushed image of the other architecture.
+
+    Its command is its Python, behind an emulator that is copied into it.
+    """
     program = unpack(await user.pull(FOREIGN), tmp_path_factory.mktemp("foreign") / "root")
     shutil.copy(debian.program("qemu-user-static", f"qemu-{MACHINE}-static"), f"{program.root}/qemu")
     assert program.command == ("vipring",)

@@ -267,7 +267,10 @@ async def test_without_a_speaker_it_becomes_ready_unless_it_would_replace_a_repo
 
 
 class Nodes:
-    """Node objects. In place of their kubelets, it starts the reporter's Pods on those that are up. No Pod ever ends."""
+    """Node objects.
+
+    In place of their kubelets, it starts the reporter's Pods on those that are up. No Pod ever ends.
+    """
 
     def __init__(self, api):
         self.api, self.all, self.down = api, [], set()

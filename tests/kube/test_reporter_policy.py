@@ -1,4 +1,7 @@
-"""What the account of manifests/reporter.yaml may write, on a real API server. No controller runs, so the objects stay as made."""
+"""What the account of manifests/reporter.yaml may write, on a real API server.
+
+No controller runs, so the objects stay as made.
+"""
 
 import itertools
 import json

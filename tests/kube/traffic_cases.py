@@ -6,7 +6,10 @@ from chaos.relay.site import running_site
 
 
 async def broken_in(variant, cases, names):
-    """The promises that these cases break in one lab. A slow recovery is repeated in new labs, and its median is judged."""
+    """The promises that these cases break in one lab.
+
+    A slow recovery is repeated in new labs, and its median is judged.
+    """
     results, broken = [], []
     while names and not broken:
         async with running_site(variant) as site:

@@ -1,4 +1,7 @@
-"""CPU time and memory, beside a release's in the same run. Both sides share the machine's load, so it need not be quiet."""
+"""CPU time and memory, beside a release's in the same run.
+
+Both sides share the machine's load, so it need not be quiet.
+"""
 
 import statistics
 import subprocess

@@ -1,4 +1,7 @@
-"""bench.resets with a tenth of its size: real speakers reset the connections to marked Pods, and no others. Its times are not judged here."""
+"""bench.resets with a tenth of its size: real speakers reset the connections to marked Pods, and no others.
+
+Its times are not judged here.
+"""
 
 import msgspec
 import pytest

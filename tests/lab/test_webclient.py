@@ -81,7 +81,10 @@ def test_a_patient_client_repeats_a_request_on_a_lost_connection_and_waits_for_a
     released = threading.Event()
 
     class Troubled(Handler):
-        """Closes each connection at its second request. The answers for `late.test` wait until one has counted as failed."""
+        """Closes each connection at its second request.
+
+        The answers for `late.test` wait until one has counted as failed.
+        """
 
         served = False
 

@@ -269,7 +269,10 @@ class World:
         )
 
     def check(self) -> None:
-        """No address in two statuses at any time, unless somebody else wrote one of them. One of another class may be asked for."""
+        """No address in two statuses at any time, unless somebody else wrote one of them.
+
+        One of another class may be asked for.
+        """
         ips = [
             ip for each in self.objects.values() if not each.spec.load_balancer_class for ip in shown(each)
         ]

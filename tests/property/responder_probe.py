@@ -1,4 +1,7 @@
-"""What a responder does on given interfaces. As a program, it runs on a release's code, with pickles as input and output."""
+"""What a responder does on given interfaces.
+
+As a program, it runs on a release's code, with pickles as input and output.
+"""
 
 import pickle
 import sys
@@ -12,7 +15,10 @@ CLIENT = bytes.fromhex("0200000000aa")
 
 
 def observe(history, links, address, named):
-    """The names of the interfaces that answer, that announce, and of the home. `history` has the successive interfaces."""
+    """The names of the interfaces that answer, that announce, and of the home.
+
+    `history` has the successive interfaces.
+    """
     wire, now = arp if address.version == 4 else ndp, 100.0
     core = ResponderCore(entropy=bytes, now=now, wire=wire)
     core.receive_command(Introduce(0, now, "n1", (b"key",)), now=now)

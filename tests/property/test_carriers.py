@@ -30,7 +30,10 @@ def ways(node, table, client):
 
 
 def works(node, view):
-    """Whether some client's packet passes the filter, and its reply has a carrier. A port's routes say where its clients are."""
+    """Whether some client's packet passes the filter, and its reply has a carrier.
+
+    A port's routes say where its clients are.
+    """
     value, addressed = node.filters[view.name], len(view.addresses) > 1
     unfiltered = value == 0 or (value == 2 and addressed)
     own = [each for each in node.routes if view.index in each.interfaces]

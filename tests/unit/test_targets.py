@@ -1,4 +1,7 @@
-"""What the make targets of the tests select, `make test-all`, and `.ci/run`. Cheap stand-ins take the place of the tests."""
+"""What the make targets of the tests select, `make test-all`, and `.ci/run`.
+
+Cheap stand-ins take the place of the tests.
+"""
 
 import os
 import re

@@ -29,7 +29,10 @@ if TYPE_CHECKING:
     from vipring.daemon.server import Pages
 
     Live = Callable[[Pages, Callable[[], Awaitable[None]], Callable[[], None]], Awaitable[None]]
-    """A function that runs a daemon while serving its HTTP pages. It takes the pages, and the daemon's `run` and `stop`."""
+    """A function that runs a daemon while serving its HTTP pages.
+
+    It takes the pages, and the daemon's `run` and `stop`.
+    """
 
 EXIT_FAILED = 1
 TRIM_S = (4.0, 256.0)

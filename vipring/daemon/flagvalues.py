@@ -32,7 +32,10 @@ class Source:
         self._env = env
 
     def text(self, flag: str, variable: str = "", default: str = "") -> tuple[str, str]:
-        """Return a setting's value, and the name of the flag or variable that set it. An empty variable counts as unset."""
+        """Return a setting's value, and the name of the flag or variable that set it.
+
+        An empty variable counts as unset.
+        """
         given: object = getattr(self._flags, flag.replace("-", "_"))
         if given is not None:
             return str(given), f"--{flag}"

@@ -30,7 +30,10 @@ class Death(msgspec.Struct, frozen=True):
 
 
 class Cause(msgspec.Struct, frozen=True):
-    """The names of the rows that the death of `node` takes down for one reason. The rest is copied from their `Risk`."""
+    """The names of the rows that the death of `node` takes down for one reason.
+
+    The rest is copied from their `Risk`.
+    """
 
     node: str
     cause: str

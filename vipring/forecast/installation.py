@@ -44,7 +44,10 @@ class Installation:
 
 
 def running(snapshot: Snapshot, topology: Topology) -> Installation:
-    """Describe the running load balancer. During a migration, it counts as MetalLB until the last speaker is replaced."""
+    """Describe the running load balancer.
+
+    During a migration, it counts as MetalLB until the last speaker is replaced.
+    """
     pods = {each.node: each.pod for each in snapshot.speakers if each.pod and each.pod.scheduled}
     nodes = {*pods, *(each.name for each in snapshot.nodes)} - down_nodes(snapshot)
     speakers = {node for node, pod in pods.items() if pod.ready} & nodes
@@ -73,7 +76,10 @@ def running(snapshot: Snapshot, topology: Topology) -> Installation:
 
 
 def _is_missing(relay: RelayStatus) -> bool:
-    """Whether a relay works for no IP version, and will not start by itself. If one version works, `reason` names the other."""
+    """Whether a relay works for no IP version, and will not start by itself.
+
+    If one version works, `reason` names the other.
+    """
     lasting = relay.state == "unavailable" and relay.reason_code != Reason.SHORTAGE
     return relay.state == "off" or (lasting and " for IPv" not in relay.reason)
 

@@ -306,7 +306,10 @@ class Steps:
         )
 
     def _patch(self, code: str, name: str, text: str, what: str, *words: str) -> Step:
-        """Build a step with a `kubectl patch`. If a tool such as Helm might undo it, just say `what` to add, and where."""
+        """Build a step with a `kubectl patch`.
+
+        If a tool such as Helm might undo it, just say `what` to add, and where.
+        """
         owner = self._topology.owners[name]
         source = _source(owner)
         if source or owner.autoscaler is None or owner.autoscaler:

@@ -85,7 +85,10 @@ class Backend(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Site(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A website's host name. `entrances` are its ingress controller's LoadBalancers, and `backends` its own Services."""
+    """A website's host name.
+
+    `entrances` are its ingress controller's LoadBalancers, and `backends` its own Services.
+    """
 
     name: str = ""
     entrances: tuple[str, ...] = ()
@@ -110,7 +113,10 @@ class Eligible(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Announcement(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Which nodes would announce an address. `candidates` are its owner on layer 2, and one node that could take over."""
+    """Which nodes would announce an address.
+
+    `candidates` are its owner on layer 2, and one node that could take over.
+    """
 
     candidates: tuple[str, ...] = ()
     routing_nodes: tuple[str, ...] = ()
@@ -153,7 +159,10 @@ class Topology(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The node of each API server, or "" for a server outside the cluster."""
     kubernetes_minor: int | None = None
     netfilter_proxy: bool | None = None
-    """Whether kube-proxy runs in iptables or nftables mode, as the relay requires. It is read only while MetalLB runs."""
+    """Whether kube-proxy runs in iptables or nftables mode, as the relay requires.
+
+    It is read only while MetalLB runs.
+    """
     ipvs: bool = False
     """Whether kube-proxy's settings ask for IPVS mode. They too are read only while MetalLB runs."""
     ring: bool = True

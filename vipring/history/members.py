@@ -24,7 +24,10 @@ The speaker may still be reading queued packets, which are older than they appea
 
 
 class Departure(NamedTuple):
-    """A ring member's death or graceful leave (`event` is "dead" or "left"). `back` is when it rejoined or restarted."""
+    """A ring member's death or graceful leave (`event` is "dead" or "left").
+
+    `back` is when it rejoined or restarted.
+    """
 
     event: str
     at: float

@@ -34,7 +34,10 @@ _HANDED_OVER: Final = frozenset(Cause) - {
 
 
 class _End(NamedTuple):
-    """When a node stopped announcing an address, or infinity if it still does. Unless `known`, `at` is an upper bound."""
+    """When a node stopped announcing an address, or infinity if it still does.
+
+    Unless `known`, `at` is an upper bound.
+    """
 
     at: float
     known: bool = True
@@ -278,7 +281,10 @@ class History:
         return tuple(each for each in found if each.start < each.end)
 
     def _exists(self, begun: int, at: float) -> bool:
-        """Return whether a Service had the address at time `at`. `begun` counts the ownership periods started by then."""
+        """Return whether a Service had the address at time `at`.
+
+        `begun` counts the ownership periods started by then.
+        """
         if begun:
             return self._release(self._tenures[begun - 1].start, at) is None
         first = self._tenures[0].report

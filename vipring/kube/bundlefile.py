@@ -116,7 +116,10 @@ def _unpacked(path: Path) -> bytearray:
 
 
 class _Peeked(io.BytesIO):
-    """Wraps a stream to show its first two bytes in `start` without consuming them. A pipe's `peek` may give just one."""
+    """Wraps a stream to show its first two bytes in `start` without consuming them.
+
+    A pipe's `peek` may give just one.
+    """
 
     def __init__(self, rest: IO[bytes] | gzip.GzipFile) -> None:
         self.start, self._rest = rest.read(2), rest

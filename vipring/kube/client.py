@@ -283,7 +283,10 @@ async def _unless(status: int, answer: Awaitable[T]) -> T | None:
 
 
 async def listed(client: ApiClient, ref: Ref, model: type[T], *, limit: int = 250) -> list[T]:
-    """The objects of a collection, or none if its kind does not exist. `limit` is a page's size. Raises ClusterError."""
+    """The objects of a collection, or none if its kind does not exist.
+
+    `limit` is a page's size. Raises ClusterError.
+    """
     found = await if_there(client.list(ref.path, model, limit=limit))
     return found[0] if found else []
 

@@ -40,7 +40,10 @@ def nodes(options: Options) -> list[str]:
 
 
 def services(options: Options) -> list[str]:
-    """The LoadBalancer Services as NAMESPACE/NAME. Those in the namespace of -n, or else in default, also as NAME and svc/NAME."""
+    """The LoadBalancer Services as NAMESPACE/NAME.
+
+    Those in the namespace of -n, or else in default, also as NAME and svc/NAME.
+    """
     given = options.get("namespace")
     near = given if given and given != NAMESPACE else "default"
     found = []

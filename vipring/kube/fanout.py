@@ -75,7 +75,10 @@ class Fanout:
     async def get(
         self, path: str, model: type[T], wait_s: float = WAIT_S, /, **params: str
     ) -> T | RequestFailure:
-        """GET a Pod proxy path from `client.proxied`. Return the decoded response, or a `RequestFailure` with the error."""
+        """GET a Pod proxy path from `client.proxied`.
+
+        Return the decoded response, or a `RequestFailure` with the error.
+        """
         answer, _ = await self.timed_get(path, model, wait_s, **params)
         return answer
 

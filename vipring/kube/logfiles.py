@@ -13,7 +13,10 @@ from typing import TextIO
 
 @contextmanager
 def opened(name: str) -> Iterator[TextIO]:
-    """The text of a log file, - for standard input: UTF-8, or UTF-16 as Windows' PowerShell writes it. Raises OSError."""
+    """The text of a log file, - for standard input: UTF-8, or UTF-16 as Windows' PowerShell writes it.
+
+    Raises OSError.
+    """
     with sys.stdin.buffer if name == "-" else Path(name).open("rb") as data:
         # Wrap the stream, because standard input may not support peek().
         reader = io.BufferedReader(data)  # type: ignore[type-var]  # any stream of bytes will do

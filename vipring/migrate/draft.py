@@ -139,7 +139,10 @@ class Draft:
         return actions
 
     def give_back(self, fields: list[Action]) -> None:
-        """Add the final steps, which return the objects to Helm, Argo CD or Flux. `fields` transfers field ownership."""
+        """Add the final steps, which return the objects to Helm, Argo CD or Flux.
+
+        `fields` transfers field ownership.
+        """
         self.step(
             "Let Argo CD and Flux prune MetalLB's objects again",
             self.annotate(list(self.cluster), pruning.restoration),

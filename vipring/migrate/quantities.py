@@ -49,7 +49,10 @@ def of_container(container: Tree) -> Amounts:
 
 
 def of_pod(pod: Tree) -> Amounts:
-    """Return a Pod's peak requests and limits. An init container runs only together with the sidecars listed before it."""
+    """Return a Pod's peak requests and limits.
+
+    An init container runs only together with the sidecars listed before it.
+    """
     running: Amounts = {}
     peak: Amounts = {}
     for container in containers(pod):

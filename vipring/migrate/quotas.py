@@ -18,7 +18,10 @@ _MANDATORY: Final = {"requests.cpu", "requests.memory", "limits.cpu", "limits.me
 
 
 class _Change(NamedTuple):
-    """What a rollout adds to a quota's usage: at its `peak`, and at its end. `peak` is None if the new Pods use none."""
+    """What a rollout adds to a quota's usage: at its `peak`, and at its end.
+
+    `peak` is None if the new Pods use none.
+    """
 
     peak: Fraction | None
     final: Fraction
@@ -32,7 +35,10 @@ def unspecified(quota: Tree, key: str, pod: Tree) -> list[str]:
 
 
 def needs(cluster: Store, quota: Tree, key: str, rollouts: Sequence[Rollout]) -> Iterator[Fraction]:
-    """For each order of the rollouts, yield the smallest quota for `key` that lets them finish. The given order is first."""
+    """For each order of the rollouts, yield the smallest quota for `key` that lets them finish.
+
+    The given order is first.
+    """
     used = _used(quota, key, of_kind(cluster, "Pod").values())
     for order in permutations([_change(cluster, quota, key, each) for each in rollouts]):
         starts = accumulate((each.final for each in order), initial=used)
@@ -43,7 +49,10 @@ def needs(cluster: Store, quota: Tree, key: str, rollouts: Sequence[Rollout]) ->
 
 
 def _change(cluster: Store, quota: Tree, key: str, rollout: Rollout) -> _Change:
-    """Simulate a rollout Pod by Pod. The whole maxSurge need not fit the quota, as Kubernetes retries a rejected Pod."""
+    """Simulate a rollout Pod by Pod.
+
+    The whole maxSurge need not fit the quota, as Kubernetes retries a rejected Pod.
+    """
     new = _used(quota, key, [{"spec": defaulted(cluster, rollout.wanted.pod)}])
     old = sorted(filter(None, (_used(quota, key, each.values()) for each in rollout.old)))
     remaining = list(accumulate(old, initial=Fraction()))
@@ -68,7 +77,10 @@ def _long(key: str) -> str:
 
 
 def _in_scope(quota: Tree, pod: Tree) -> bool:
-    """Return whether the quota's scopes cover a Pod with this spec. A scope that this code does not know covers no Pod."""
+    """Return whether the quota's scopes cover a Pod with this spec.
+
+    A scope that this code does not know covers no Pod.
+    """
     scopes = {
         "Terminating" if pod.get("activeDeadlineSeconds") else "NotTerminating": "",
         "NotBestEffort" if any(map(of_pod(pod).get, _MANDATORY)) else "BestEffort": "",

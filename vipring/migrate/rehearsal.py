@@ -15,7 +15,10 @@ from vipring.migrate.workloads import Workload
 
 
 async def of_migration(client: ApiClient, namespace: str, cluster: Store, move: Move) -> None:
-    """Add to `move` the reasons why Kubernetes would reject its Pods. A check that RBAC forbids is skipped with a note."""
+    """Add to `move` the reasons why Kubernetes would reject its Pods.
+
+    A check that RBAC forbids is skipped with a note.
+    """
     before = len(move.refusals)
     limits = await _limits(client, namespace, move, "your kubeconfig may not list them")
     admission.check_resources(move, cluster | limits, of_chart=False)

@@ -30,7 +30,10 @@ class Rollout(NamedTuple):
 
 
 def of_migration(cluster: Store, wanted: Iterable[Workload], frr: Iterable[Tree]) -> list[Rollout]:
-    """Return the rollouts that `vipring migrate` has yet to finish. `frr` are frr-k8s's DaemonSets, which it removes too."""
+    """Return the rollouts that `vipring migrate` has yet to finish.
+
+    `frr` are frr-k8s's DaemonSets, which it removes too.
+    """
     found = []
     for each in wanted:
         pods, live = each.pods(cluster), Workload(cluster[each.ref])

@@ -89,7 +89,10 @@ class Pods:
 
     @property
     def fields(self) -> str:
-        """The field selector for the Pods. It excludes terminated ones, such as evicted Pods, which can stay for days."""
+        """The field selector for the Pods.
+
+        It excludes terminated ones, such as evicted Pods, which can stay for days.
+        """
         return "status.phase!=Failed,status.phase!=Succeeded" + (self.node and f",spec.nodeName={self.node}")
 
 

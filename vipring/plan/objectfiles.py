@@ -188,7 +188,10 @@ class _Twice(NamedTuple):
     line: int
 
     def error(self) -> str:
-        """Return the error message for the duplicate key. A repeated `kind` or `apiVersion` suggests a missing `---`."""
+        """Return the error message for the duplicate key.
+
+        A repeated `kind` or `apiVersion` suggests a missing `---`.
+        """
         if self.key in _HEAD:
             return (
                 f"line {self.line}: {self.key} comes a second time, so that the object before it is lost: "

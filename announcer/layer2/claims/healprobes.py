@@ -192,7 +192,10 @@ class HealProbes:
         return self._due if self._rotation else None
 
     def _interval_s(self) -> float:
-        """The interval between this node's probes of dead members. It grows with the live members that share the work."""
+        """The interval between this node's probes of dead members.
+
+        It grows with the live members that share the work.
+        """
         return self._sender.limit.slowed(PROBE_S) * max(1.0, (self._ring.living + 1) / len(self._rotation))
 
     def handle_timer(self, now: float) -> None:

@@ -104,7 +104,10 @@ class Holders:
         return min((holder.due for holder in self._holders.values()), default=None)
 
     def handle_timer(self, now: float) -> list[bytes]:
-        """Send the due probes to current owners, and evaluate earlier ones. Return the addresses that seem ownerless."""
+        """Send the due probes to current owners, and evaluate earlier ones.
+
+        Return the addresses that seem ownerless.
+        """
         missing: list[bytes] = []
         waiting: list[bytes] = []
         for name, holder in self._holders.items():

@@ -27,7 +27,10 @@ _LIMIT_PER_POLL: Final = 8
 
 
 class _Poll:
-    """The polls for one address. `misses` counts those since the host's last frame, and `silent_since` is the first's time."""
+    """The polls for one address.
+
+    `misses` counts those since the host's last frame, and `silent_since` is the first's time.
+    """
 
     __slots__ = ("due", "misses", "silent_since")
 

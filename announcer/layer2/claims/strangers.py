@@ -92,7 +92,10 @@ class Strangers:
             self._wait(address, claim, now, marked=marked)
 
     def came_later(self, address: bytes, mac: bytes, now: float) -> None:
-        """Handle an unsigned frame for an address that this node answers for. Tell the members that it is the cluster's."""
+        """Handle an unsigned frame for an address that this node answers for.
+
+        Tell the members that it is the cluster's.
+        """
         notices = self._machine.notices
         if notices.is_due(address, now) and self._neighbours.members.member_with(mac, now) is None:
             notices.host_heard(address, now)

@@ -149,7 +149,10 @@ class Responder:
         self._send(Pace(*self._stamp(), frames_per_s))
 
     def limit_arp(self, frames_per_s: int) -> None:
-        """Tell the ARP responder the switch's limit on ARP frames per second, or 0 for none. It does not apply to NDP."""
+        """Tell the ARP responder the switch's limit on ARP frames per second, or 0 for none.
+
+        It does not apply to NDP.
+        """
         self._send(LimitArp(*self._stamp(), frames_per_s))
 
     def repeat_every(self, interval_s: int) -> None:

@@ -128,7 +128,10 @@ class _Loop:
         return {descriptor for descriptor, _ in ready}
 
     def _iterate(self, ready: AbstractSet[int]) -> bool:
-        """Run one loop iteration: read input, run timers, send output. Return False once the speaker has disconnected."""
+        """Run one loop iteration: read input, run timers, send output.
+
+        Return False once the speaker has disconnected.
+        """
         now = monotonic()
         self._core.observe(now)
         idle = now < self._due_at and not self._core.waits
@@ -183,7 +186,10 @@ class _Loop:
         return False
 
     def _read_commands(self, now: float) -> bool:
-        """Run a batch of the speaker's commands, or all after a process stall. False if the speaker has disconnected."""
+        """Run a batch of the speaker's commands, or all after a process stall.
+
+        False if the speaker has disconnected.
+        """
         remaining = math.inf if self._core.stalled else _COMMANDS_A_PASS
         while remaining > 0:
             try:

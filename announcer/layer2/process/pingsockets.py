@@ -77,7 +77,10 @@ class PingSockets:
             self.drop()
 
     def read(self, ready: AbstractSet[int]) -> bool:
-        """Answer a batch of requests on each ready ping socket. Return False if none is ready, or the rate limit is hit."""
+        """Answer a batch of requests on each ready ping socket.
+
+        Return False if none is ready, or the rate limit is hit.
+        """
         ours = ready & self._sockets.keys() if self.pause_ends is None else ()
         for descriptor in ours:
             self._answer(*self._sockets[descriptor])

@@ -93,7 +93,10 @@ class ArpLimit:
         self._claims_wait_since = self._claims_wait_until = -inf
 
     def set_interfaces(self, interfaces: Mapping[int, InterfaceView], now: float) -> None:
-        """Set the interfaces in use. A removed interface's recent frames keep counting, because it may return at once."""
+        """Set the interfaces in use.
+
+        A removed interface's recent frames keep counting, because it may return at once.
+        """
         self._interfaces, self._now = interfaces, now
         self._ports = {mac: port for mac, port in self._ports.items() if port.with_reserved[-1] > now}
 

@@ -79,7 +79,10 @@ class LinkCheck:
         self._changes: list[LinkChanged] = []
 
     def watch(self, interfaces: Iterable[int], now: float) -> None:
-        """Set the interfaces whose links are checked. A failed link is still checked until it recovers or disappears."""
+        """Set the interfaces whose links are checked.
+
+        A failed link is still checked until it recovers or disappears.
+        """
         wanted = set(interfaces)
         for index, check in list(self._checks.items()):
             gone = index not in self._selection.interfaces

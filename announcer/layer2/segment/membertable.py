@@ -157,7 +157,10 @@ class MemberTable:
         self._second_ports.pop(index, None)
 
     def interface_used(self, index: int, interface_name: str, now: float) -> None:
-        """Restore the members known on an interface that comes back up. They must confirm their MACs within EXPECTED_S."""
+        """Restore the members known on an interface that comes back up.
+
+        They must confirm their MACs within EXPECTED_S.
+        """
         if interface_name in self._heard_before:
             self._heard[index] = self._heard_before.pop(interface_name) | self._heard.get(index, {})
             self._expected[index] = now + EXPECTED_S, set(self._heard[index])

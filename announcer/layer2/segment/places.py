@@ -40,7 +40,10 @@ class Places:
                 self._plain.pop(member, None)
 
     def lose(self, members: Iterable[bytes]) -> None:
-        """Forget departed non-vipring members. Those with a known MAC are kept, because frames may still be in flight."""
+        """Forget departed non-vipring members.
+
+        Those with a known MAC are kept, because frames may still be in flight.
+        """
         self.forget({member for member in members if self._plain.get(member) == b""})
 
     def forget(self, members: AbstractSet[bytes]) -> None:

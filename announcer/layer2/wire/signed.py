@@ -37,7 +37,10 @@ class Kind(IntEnum):
     """The message type in a frame's signature trailer."""
 
     QUESTION = 1
-    """A probe for a Service address or a member's node address. It is unsigned, and has a nonce for the reply to sign."""
+    """A probe for a Service address or a member's node address.
+
+    It is unsigned, and has a nonce for the reply to sign.
+    """
     ANSWER = 2
     """A reply to a probe: the sender answers for the probed address."""
     HELLO = 3
@@ -148,7 +151,10 @@ class Signer:
     def sign(
         self, frame: Said, kind: Kind, *, to: bytes = b"", flags: int = 0, nonce: bytes = NO_NONCE
     ) -> bytes:
-        """Encode a frame, signed with the key of the member `to` (hashed name). A reply also signs its probe's `nonce`."""
+        """Encode a frame, signed with the key of the member `to` (hashed name).
+
+        A reply also signs its probe's `nonce`.
+        """
         return self._sign(self._preferred_keys.get(to, self._keys[0]), frame, kind, flags, nonce)
 
     def sign_for_all(

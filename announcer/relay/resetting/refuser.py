@@ -1,4 +1,7 @@
-"""Fills the sets of announcer/relay/ruleset/synrules.py. Their elements expire, so a process that crashes leaves none."""
+"""Fills the sets of announcer/relay/ruleset/synrules.py.
+
+Their elements expire, so a process that crashes leaves none.
+"""
 
 from collections.abc import Callable
 from contextlib import closing, suppress

@@ -1,4 +1,7 @@
-"""Finds what keeps this node from resetting connections although its rules work. It only reads, and is cheap to repeat."""
+"""Finds what keeps this node from resetting connections although its rules work.
+
+It only reads, and is cheap to repeat.
+"""
 
 import math
 import os

@@ -64,7 +64,10 @@ class BucketMaps:
         return self._committed != self._written
 
     def take_changes(self, *, whole: bool) -> Iterator[Change]:
-        """Yield the changes of set elements since the last call, map by map. With `whole`, flush and rewrite all sets."""
+        """Yield the changes of set elements since the last call, map by map.
+
+        With `whole`, flush and rewrite all sets.
+        """
         written, self._written = {} if whole else self._written, self._committed
         if whole:
             self._columns = {}

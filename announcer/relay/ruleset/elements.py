@@ -126,7 +126,10 @@ class Entries:
         return {int.from_bytes(key[:4], sys.byteorder) for key in self._committed[_SEGMENTS]}
 
     def next_hops(self) -> dict[bytes, bytes]:
-        """Map each relayed Service address to a neighbour that gets its packets. If interfaces differ, one is picked."""
+        """Map each relayed Service address to a neighbour that gets its packets.
+
+        If interfaces differ, one is picked.
+        """
         return {key[4:]: via for key, via in sorted(self._committed["next_hops"].items())}
 
     @property

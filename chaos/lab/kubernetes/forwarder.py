@@ -13,7 +13,10 @@ from chaos.lab.plan import API_PORT
 
 
 class Forwarder:
-    """It stays with one API server until that is lost or refuses. So a server that has just started gets no connection."""
+    """It stays with one API server until that is lost or refuses.
+
+    So a server that has just started gets no connection.
+    """
 
     def __init__(self, servers: Iterable[IPv4Address], port: int = API_PORT) -> None:
         self._servers = list(servers)

@@ -32,7 +32,10 @@ _PROGRAM: Final = (sys.executable, "-I", "-S", proxy.__file__)
 
 
 async def split(lab: Lab, nodes: Iterable[str]) -> None:
-    """Cut the data network in two: these nodes and the stranger on one side, all others on the other. Raises LabError."""
+    """Cut the data network in two: these nodes and the stranger on one side, all others on the other.
+
+    Raises LabError.
+    """
     ports = [lab.plan.node(node).data_port for node in nodes]
     await run(lab, SWITCH, ["nft", part([*ports, STRANGER.data_port])])
 
@@ -62,7 +65,10 @@ async def lose_nothing(lab: Lab) -> None:
 
 
 async def suppress(lab: Lab) -> Process:
-    """From now on the switch answers questions to everybody, by ARP and NDP, from its cache where it can. Raises LabError."""
+    """From now on the switch answers questions to everybody, by ARP and NDP, from its cache where it can.
+
+    Raises LabError.
+    """
     for command in SUPPRESSION_PORT:
         await run(lab, SWITCH, ["ip", *command.split()])
     program = await lab.start(SWITCH, [*_PROGRAM, "cache", ARP_INTERFACE, "--ports", "d-"])
@@ -79,7 +85,10 @@ async def flood(lab: Lab, program: Process) -> None:
 
 
 async def meddle(lab: Lab) -> Process:
-    """From now on a host that is no node answers every question to everybody; `end` makes it silent. Raises LabError."""
+    """From now on a host that is no node answers every question to everybody; `end` makes it silent.
+
+    Raises LabError.
+    """
     return await lab.start(STRANGER.name, [*_PROGRAM, "all", "eth0"])
 
 

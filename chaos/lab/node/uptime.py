@@ -1,4 +1,7 @@
-"""A node's uptime, in a time namespace. A speaker behaves differently after a boot, so the machine's uptime must not count."""
+"""A node's uptime, in a time namespace.
+
+A speaker behaves differently after a boot, so the machine's uptime must not count.
+"""
 
 from __future__ import annotations
 

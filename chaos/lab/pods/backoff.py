@@ -1,4 +1,7 @@
-"""Restart back-off of containers, as the kubelet does it (pkg/kubelet/kuberuntime doBackOff, client-go flowcontrol). Pure."""
+"""Restart back-off of containers, as the kubelet does it (pkg/kubelet/kuberuntime doBackOff, client-go flowcontrol).
+
+Pure.
+"""
 
 from __future__ import annotations
 

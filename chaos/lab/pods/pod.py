@@ -51,7 +51,10 @@ _LONGEST_RETRY_S = 10.0
 
 @dataclass(frozen=True, slots=True)
 class Host:
-    """What all Pods of a node share. `work` is on the node's tmpfs, `logs` outlives the node, `root` is an empty directory."""
+    """What all Pods of a node share.
+
+    `work` is on the node's tmpfs, `logs` outlives the node, `root` is an empty directory.
+    """
 
     plan: NodePlan
     api: ApiClient

@@ -18,7 +18,10 @@ Way = tuple[IPv4Address | IPv6Address, IPv4Address | IPv6Address]
 
 
 class AddressBook:
-    """Which Pod (by uid) has which address of a node's pod network. An address that was given back rests as long as it can."""
+    """Which Pod (by uid) has which address of a node's pod network.
+
+    An address that was given back rests as long as it can.
+    """
 
     def __init__(self, network: IPv4Network) -> None:
         self.gateway = network.network_address + 1
@@ -60,7 +63,10 @@ def _alone(address: IPv4Address | IPv6Address, interface: str) -> str:
 
 
 async def connect(uid: str, ways: Sequence[Way], mtu: int) -> str:
-    """Make a Pod's network namespace and connect it; the file it is named by. Raises LabError, and leaves nothing then."""
+    """Make a Pod's network namespace and connect it; the file it is named by.
+
+    Raises LabError, and leaves nothing then.
+    """
     name, veth = _names(uid)
     try:
         await ip_batch(

@@ -42,7 +42,10 @@ class BgpNeighbour:
     short_error_wait: bool = False
     """BIRD's `error wait time 1, 5` (docs/bfd.md). Without it BIRD refuses a neighbour for a minute after an error."""
     shutdown_filter: bool = True
-    """BIRD lowers the preference of routes with 65535:0, as FRR does by itself (RFC 8326). Speakers do not need that."""
+    """BIRD lowers the preference of routes with 65535:0, as FRR does by itself (RFC 8326).
+
+    Speakers do not need that.
+    """
     extended_next_hop: bool = True
     """Take IPv4 routes with IPv6 next hops from an IPv6 neighbour (RFC 8950), which nodes without IPv4 need."""
     multihop: bool = False
@@ -53,7 +56,10 @@ class BgpNeighbour:
     """Never connect, but wait for the neighbour to do so."""
     graceful_restart: GracefulRestart = "helper"
     interface: str = ""
-    """The link of an unnumbered neighbour. FRR finds it there by itself, BIRD needs its link-local `address`; not for GoBGP."""
+    """The link of an unnumbered neighbour.
+
+    FRR finds it there by itself, BIRD needs its link-local `address`; not for GoBGP.
+    """
 
     @property
     def is_range(self) -> bool:

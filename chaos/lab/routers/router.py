@@ -154,7 +154,10 @@ class Router(abc.ABC):
         return ("env", "--chdir", str(self.directory))
 
     def _spawn(self, name: str, arguments: Sequence[str], *, within: Sequence[str] = ()) -> None:
-        """Start a daemon in the foreground and in its directory; it dies with this process. `within` come before its own words."""
+        """Start a daemon in the foreground and in its directory; it dies with this process.
+
+        `within` come before its own words.
+        """
         # Each of these words replaces itself by the next: the process that we know is the daemon.
         command = [*self._enter, *self._here, "setpriv", "--pdeathsig", "KILL", *within, self._program(name)]
         with self._log(name).open("ab") as log:

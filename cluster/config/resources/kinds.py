@@ -21,7 +21,10 @@ class DatedMeta(ObjectMeta, frozen=True):
 
     @property
     def age(self) -> tuple[bool, str, str]:
-        """A sort key that puts the oldest object first. Objects read from a file have no creation time and sort last."""
+        """A sort key that puts the oldest object first.
+
+        Objects read from a file have no creation time and sort last.
+        """
         return not self.creation_timestamp, self.creation_timestamp, self.name
 
 

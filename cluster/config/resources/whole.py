@@ -168,7 +168,10 @@ class _Reader:
         return {each.name for each in self.errors if each.kind is kind}
 
     def _each(self, kind: Kind, read: Callable[[Resource], T]) -> dict[str, T]:
-        """Parse each object of a kind, and record its error or warnings. Returns the valid ones by name, oldest first."""
+        """Parse each object of a kind, and record its error or warnings.
+
+        Returns the valid ones by name, oldest first.
+        """
         found = {}
         for name, resource in self._oldest_first(kind).items():
             bad = bad_values(kind.name, resource.metadata.annotations)

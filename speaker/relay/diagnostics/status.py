@@ -29,7 +29,10 @@ def of_shares(
 def of_address(
     core: RelayCore, address: Address, cannot_spread: str = "", only_on: Collection[str] = ()
 ) -> RelayAddressStatus:
-    """The relay groups, avoided endpoints and shares of one address. `only_on` limits the groups to these interfaces."""
+    """The relay groups, avoided endpoints and shares of one address.
+
+    `only_on` limits the groups to these interfaces.
+    """
     shares, not_spread = of_shares(core, address, cannot_spread)
     groups = [each for each in core.groups(address) if not only_on or each.interface in only_on]
     return RelayAddressStatus(

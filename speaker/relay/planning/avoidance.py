@@ -119,7 +119,10 @@ def _is_old(endpoint: Endpoint, family: int, before: Found, serving: frozenset[b
 
 
 def _packed(text: str, family: int) -> bytes:
-    """Pack an address, or return empty bytes if it is not of this family. `ipaddress` is too slow for thousands at once."""
+    """Pack an address, or return empty bytes if it is not of this family.
+
+    `ipaddress` is too slow for thousands at once.
+    """
     try:
         return inet_pton(family, text)
     except (OSError, ValueError):

@@ -134,7 +134,10 @@ class Namespaces:
 
     @property
     def host_bits(self) -> int:
-        """A Bloom filter of all nodes that have endpoints. It changes whenever the result of `hosts_among` may change."""
+        """A Bloom filter of all nodes that have endpoints.
+
+        It changes whenever the result of `hosts_among` may change.
+        """
         if self._hosts is None:
             self._hosts = reduce(or_, (each.hosts for each in self._addresses.values()), 0)
         return self._hosts
@@ -183,7 +186,10 @@ def _interned(bits: int) -> int:
 
 
 def _bits(nodes: Iterable[str]) -> int:
-    """A Bloom filter of node names. It finds the addresses with endpoints on a node, in far less memory than an index."""
+    """A Bloom filter of node names.
+
+    It finds the addresses with endpoints on a node, in far less memory than an index.
+    """
     bits = 0
     for node in nodes:
         bits |= 1 << zlib.crc32(node.encode()) % 512

@@ -137,7 +137,10 @@ class _Members:
 
 
 class Planner:
-    """Tracks the contents of the relay's rules, and computes their changes. Setters queue work, which `step` performs."""
+    """Tracks the contents of the relay's rules, and computes their changes.
+
+    Setters queue work, which `step` performs.
+    """
 
     def __init__(self, view: DecisionView, *, client_lists: bool = True) -> None:
         self._view = view
@@ -214,7 +217,10 @@ class Planner:
         self._commands += self.client_lists.take_size()
 
     def set_time(self, now: float) -> None:
-        """Advance the clock, and queue the addresses with expired state. Call it before `step`, and every few seconds."""
+        """Advance the clock, and queue the addresses with expired state.
+
+        Call it before `step`, and every few seconds.
+        """
         self._now = now
         self._spreading.set_time(now)
         self.touch(map(ip_address, self._avoidance.expired(now)))

@@ -109,7 +109,10 @@ class SpreadPlanner:
         self._number_cycle = cycle(range(1, 2**HOP_BITS))
         self._addresses: dict[Address, _Spread] = {}
         self._lingering: dict[Address, float] = {}
-        """For each address that is no longer spread, until when its open connections are relayed. The earliest is first."""
+        """For each address that is no longer spread, until when its open connections are relayed.
+
+        The earliest is first.
+        """
         self._maps: dict[tuple[Link, SpreadRule], _Map] = {}
         self._free = {version: list(range(MAX_MAPS, 0, -1)) for version in (4, 6)}
         self._numbered: dict[_Map, None] = {}
@@ -252,7 +255,10 @@ class SpreadPlanner:
         return {node for each in maps if each.written is not None for node in each.written.weights}
 
     def lacks_map(self, address: Address) -> bool:
-        """Whether a bucket map that the address needs has none of the MAX_MAPS slots. It may still use an outdated map."""
+        """Whether a bucket map that the address needs has none of the MAX_MAPS slots.
+
+        It may still use an outdated map.
+        """
         known = self._addresses.get(address) if address not in self._lingering else None
         return known is not None and not all(each.number for each in known.wanted.values())
 
@@ -352,7 +358,10 @@ class SpreadPlanner:
         return claims
 
     def _next_map(self) -> _Map | None:
-        """Return the next bucket map to compute. Namespaces get one map each in rotation, new maps before stale ones."""
+        """Return the next bucket map to compute.
+
+        Namespaces get one map each in rotation, new maps before stale ones.
+        """
         if self._current in self._new or self._current in self._stale:
             return self._current
         first: dict[str, _Map] = {}

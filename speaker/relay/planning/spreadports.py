@@ -24,7 +24,10 @@ class SpreadPorts:
     def read(
         self, address: Address, spread: Spread | None
     ) -> tuple[frozenset[OtherPort], list[ServicePort | PortsListed]]:
-        """Update an address's port entries. Returns the ports of its Services that are not spread, and the rule changes."""
+        """Update an address's port entries.
+
+        Returns the ports of its Services that are not spread, and the rule changes.
+        """
         others: set[OtherPort] = set()
         wanted: set[ServicePort | PortsListed] = set()
         before = self._written.pop(address, set()) if self._written else set()

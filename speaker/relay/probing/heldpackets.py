@@ -34,7 +34,10 @@ class HeldPackets:
         return []
 
     def receive(self, count: int, now: float) -> None:
-        """Record the count of packets that were dropped instead of reset. An increase shows that clients still arrive."""
+        """Record the count of packets that were dropped instead of reset.
+
+        An increase shows that clients still arrive.
+        """
         if self._read_at is not None:
             if self._count is not None and count > self._count:
                 self._records.clients_arrive(now)

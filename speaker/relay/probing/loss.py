@@ -31,7 +31,10 @@ class Loss(NamedTuple):
     """Until when the address counts as lossy, in monotonic seconds."""
 
     def after_reply(self, sequence: int, now: float, *, counts: bool) -> Loss:
-        """Return the state after a reply. Skipped sequence numbers mark the address as lossy only if `counts` is true."""
+        """Return the state after a reply.
+
+        Skipped sequence numbers mark the address as lossy only if `counts` is true.
+        """
         step = (sequence - self.sequence) % _SEQUENCES
         if counts and step > _SEQUENCES // 2:
             return self

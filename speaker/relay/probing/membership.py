@@ -7,7 +7,10 @@ from dataclasses import dataclass, field
 
 @dataclass(slots=True)
 class Membership:
-    """Node names, grouped by their state in the ring and by whether they have a speaker Pod. `NodeProbes` updates them."""
+    """Node names, grouped by their state in the ring and by whether they have a speaker Pod.
+
+    `NodeProbes` updates them.
+    """
 
     ring: bool = False
     present: set[str] = field(default_factory=set)
@@ -32,5 +35,8 @@ class Membership:
         return self.ring and name not in self.present and (name in self.lost or name in self.speakers)
 
     def without_speaker(self, name: str) -> bool:
-        """Whether the node `name` has no speaker: it is neither in the ring nor expected there. False without a ring."""
+        """Whether the node `name` has no speaker: it is neither in the ring nor expected there.
+
+        False without a ring.
+        """
         return self.ring and name not in self.present and not self.missing_from_ring(name)

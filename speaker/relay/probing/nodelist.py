@@ -10,7 +10,10 @@ from announcer.relay.segments import LocalSegment
 from speaker.relay.topology import NodeAddresses, Place, places
 
 DELETED_S: Final = 300.0
-"""How long a deleted Node is still probed if it is not in the ring. Kubernetes removes its endpoints later than the Node."""
+"""How long a deleted Node is still probed if it is not in the ring.
+
+Kubernetes removes its endpoints later than the Node.
+"""
 
 
 class NodeList:

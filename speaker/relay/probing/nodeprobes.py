@@ -101,7 +101,10 @@ class NodeProbes:
         self._pinged_all = -math.inf
         self._hosts: frozenset[str] = frozenset()
         self._host_addresses: int | None = None
-        """The cached number of probed addresses on nodes with endpoints but no speaker. None if it must be recounted."""
+        """The cached number of probed addresses on nodes with endpoints but no speaker.
+
+        None if it must be recounted.
+        """
         self._next_burst = -math.inf
         self._outputs: list[Output] = []
 
@@ -132,7 +135,10 @@ class NodeProbes:
         self._rebuild(now)
 
     def set_speakers(self, nodes: Iterable[str], now: float) -> None:
-        """Set the nodes that have a speaker Pod. They should be in the ring, even if this speaker never saw them there."""
+        """Set the nodes that have a speaker Pod.
+
+        They should be in the ring, even if this speaker never saw them there.
+        """
         speakers = frozenset(nodes)
         if changed := speakers ^ self.members.speakers:
             self.members.speakers, self._recount, self._host_addresses = speakers, True, None
@@ -377,7 +383,10 @@ class NodeProbes:
         self._set_state(target, State.PROVEN)
 
     def _probe_responder(self, target: Target, now: float) -> None:
-        """Request an ARP or NDP probe of a node that may be frozen, if one is due. Each ping reply calls this method."""
+        """Request an ARP or NDP probe of a node that may be frozen, if one is due.
+
+        Each ping reply calls this method.
+        """
         name, address, link = target.place
         record = self.records.of(name)
         frozen = record.state is NodeState.FROZEN

@@ -84,9 +84,15 @@ class Grace:
     """A running grace period, during which a node's open connections are not reset."""
 
     until: float
-    """When the period's last pings begin. They must confirm that the node is still unreachable before the period ends."""
+    """When the period's last pings begin.
+
+    They must confirm that the node is still unreachable before the period ends.
+    """
     awaited: bool
-    """Whether the node may return with open connections. If so, packets of unknown connections are dropped, not reset."""
+    """Whether the node may return with open connections.
+
+    If so, packets of unknown connections are dropped, not reset.
+    """
     overdue: bool = False
     """Whether the period ran out while this speaker reached too few nodes to rule out that it is itself isolated."""
     last_pings_at: float = -math.inf
@@ -96,7 +102,10 @@ class Grace:
 
 @dataclass(slots=True)
 class NodeRecord:
-    """What this speaker remembers about one other node. The missed probes of each address are counted in its `Target`."""
+    """What this speaker remembers about one other node.
+
+    The missed probes of each address are counted in its `Target`.
+    """
 
     state: NodeState = NodeState.REACHABLE
     grace: Grace | None = None
@@ -259,7 +268,10 @@ class NodeRecords:
         return silent
 
     def clients_arrive(self, now: float) -> None:
-        """Record that clients' packets arrive. If this node reaches no majority, it is then a survivor, not isolated."""
+        """Record that clients' packets arrive.
+
+        If this node reaches no majority, it is then a survivor, not isolated.
+        """
         if not self.majority:
             self._clients_since = min(self._clients_since, now)
 
@@ -306,7 +318,10 @@ class NodeRecords:
         return self._results
 
     def _update(self, name: str, now: float, *, speaker_runs: bool = False) -> None:
-        """Apply all state transitions that are due for a node. `speaker_runs`: it has just joined the ring or relayed."""
+        """Apply all state transitions that are due for a node.
+
+        `speaker_runs`: it has just joined the ring or relayed.
+        """
         if (targets := self._table.by_node.get(name)) is None:
             self._records.pop(name, None)
             return
@@ -378,7 +393,10 @@ class NodeRecords:
         record.grace, self._results = Grace(now + self._period_s - LAST_MISSES * RETRY_S, awaited), None
 
     def _is_over(self, name: str, grace: Grace, now: float) -> bool:
-        """Whether a grace period whose time is up may end. Pings must show that `name` is cut off, and not this node."""
+        """Whether a grace period whose time is up may end.
+
+        Pings must show that `name` is cut off, and not this node.
+        """
         targets = self._table.by_node[name]
         lossy = any(each.lossy and each.state is not State.PROVEN for each in targets)
         if lossy and name in self._members.present:

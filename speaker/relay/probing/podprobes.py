@@ -98,7 +98,10 @@ class PodProbes:
         self._queue: list[tuple[float, int]] = []
         """A heap of (due time, probe ID) for the SYN probes. Rescheduling a probe leaves a stale entry."""
         self._answering: dict[str, dict[str, bool]] = {}
-        """For each node, the namespaces whose Pods answer SYNs. True means that new connections may go to those Pods."""
+        """For each node, the namespaces whose Pods answer SYNs.
+
+        True means that new connections may go to those Pods.
+        """
         self._round_ends = -math.inf
         self._left = 0
         self._results: tuple[ProbeResults, ResultsByNamespace] | None = None

@@ -224,7 +224,10 @@ class Selection:
             self._stop_assuming(name)
 
     def expire(self, now: float) -> bool:
-        """Expire the time-limited assumptions that nodes can relay. Returns whether the probe results may have changed."""
+        """Expire the time-limited assumptions that nodes can relay.
+
+        Returns whether the probe results may have changed.
+        """
         over = list(takewhile(lambda name: self._assumed_until[name] <= now, self._assumed_until))
         for name in over:
             self._stop_assuming(name)

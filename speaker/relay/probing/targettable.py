@@ -131,7 +131,10 @@ class TargetTable:
         return not full and name not in self.by_node and name in self.nodes.places
 
     def _start(self, names: Collection[str], now: float) -> None:
-        """Start probing these nodes. One that was assumed to work without probes keeps that state until it has a result."""
+        """Start probing these nodes.
+
+        One that was assumed to work without probes keeps that state until it has a result.
+        """
         if not names:
             return
         working = working_links(self.by_address.values())

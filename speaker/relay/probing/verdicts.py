@@ -78,9 +78,15 @@ class ProbeResults:
     majority: bool = True
     """Whether at least half of the speakers' nodes answer."""
     without_speaker: frozenset[str] = frozenset()
-    """The nodes in `avoided` that run no speaker. The ring cannot confirm their death, so their connections are kept."""
+    """The nodes in `avoided` that run no speaker.
+
+    The ring cannot confirm their death, so their connections are kept.
+    """
     frozen: frozenset[str] = frozenset()
-    """The nodes that answer pings but otherwise hang. Connections through them are reset, but not those to their Pods."""
+    """The nodes that answer pings but otherwise hang.
+
+    Connections through them are reset, but not those to their Pods.
+    """
     returning: Mapping[str, bytes] = field(default_factory=dict)
     """The nodes that answer again and may have rebooted, each with one of its packed addresses."""
 

@@ -129,7 +129,10 @@ class _Target:
     due: float
     """When the target is next probed with SYNs. Infinite once it has answered, or all its connections are reset."""
     sweep_until: float | None = None
-    """Until when unreplied conntrack entries to the target are deleted. None until SYN probes have found it unreachable."""
+    """Until when unreplied conntrack entries to the target are deleted.
+
+    None until SYN probes have found it unreachable.
+    """
     waits: bool = False
     """Whether the target is unreachable, and is probed again when its node's grace period ends."""
     others_reset: bool = False
@@ -364,7 +367,10 @@ class Resets:
     # Rounds of SYN probes, which confirm that an API server or Pod is dead before its connections are reset
 
     def _begin_round(self, now: float) -> bool:
-        """Begin a round of SYN probes to the due targets. Returns True if no majority of nodes has answered recently."""
+        """Begin a round of SYN probes to the due targets.
+
+        Returns True if no majority of nodes has answered recently.
+        """
         due = [target for target in self._by_sequence.values() if target.due <= now]
         if not due:
             return False

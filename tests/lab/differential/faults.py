@@ -1,4 +1,7 @@
-"""Plays one schedule of faults. Each connection has a control: one to the same Pod, through the same node's NodePort."""
+"""Plays one schedule of faults.
+
+Each connection has a control: one to the same Pod, through the same node's NodePort.
+"""
 
 import inspect
 import math
@@ -206,7 +209,10 @@ class FaultPlay(Speakers):
         return held | {name for name, loss in self._losses.items() if loss.unproven}
 
     def route(self) -> None:
-        """On layer 2, the router follows a new claim. It hears one of a minority only if its own node has stopped claiming."""
+        """On layer 2, the router follows a new claim.
+
+        It hears one of a minority only if its own node has stopped claiming.
+        """
         if self.setting.bgp:
             down = (each for each in self._begun if each.kind in _SILENT and each.at_s + BFD_S <= self.now)
             away = {

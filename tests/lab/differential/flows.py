@@ -1,4 +1,7 @@
-"""Clients under a virtual clock. TCP is written by hand, so that it retransmits by that clock. The Pods' TCP is real."""
+"""Clients under a virtual clock.
+
+TCP is written by hand, so that it retransmits by that clock. The Pods' TCP is real.
+"""
 
 import itertools
 import math

@@ -98,7 +98,10 @@ class Play(Speakers):
         self.use(busy)
 
     def _cut(self, victim: str, busy: list, *, for_good: bool) -> None:
-        """The ring doubts a member after 0.1 s, and declares it dead after 0.4 s. So does the victim with all others."""
+        """The ring doubts a member after 0.1 s, and declares it dead after 0.4 s.
+
+        So does the victim with all others.
+        """
         self.site.set_cut(victim, cut=True)
         rest = sorted(self.machines.keys() - self.away - {victim})
         if for_good and victim != self.first_ingress:

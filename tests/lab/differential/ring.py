@@ -1,4 +1,7 @@
-"""A model of what the ring tells each speaker. Each verdict and each return has its own delay, so the speakers disagree."""
+"""A model of what the ring tells each speaker.
+
+Each verdict and each return has its own delay, so the speakers disagree.
+"""
 
 import math
 from collections.abc import Iterator

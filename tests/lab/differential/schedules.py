@@ -53,7 +53,10 @@ class Schedule(NamedTuple):
 
 
 def schedule_of(seed: int) -> Schedule:
-    """One to three episodes, which may overlap. Planned moves follow most of them, and a death ends half of the schedules."""
+    """One to three episodes, which may overlap.
+
+    Planned moves follow most of them, and a death ends half of the schedules.
+    """
     rng = random.Random(f"schedule {seed}")
     # With a second ready Pod, the Service outlives any one node.
     pods = ["ready", "ready", *(_draw(rng, PODS) for _ in range(rng.choice([1, 1, 1, 2, 3, 4])))]
@@ -115,7 +118,10 @@ class Silences:
     """
 
     NOTICED_S = 0.6
-    """A silent node is probed twice a second, so a shorter return can go unnoticed. So can a shorter change of the majority."""
+    """A silent node is probed twice a second, so a shorter return can go unnoticed.
+
+    So can a shorter change of the majority.
+    """
     DETECTION_S = 0.5
     """The period includes this time to detect the silence. One that starts again needs none."""
     EARLY_S = 0.1

@@ -158,7 +158,10 @@ class Site(Network):
             )
 
     def _proxy(self, node: Node) -> str:
-        """As kube-proxy, but its choice is a hash that is the same on all nodes. Only a second choice hashes the TTL too."""
+        """As kube-proxy, but its choice is a hash that is the same on all nodes.
+
+        Only a second choice hashes the TTL too.
+        """
         setting = self._setting
         version, ip = setting.version, IP[setting.version]
         states = dict(zip(self.nodes, setting.pods, strict=False))

@@ -1,4 +1,7 @@
-"""What all plays share. Each node has a real Decider and RelayCore under a virtual clock, which drive its real rules."""
+"""What all plays share.
+
+Each node has a real Decider and RelayCore under a virtual clock, which drive its real rules.
+"""
 
 from functools import partial
 from ipaddress import ip_address, ip_interface

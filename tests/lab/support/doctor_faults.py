@@ -1,4 +1,7 @@
-"""Faults for `vipring doctor` to find. Each is a context manager that yields the words of the diagnosis, and undoes the fault."""
+"""Faults for `vipring doctor` to find.
+
+Each is a context manager that yields the words of the diagnosis, and undoes the fault.
+"""
 
 import signal
 from contextlib import asynccontextmanager, suppress

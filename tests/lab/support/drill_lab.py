@@ -26,7 +26,10 @@ from vipring.drill.report import DrillDocument
 SERVICE = "web"
 PORTS = [{"name": each.lower(), "port": install.ECHO_PORT, "protocol": each} for each in ("UDP", "TCP")]
 AGREES_MS = 100.0
-"""Both clients share the cores with everything else here. `python -m tests.lab.support.drill_lab 10` measures how well they agree."""
+"""Both clients share the cores with everything else here.
+
+`python -m tests.lab.support.drill_lab 10` measures how well they agree.
+"""
 RATE = 250.0
 SETTINGS = LabSettings(relay=True, restart_s=1.0, restart_backoff_s=1.0, restart_backoff_max_s=1.0)
 """A killed container is started again after a second, as in a real cluster."""
@@ -85,7 +88,10 @@ Act = Callable[[Process], Awaitable[object]]
 async def drill(
     lab: Lab, arguments: Sequence[str], *, once: str = "", act: Act | None = None
 ) -> tuple[int, str, str]:
-    """`vipring drill` from the lab's client; exit status, output, and what it told beside it. `act` is done once it tells `once`."""
+    """`vipring drill` from the lab's client; exit status, output, and what it told beside it.
+
+    `act` is done once it tells `once`.
+    """
     command = [
         sys.executable,
         "-m",

@@ -1,4 +1,7 @@
-"""The ring's ICMP socket on the real kernel. Each case needs namespaces of its own: `python -m tests.lab.support.echo_cases NAME`."""
+"""The ring's ICMP socket on the real kernel.
+
+Each case needs namespaces of its own: `python -m tests.lab.support.echo_cases NAME`.
+"""
 
 import socket
 from ipaddress import ip_address

@@ -88,7 +88,10 @@ async def log(lab: Lab, name: str, ending: str = "done\n") -> str:
 
 
 async def visitors(lab: Lab, name: str) -> list[str]:
-    """The source address of each request that curl has made of an nginx Pod. The kubelet's probes are in the same log."""
+    """The source address of each request that curl has made of an nginx Pod.
+
+    The kubelet's probes are in the same log.
+    """
     text = (await lab.api.raw("GET", f"{PODS}/{name}/log")).decode()
     return [line.split()[0] for line in text.splitlines() if '"curl/' in line]
 

@@ -1,4 +1,7 @@
-"""How many ARP frames a node sends, and what --arp-limit costs. VIPRING_SCHEDULES and VIPRING_SEED are as in test_claims.py."""
+"""How many ARP frames a node sends, and what --arp-limit costs.
+
+VIPRING_SCHEDULES and VIPRING_SEED are as in test_claims.py.
+"""
 
 import os
 from bisect import bisect_left

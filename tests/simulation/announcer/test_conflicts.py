@@ -1,4 +1,7 @@
-"""A cluster beside another host that has the same addresses. VIPRING_SCHEDULES and VIPRING_SEED are as in test_claims.py."""
+"""A cluster beside another host that has the same addresses.
+
+VIPRING_SCHEDULES and VIPRING_SEED are as in test_claims.py.
+"""
 
 import os
 from bisect import bisect_left

@@ -34,7 +34,10 @@ REPLACED = 10
 
 @dataclass(frozen=True)
 class Case:
-    """`faults` are put in force anew with each Service that is replaced. `most` bounds the requests of both controllers meanwhile."""
+    """`faults` are put in force anew with each Service that is replaced.
+
+    `most` bounds the requests of both controllers meanwhile.
+    """
 
     faults: Faults
     most: int

@@ -72,7 +72,10 @@ def test_only_the_first_writes_to_a_slow_server_are_repeated(website, held_s):
 
 
 def next_pauses(world, heal):
-    """The node returns, and etcd drops the write that restores its endpoint. Returns the pauses between its attempts."""
+    """The node returns, and etcd drops the write that restores its endpoint.
+
+    Returns the pauses between its attempts.
+    """
     before = len(attempts(world, "slice"))
     schedule.etcd_election(world, "")
     heal()

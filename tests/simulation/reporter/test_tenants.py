@@ -37,7 +37,10 @@ class Even(random.Random):
 
 
 class Tenant:
-    """Each method of ACTS adds objects before the other namespace has any. It may return what to do when the fault begins."""
+    """Each method of ACTS adds objects before the other namespace has any.
+
+    It may return what to do when the fault begins.
+    """
 
     def __init__(self, world, rng, node, foreign):
         self.world, self.kubernetes, self.rng, self.node, self.foreign = (

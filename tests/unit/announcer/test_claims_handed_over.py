@@ -80,7 +80,10 @@ def test_what_is_to_be_handed_over_after_a_stall(
 
 
 def test_a_successor_that_may_have_given_way_is_offered_the_address_first() -> None:
-    """After a cut both announce. The elected owner ranks second on the wire: by weights, or for a Service's second address."""
+    """After a cut both announce.
+
+    The elected owner ranks second on the wire: by weights, or for a Service's second address.
+    """
     bench = Bench()
     bench.meet()
     bench.own()

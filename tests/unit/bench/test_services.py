@@ -98,7 +98,10 @@ def test_a_series_is_played_in_its_variant():
 
 @pytest.fixture
 def recorded(tmp_path, monkeypatch):
-    """Writes results as those of an earlier commit. Returns what is played from then on, always with the usual figures."""
+    """Writes results as those of an earlier commit.
+
+    Returns what is played from then on, always with the usual figures.
+    """
     played = []
 
     def play(name, variant, cases):

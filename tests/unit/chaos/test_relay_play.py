@@ -13,7 +13,10 @@ CASES = cases.CASES | spread.CASES
 
 
 def played(name, *connections):
-    """The figures and the broken promises after the node `dead` lost power. A connection is its node, its Pod's, and its error."""
+    """The figures and the broken promises after the node `dead` lost power.
+
+    A connection is its node, its Pod's, and its error.
+    """
     site = SimpleNamespace(exited=(), node_of=lambda pod: pod, carrier=lambda peer, _: peer)
     every = [*connections, *[("alive", "alive", "")] * 10]
     record = TrafficRecord(

@@ -35,7 +35,10 @@ def arp(to: bytes, operation: int, sender: str, target: str, kind: int = 0) -> b
 def ndp(
     to: bytes, form: int, source: str, destination: str, target: str, kind: int = 0, *, asked: bool = True
 ) -> bytes:
-    """An NDP frame as members send it; without `kind` as any host does. `asked`: an advertisement to one host answers it."""
+    """An NDP frame as members send it; without `kind` as any host does.
+
+    `asked`: an advertisement to one host answers it.
+    """
     options = (bytes.fromhex("fd 03") + mark(kind) + bytes(4)) if kind else b""
     options += bytes([form - 134, 1]) + A
     flags = bytes([0x40 if form == 136 and asked and not to[0] & 1 else 0, 0, 0, 0])

@@ -30,7 +30,10 @@ async def _one_service(bench, monkeypatch):
 
 
 def intercept(monkeypatch, instead):
-    """Call `instead` with the real write, the Service, the ingress list and the annotations. Returns the list of calls."""
+    """Call `instead` with the real write, the Service, the ingress list and the annotations.
+
+    Returns the list of calls.
+    """
     real, calls = StatusWriter.write, []
 
     async def write(writer, *what):

@@ -1,4 +1,7 @@
-"""A node in a formed ring that sends only the heartbeat failure detector's packets. Durations are heartbeat intervals."""
+"""A node in a formed ring that sends only the heartbeat failure detector's packets.
+
+Durations are heartbeat intervals.
+"""
 
 from gossip.config import SwimConfig
 from gossip.fastconfig import FastLaneConfig

@@ -62,7 +62,10 @@ def node(name: str) -> Node:
 
 
 def elect(decider: Decider) -> None:
-    """n1 is alone in the ring, and owns the address of a Service with an endpoint there. What follows is still to be taken."""
+    """n1 is alone in the ring, and owns the address of a Service with an endpoint there.
+
+    What follows is still to be taken.
+    """
     decider.set_node(node("n1"))
     decider.set_config(CONFIG)
     decider.set_members(["n1"], "joined")

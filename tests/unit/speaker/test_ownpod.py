@@ -1,4 +1,7 @@
-"""Whether a stopping speaker's Pod stays, by its watch and by one list. The watch here shows only what a test passes on."""
+"""Whether a stopping speaker's Pod stays, by its watch and by one list.
+
+The watch here shows only what a test passes on.
+"""
 
 from types import SimpleNamespace
 

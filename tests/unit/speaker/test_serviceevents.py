@@ -131,7 +131,10 @@ def test_a_service_that_is_scaled_to_zero_gets_no_repeated_event() -> None:
 
 
 def warnings(steps) -> list[str]:
-    """Give a Service each step's endpoint conditions, or no endpoint, for some seconds. Returns the Events' remedies."""
+    """Give a Service each step's endpoint conditions, or no endpoint, for some seconds.
+
+    Returns the Events' remedies.
+    """
     made, now = Cluster(), 0.0
     for conditions, seconds in steps:
         endpoints = (

@@ -52,7 +52,10 @@ def test_a_configuration_refused_for_an_address_in_use_is_taken_once_that_is_gon
 
 
 def test_pools_that_the_controller_has_moved_every_service_to_are_taken() -> None:
-    """It was started anew with another range. The speakers must not keep the last addresses for another controller's sake."""
+    """It was started anew with another range.
+
+    The speakers must not keep the last addresses for another controller's sake.
+    """
     speaker = state()
     decider = speaker.decider
     decider.set_service(service("api", str(VIP + 1)))

@@ -38,7 +38,10 @@ class ApiAddressRow(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def api_address_row(snapshot: Snapshot, rows: Iterable[AddressRow] = ()) -> ApiAddressRow | None:
-    """Describe the API servers' address, with its owners from `rows`. None if the leader manages none, or did not answer."""
+    """Describe the API servers' address, with its owners from `rows`.
+
+    None if the leader manages none, or did not answer.
+    """
     leader = snapshot.leader()
     if leader is None or (kept := leader.api_servers) is None:
         return None

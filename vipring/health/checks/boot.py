@@ -66,7 +66,10 @@ def check_lost_rules(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_reboots(snapshot: Snapshot) -> Iterator[Finding]:
-    """Report nodes that keep rebooting. Speakers that started later have seen fewer reboots, so the highest count is used."""
+    """Report nodes that keep rebooting.
+
+    Speakers that started later have seen fewer reboots, so the highest count is used.
+    """
     counts = Counter[str]()
     for status in snapshot.heard().values():
         counts |= Counter(status.ring.reboots)

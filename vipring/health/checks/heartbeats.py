@@ -14,7 +14,10 @@ from vipring.health.snapshot import Snapshot
 from vipring.health.wording.words import of_nodes
 
 LONG_ROUND_TRIP_MS: Final = 80.0
-"""Round trips from this length on are reported. Near the heartbeat interval, a late ping reply looks like a lost one."""
+"""Round trips from this length on are reported.
+
+Near the heartbeat interval, a late ping reply looks like a lost one.
+"""
 
 
 def packet_loss(snapshot: Snapshot) -> tuple[list[str], float]:

@@ -51,7 +51,10 @@ def taken_addresses(snapshot: Snapshot, unheard: Iterable[str]) -> Iterator[Find
 
 
 def _ring_addresses(snapshot: Snapshot, current: dict[str, str]) -> dict[str, str]:
-    """Return the ring members' IPs by node. Empty if the ring does not use the Nodes' IPs, as on a secondary network."""
+    """Return the ring members' IPs by node.
+
+    Empty if the ring does not use the Nodes' IPs, as on a secondary network.
+    """
     members = [each for status in snapshot.heard().values() for each in status.ring.members]
     if any(each.is_self and each.address != current.get(each.name, each.address) for each in members):
         return {}

@@ -159,7 +159,10 @@ def _version(address: str) -> int:
 
 
 def check_other_proxies(snapshot: Snapshot) -> Iterator[Finding]:
-    """Nodes on which another proxy does kube-proxy's work. That is a warning only where --relay=on asks for the relay."""
+    """Nodes on which another proxy does kube-proxy's work.
+
+    That is a warning only where --relay=on asks for the relay.
+    """
     relays = {
         node: each.relay
         for node, each in snapshot.heard().items()

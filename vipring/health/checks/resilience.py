@@ -21,7 +21,10 @@ The failures may be those of different nodes. A move back to a recovered node do
 
 
 def only_node(nodes: Iterable[str]) -> str:
-    """Return the node if all entries of `nodes` name the same one, so that its death would stop them all. Otherwise ""."""
+    """Return the node if all entries of `nodes` name the same one, so that its death would stop them all.
+
+    Otherwise "".
+    """
     distinct = set(nodes)
     return distinct.pop() if len(distinct) == 1 else ""
 

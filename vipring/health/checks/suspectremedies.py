@@ -79,7 +79,10 @@ class _Words(NamedTuple):
 
     @property
     def capture(self) -> str:
-        """The command that shows the address's packets on a node. Without -p, it would turn a Wi-Fi chip's filter off."""
+        """The command that shows the address's packets on a node.
+
+        Without -p, it would turn a Wi-Fi chip's filter off.
+        """
         resolution = " or icmp6" if self.is_ipv6 and self.failure.connection.unresolved else ""
         return f"`tcpdump -pni any host {self.address}{resolution}` on {self.node}"
 

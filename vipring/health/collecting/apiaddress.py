@@ -50,7 +50,10 @@ async def api_hosts(client: ApiClient, control_plane: Collection[str]) -> dict[s
 
 
 async def _boot_pods(client: ApiClient, nodes: Collection[str]) -> list[ConfiguredPod]:
-    """List the Pods that `nodes` may need to start. A network plugin can be in any namespace, but is on the host's network."""
+    """List the Pods that `nodes` may need to start.
+
+    A network plugin can be in any namespace, but is on the host's network.
+    """
     found: list[ConfiguredPod] = []
     for node in sorted(nodes):
         pods, _ = await client.list(Ref("Pod").path, ConfiguredPod, field_selector=f"spec.nodeName={node}")

@@ -406,7 +406,10 @@ class Collector:
             self._endpoints_listed = began
 
     def _ask_pods(self) -> list[anyio.Event]:
-        """Start the status requests that are due. Return their events, except for Pods that did not respond last time."""
+        """Start the status requests that are due.
+
+        Return their events, except for Pods that did not respond last time.
+        """
         waited = []
         for name in self._due():
             speaker = self._speakers[name]
@@ -573,7 +576,10 @@ def one_speaker(where: Where) -> Snapshot:
 
 
 def collect(where: Where, wait_s: float = WAIT_S) -> Snapshot:
-    """One snapshot, for which each speaker has `wait_s` to answer. Raises SourceError for credentials that cannot be used."""
+    """One snapshot, for which each speaker has `wait_s` to answer.
+
+    Raises SourceError for credentials that cannot be used.
+    """
     if where.url:
         return one_speaker(where)
 

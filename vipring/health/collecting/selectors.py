@@ -1,4 +1,7 @@
-"""Finds the workload that a Service without Pods probably means, to tell a wrong selector from a scale to zero. Pure."""
+"""Finds the workload that a Service without Pods probably means, to tell a wrong selector from a scale to zero.
+
+Pure.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +52,10 @@ def _meant(service: ServiceFacts, workloads: Mapping[str, Sequence[Workload]]) -
 
 
 def _likeness(selector: Mapping[str, str], labels: Mapping[str, str]) -> float:
-    """The mean likeness of the selector's values to the labels' values, whatever their keys. Below 1 for any difference."""
+    """The mean likeness of the selector's values to the labels' values, whatever their keys.
+
+    Below 1 for any difference.
+    """
     best = (
         max(
             (SequenceMatcher(None, wanted.lower(), value.lower()).ratio() for value in labels.values()),

@@ -65,7 +65,10 @@ async def with_targets(
 def target_of(
     service: ServiceFacts, pods: Sequence[ServingPod], policies: Sequence[NetworkPolicy] | None
 ) -> Target:
-    """Describe where the first TCP port of a Service leads. `pods` must not be empty, and `policies` is None if unread."""
+    """Describe where the first TCP port of a Service leads.
+
+    `pods` must not be empty, and `policies` is None if unread.
+    """
     tested = next(each for each in service.ports if each.protocol == "TCP")
     wanted = tested.target_port or tested.port
     declared = {each.container_port: each.name for pod in pods for each in pod.tcp_ports}

@@ -28,7 +28,10 @@ def counted(net: Network, counter: str) -> int:
 
 @case
 def no_download_stalls_after_a_loss_in_its_handshake():
-    """The Pod repeats its SYN-ACK while the firewall still awaits the client's ACK. A false note then replaces the client's numbers."""
+    """The Pod repeats its SYN-ACK while the firewall still awaits the client's ACK.
+
+    A false note then replaces the client's numbers.
+    """
     net = client_cases.with_lists()
     _, b = net.nodes
     net.router.nft("""table inet loss { counter answers { }

@@ -1,4 +1,7 @@
-"""The cases of tests/lab/test_relay_rules.py. Each needs namespaces of its own: `python -m tests.lab.support.relay.relay_cases NAME`."""
+"""The cases of tests/lab/test_relay_rules.py.
+
+Each needs namespaces of its own: `python -m tests.lab.support.relay.relay_cases NAME`.
+"""
 
 import itertools
 import os
@@ -103,7 +106,10 @@ def survive(net: Network, first: Node, then: Node) -> list[bool]:
 def bare_ack(
     net: Network, version: int, port: int, *, to: int = 81, seq: int = 1, ack: int = 1, flags: int = 0x10
 ) -> None:
-    """Send an ACK, or a segment with other flags. By default it is of no connection, and for a port that kube-proxy leaves alone."""
+    """Send an ACK, or a segment with other flags.
+
+    By default it is of no connection, and for a port that kube-proxy leaves alone.
+    """
     segment = struct.pack("!HHIIBBHHH", port, to, seq % 2**32, ack % 2**32, 5 << 4, flags, 1024, 0, 0)
     pseudo = packed(address(version, CLIENTS, 2)) + packed(VIP[version]) + struct.pack("!HH", 6, len(segment))
     checksum = -int.from_bytes(pseudo + segment) % 0xFFFF

@@ -80,7 +80,10 @@ def at_rest(opened: list[Connection]) -> list[Connection]:
 
 
 def ingress_policy(node: Node) -> None:
-    """Stands in for kube-router with a NetworkPolicy that admits only the Pod's own port. It filters the node's packets too."""
+    """Stands in for kube-router with a NetworkPolicy that admits only the Pod's own port.
+
+    It filters the node's packets too.
+    """
     for version, ip in IP.items():
         node.nft(
             f"""table {ip} netpol {{

@@ -48,7 +48,10 @@ def node_ip(name):
 
 
 class Partitioned(Cluster):
-    """Every node has an API server and one Pod. `sides` has the nodes that are cut off, each with the number of its side."""
+    """Every node has an API server and one Pod.
+
+    `sides` has the nodes that are cut off, each with the number of its side.
+    """
 
     def __init__(self, count, *, seed=0, resets=True, simulated=None, **options):
         super().__init__(count, seed=seed, simulated=simulated)

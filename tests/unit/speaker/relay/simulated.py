@@ -148,7 +148,10 @@ class Kernel:
 
 
 class Machine:
-    """`foreign`: its kernel answers proofs although no speaker is simulated on it. Without `has_pods` it refuses SYNs."""
+    """`foreign`: its kernel answers proofs although no speaker is simulated on it.
+
+    Without `has_pods` it refuses SYNs.
+    """
 
     def __init__(self, name):
         self.name = name
@@ -164,7 +167,10 @@ class Machine:
 
 
 class Cluster:
-    """Kubernetes and the ring show every speaker the same. `after_commit` is called whenever a kernel's rules change."""
+    """Kubernetes and the ring show every speaker the same.
+
+    `after_commit` is called whenever a kernel's rules change.
+    """
 
     meta = b""
     """The metadata of every member."""

@@ -29,7 +29,10 @@ def on_n2(count):
 
 
 def lose_n2(cluster, *answering):
-    """The ring gives up n2, and only these endpoints answer for it. Returns the list of the endpoints that are tried."""
+    """The ring gives up n2, and only these endpoints answer for it.
+
+    Returns the list of the endpoints that are tried.
+    """
     tried = []
 
     def lost(_, probe):

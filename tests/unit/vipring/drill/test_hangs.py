@@ -126,7 +126,10 @@ def test_a_silent_address_needs_few_descriptors_and_the_oldest_requests_are_foll
 
 @contextmanager
 def gateway(hangs, released):
-    """A website's port. Each release of the semaphore `hangs` holds one request until `released`, which then gets a 504."""
+    """A website's port.
+
+    Each release of the semaphore `hangs` holds one request until `released`, which then gets a 504.
+    """
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self):

@@ -32,7 +32,10 @@ def proxy(*nodes, **fields):
 
 @dataclass(frozen=True)
 class Layout:
-    """`metallb` is the version of MetalLB, or empty if vipring runs. Without `relay`, Cilium has replaced kube-proxy."""
+    """`metallb` is the version of MetalLB, or empty if vipring runs.
+
+    Without `relay`, Cilium has replaced kube-proxy.
+    """
 
     apps: dict[str, App]
     size: int = 3

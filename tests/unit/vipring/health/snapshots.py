@@ -85,7 +85,10 @@ WELL = snapshot(reporters=BOTH)
 
 
 def replica(known, *nodes, pod=None, silence=None, **fields):
-    """With other fields in the statuses and Pods of the reporters on these nodes. With `silence`, they have no status."""
+    """With other fields in the statuses and Pods of the reporters on these nodes.
+
+    With `silence`, they have no status.
+    """
 
     def edited(each):
         status = replace(each.status, **fields) if silence is None else None

@@ -1,4 +1,7 @@
-"""Which connections doctor plans, and whom it blames for each way in which they end. See recorded/connection_cases.txt."""
+"""Which connections doctor plans, and whom it blames for each way in which they end.
+
+See recorded/connection_cases.txt.
+"""
 
 import pytest
 

@@ -1,4 +1,7 @@
-"""What a migration expects of the speakers, for each pair of a plan and their reports. See recorded/baseline_cases.txt."""
+"""What a migration expects of the speakers, for each pair of a plan and their reports.
+
+See recorded/baseline_cases.txt.
+"""
 
 import pytest
 

@@ -1,4 +1,7 @@
-"""The way back to frr-k8s, and from a release of vipring's chart. `make test-move` tries both with the real programs."""
+"""The way back to frr-k8s, and from a release of vipring's chart.
+
+`make test-move` tries both with the real programs.
+"""
 
 import codecs
 import json

@@ -1,4 +1,7 @@
-"""Clusters of any size as the objects that `vipring plan` reads. Each shape lets other kinds of objects grow with the Services."""
+"""Clusters of any size as the objects that `vipring plan` reads.
+
+Each shape lets other kinds of objects grow with the Services.
+"""
 
 import json
 from collections.abc import Callable, Iterator, Mapping

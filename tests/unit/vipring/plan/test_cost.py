@@ -1,4 +1,7 @@
-"""The work of `vipring plan` grows in proportion to the cluster. Calls are counted, since seconds depend on the machine."""
+"""The work of `vipring plan` grows in proportion to the cluster.
+
+Calls are counted, since seconds depend on the machine.
+"""
 
 import cProfile
 

@@ -1,4 +1,7 @@
-"""Predicts which nodes announce each address. It runs the speakers' election itself, so it works with MetalLB too. Pure."""
+"""Predicts which nodes announce each address.
+
+It runs the speakers' election itself, so it works with MetalLB too. Pure.
+"""
 
 from __future__ import annotations
 

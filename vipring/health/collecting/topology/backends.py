@@ -133,7 +133,10 @@ class Backends:
 
 
 def _has_volume(pod: objects.Pod, reported: wire.Pod) -> bool:
-    """Whether the reporter's rules see a volume. They skip that test for a Pod with the opt-in label, so it is removed."""
+    """Whether the reporter's rules see a volume.
+
+    They skip that test for a Pod with the opt-in label, so it is removed.
+    """
     if reported.metadata.labels.choice:
         pod = objects.Pod.of(replace(reported, metadata=wire.Meta()))
     return pod.exempt is Spared.VOLUME

@@ -30,7 +30,10 @@ CILIUM: Final = "cilium"
 
 @dataclass(slots=True)
 class Listed:
-    """The listed objects by kind. Pods, Services and slices are pairs, decoded as the commands' and the reporter's types."""
+    """The listed objects by kind.
+
+    Pods, Services and slices are pairs, decoded as the commands' and the reporter's types.
+    """
 
     speakers: list[RunningPod] = field(default_factory=list)
     nodes: list[PlacedNode] = field(default_factory=list)

@@ -85,7 +85,10 @@ class Owners:
 
 
 def source_of(meta: ObjectMeta) -> tuple[str, str]:
-    """Return `Owner.source` and `Owner.chart` for an object. Flux and Argo CD take precedence, because they run Helm."""
+    """Return `Owner.source` and `Owner.chart` for an object.
+
+    Flux and Argo CD take precedence, because they run Helm.
+    """
     labels, notes = meta.labels, meta.annotations
     chart = re.sub(r"-v?\d+\.\d.*", "", labels.get("helm.sh/chart", ""))
     part = "values" if chart or labels.get("app.kubernetes.io/managed-by") == "Helm" else "manifests"

@@ -67,7 +67,10 @@ async def _paths(client: ApiClient, group: str, kind: str) -> list[str]:
 async def _read_custom(
     client: ApiClient, into: list[A], groups: Sequence[str], kind: str, model: type[A]
 ) -> None:
-    """List a custom kind in each of `groups`. A missing kind is no error: Linkerd installs HTTPRoutes but no Gateways."""
+    """List a custom kind in each of `groups`.
+
+    A missing kind is no error: Linkerd installs HTTPRoutes but no Gateways.
+    """
     for group in groups:
         for path in await _paths(client, group, kind):
             if found := await if_there(client.list(path, model, limit=_PAGE)):

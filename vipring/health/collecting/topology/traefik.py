@@ -82,7 +82,10 @@ class Traefik:
                     yield host, passed
 
     def enter(self, passed: Passed) -> None:
-        """Add the middlewares that Traefik's flags attach to the route's entry points. A route that names none uses all."""
+        """Add the middlewares that Traefik's flags attach to the route's entry points.
+
+        A route that names none uses all.
+        """
         wanted = {each.strip().lower() for each in passed.entry_points} - {""}
         for point, names in self._of_entry_points:
             if point in wanted or not wanted:
@@ -118,7 +121,10 @@ class Traefik:
     def _visit(
         self, passed: Passed, kind: str, home: str, reference: Tree
     ) -> Iterator[tuple[str, str, Tree]]:
-        """Look up a referenced Traefik object, unless it was visited before. Yield (namespace, key, value) for its spec."""
+        """Look up a referenced Traefik object, unless it was visited before.
+
+        Yield (namespace, key, value) for its spec.
+        """
         written = str(reference.get("name"))
         name, _, provider = written.partition("@")
         key = _qualified("" if provider else str(reference.get("namespace") or home), name)
