@@ -48,7 +48,8 @@ class EchoSocket:
     def __init__(self, address: str, port: int) -> None:
         self._version = 6 if ":" in address else 4
         self._identifier = int.from_bytes(os.urandom(2))
-        self._nonce = self._request = b""
+        self._nonce = b""
+        self._request = b""
         family, protocol = (
             (socket.AF_INET, socket.IPPROTO_ICMP)
             if self._version == 4
@@ -69,7 +70,8 @@ class EchoSocket:
     def send(self, host: str, nonce: bytes) -> None:
         """Send an echo with a nonce of an even length. Never raises: one that cannot be sent stays unanswered."""
         if nonce != self._nonce:
-            kind, identifier = _REQUEST[self._version], self._identifier
+            kind = _REQUEST[self._version]
+            identifier = self._identifier
             # The kernel fills in the checksum of ICMPv6.
             checksum = -(kind + identifier + int.from_bytes(nonce)) % 0xFFFF if self._version == 4 else 0
             self._nonce, self._request = nonce, _HEADER.pack(kind, checksum, identifier, 0) + nonce

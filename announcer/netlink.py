@@ -3,8 +3,13 @@
 import struct
 from collections.abc import Iterator
 
-NLMSG_ERROR, NLMSG_DONE, NLMSG_OVERRUN = 2, 3, 4
-NLM_F_REQUEST, NLM_F_ACK, NLM_F_DUMP_INTR, NLM_F_DUMP = 0x1, 0x4, 0x10, 0x300
+NLMSG_ERROR = 2
+NLMSG_DONE = 3
+NLMSG_OVERRUN = 4
+NLM_F_REQUEST = 0x1
+NLM_F_ACK = 0x4
+NLM_F_DUMP_INTR = 0x10
+NLM_F_DUMP = 0x300
 SOL_NETLINK = 270
 RTM_NEWROUTE = 24
 
@@ -20,7 +25,9 @@ def message(kind: int, body: bytes, flags: int = 0, sequence: int = 0) -> bytes:
 
 def messages(data: bytes) -> Iterator[tuple[int, int, int, bytes]]:
     """The kind, flags, sequence number and body of each message. Raises ValueError at an impossible length."""
-    offset, size, end = 0, _HEADER.size, len(data)
+    offset = 0
+    size = _HEADER.size
+    end = len(data)
     while offset + size <= end:
         length, kind, flags, sequence, _port = _HEADER.unpack_from(data, offset)
         if length < size or offset + length > end:
@@ -47,7 +54,9 @@ def attribute(kind: int, value: bytes) -> bytes:
 def attributes(data: bytes) -> dict[int, bytes]:
     """Decode one level of attributes. Raises ValueError if a length is impossible."""
     found = {}
-    offset, size, end = 0, _ATTRIBUTE.size, len(data)
+    offset = 0
+    size = _ATTRIBUTE.size
+    end = len(data)
     while offset + size <= end:
         length, kind = _ATTRIBUTE.unpack_from(data, offset)
         if length < size or offset + length > end:

@@ -127,7 +127,8 @@ def main(argv: list[str] | None = None) -> int:
     for path in (args.metallb, args.traefik):
         if path and not path.exists():
             parser.error(f"{path} does not exist")
-    failed, names = [], args.names or list(PUBLISHED)
+    failed = []
+    names = args.names or list(PUBLISHED)
     for number, name in enumerate(names, 1):
         print(f"\n== {name} ({number} of {len(names)}): python {' '.join(known[name])}", flush=True)
         began = time.monotonic()

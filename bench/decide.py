@@ -103,7 +103,8 @@ def decider() -> Decider:
 
 def settle(made: Decider) -> tuple[float, float, int]:
     """Run all batches. Returns their milliseconds, those of the longest batch, and how many addresses moved."""
-    longest, moved = 0.0, 0
+    longest = 0.0
+    moved = 0
     began = time.perf_counter()
     while made.pending:
         batch = time.perf_counter()
@@ -120,7 +121,8 @@ def row(change: str, found: list[tuple[float, float, int]]) -> Row:
 
 def measure() -> Iterator[Row]:
     """Every kind of change, one after the other."""
-    made, everybody = decider(), names(MEMBERS)
+    made = decider()
+    everybody = names(MEMBERS)
     gc.collect()
     gc.freeze()
 
@@ -129,14 +131,16 @@ def measure() -> Iterator[Row]:
         return settle(made)
 
     yield row("first meeting of all members", [change(everybody)])
-    gone, back = [], []
+    gone = []
+    back = []
     for number in range(1, CHANGES + 1):
         gone.append(change([name for name in everybody if name != f"node-{number}"]))
         back.append(change(everybody))
     yield row("a member dies", gone)
     yield row("a member comes", back)
     half = everybody[: MEMBERS // 2]
-    gone, back = [], []
+    gone = []
+    back = []
     for _ in range(3):
         gone.append(change(half))
         back.append(change(everybody))

@@ -149,7 +149,8 @@ def measure_all(
 
 def measure_published(seed: int, file: Path | None) -> int:
     """Run the published cases one at a time, and write their results to `file`. Returns the exit status."""
-    measured, failed = commit(), []
+    measured = commit()
+    failed = []
     for name, (runs, _) in PUBLISHED.items():
         plan = plan_of(name, quick=False)._replace(repeat=runs)
         if not measure(name, plan, quick=False, seed=seed) or found_of(name).kept is False:

@@ -32,11 +32,13 @@ def main() -> int:
     args = parser.parse_args()
     if args.runs < 1:
         parser.error("--runs: allowed is 1 or more")
-    measured, versions = facts.commit(), [sources(LATEST), facts.ROOT]
+    measured = facts.commit()
+    versions = [sources(LATEST), facts.ROOT]
     print(
         f"seeds {args.seed} to {args.seed + args.runs - 1}; each limit is the count of {LATEST}", flush=True
     )
-    code, rows = 0, {}
+    code = 0
+    rows = {}
     with ThreadPoolExecutor() as pool:
         for case in ring_faults.FAULTS:
             before, today = rows[case] = list(pool.map(partial(count, case, args.seed, args.runs), versions))

@@ -81,7 +81,9 @@ def main(argv: list[str] | None = None) -> int:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--json", type=Path, metavar="FILE", help="write the results to FILE as well")
     args = parser.parse_args(argv)
-    measured, rows, code = commit(), [], 0
+    measured = commit()
+    rows = []
+    code = 0
     for members in MEMBERS:
         for name, detector in DETECTORS.items():
             rows.append(row := measure(members, name, args.runs, args.seed))

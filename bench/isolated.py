@@ -39,7 +39,8 @@ def main(
     if args.inside:
         args.inside.write_bytes(msgspec.json.encode(inside(quick=args.quick)))
         return 0
-    measured, load = commit(), os.getloadavg()[0]
+    measured = commit()
+    load = os.getloadavg()[0]
     with tempfile.NamedTemporaryFile(prefix="vipring-bench-") as file:
         if code := enter(module, ["--inside", file.name, *["--quick"] * args.quick], timeout_s=600):
             return code

@@ -67,7 +67,8 @@ class Reading(msgspec.Struct, frozen=True):
 
 def usage(pid: int, before: Reading, after: Reading) -> Usage:
     """The usage between two readings."""
-    memory, took = memory_mb(pid), after.at - before.at
+    memory = memory_mb(pid)
+    took = after.at - before.at
     rss, pss, dirty, anon = (round(memory[name], 2) for name in ("Rss", "Pss", "Private_Dirty", "Pss_Anon"))
     return Usage(
         rss, pss, dirty, (after.cpu_s - before.cpu_s) / took, (after.waits - before.waits) / took, anon

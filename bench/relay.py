@@ -98,7 +98,8 @@ class Rest(msgspec.Struct, frozen=True):
 
     def limits(self) -> list[Limit]:
         """What the relay may add to the average node."""
-        off, on = self.off, self.on
+        off = self.off
+        on = self.on
         return [
             Limit("memory added", mean(on.pss_mb) - mean(off.pss_mb), RELAY_MB, "MB"),
             Limit("CPU added", 100 * (mean(on.core) - mean(off.core)), 100 * RELAY_CORE, "% of a core"),
@@ -155,7 +156,8 @@ async def at_rest(off: Site, on: Site, size: Size) -> Rest:
 async def labs(sides: Sequence[str], proxy_mode: str) -> AsyncIterator[dict[str, Site]]:
     """Start these together, since a start mostly waits. Errors are raised in a group."""
     sites: dict[str, Site] = {}
-    started, done = anyio.Event(), anyio.Event()
+    started = anyio.Event()
+    done = anyio.Event()
 
     async def keep(side: str) -> None:
         async with running_site(replace(SIDES[side], proxy_mode=proxy_mode)) as sites[side]:
@@ -230,7 +232,9 @@ def main(argv: list[str] | None = None) -> int:
     for program in ("wrk", "conntrack") if "traffic" in parts else ():
         if not shutil.which(program, path=tool_environment()["PATH"]):
             parser.error(f"{program} is missing; `tools/setup-tools.sh bench` installs it")
-    size, measured, load = QUICK if args.quick else Size(), commit(), os.getloadavg()[0]
+    size = QUICK if args.quick else Size()
+    measured = commit()
+    load = os.getloadavg()[0]
     compile_product()
     rows = verdicts(size) if "verdicts" in parts else ()
     try:

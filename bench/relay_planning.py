@@ -36,11 +36,13 @@ class Planning:
     """The first node's core under a virtual clock."""
 
     def __init__(self, addresses: int, nodes: int, replicas: int) -> None:
-        self._names, self._now = decide.names(nodes), 10.0
+        self._names = decide.names(nodes)
+        self._now = 10.0
         decider = decider_of(addresses, self._names, replicas)
         decisions = decider.take(self._now)
         decide.settle(decider)
-        self._core = core = RelayCore(decider)
+        core = RelayCore(decider)
+        self._core = core
         core.set_segments([LocalSegment(2, "eth0", IPv4Interface((FIRST_NODE, 16)))], self._now)
         core.set_speakers(self._names, self._now)
         core.set_members([member(name, MemberState.ALIVE) for name in self._names], self._now)
@@ -52,7 +54,8 @@ class Planning:
     def death_ms(self, run: int) -> float:
         """One of the other nodes dies and returns. The CPU time of the first second."""
         number = 1 + run % (len(self._names) - 1)
-        name, address = self._names[number], (FIRST_NODE + number).packed
+        name = self._names[number]
+        address = (FIRST_NODE + number).packed
         self._core.member_changed(member(name, MemberState.DEAD), self._now)
         began = time.process_time()
         self._run(1, address)

@@ -224,7 +224,8 @@ async def measure(off: Site, on: Site, connections: int, changes: int, refresh_s
 
     The speakers get up to `refresh_s` to count their lists. Raises ChaosError, LabError or ClusterError.
     """
-    addresses, ports = await _addresses(on), itertools.count(2)
+    addresses = await _addresses(on)
+    ports = itertools.count(2)
     times: Mapping[Site, list[dict[str, float]]] = {off: [], on: []}
     async with _held(on, addresses, connections), _held(off, addresses, connections):
         counted = anyio.current_time() + refresh_s

@@ -76,7 +76,9 @@ class Speaker:
         self._silent: set[bytes] = set()
         self._changed_at: float | None = None
         self._dropped = 0
-        self._sent, self._applied, self._applied_at = 0, -1, 0.0
+        self._sent = 0
+        self._applied = -1
+        self._applied_at = 0.0
         self.applied: dict[int, float] = {}
         """When each Commit was applied, by its serial."""
         self.child.send(Commit(0))
@@ -97,9 +99,11 @@ class Speaker:
 
     def change(self, number: int, state: MemberState) -> float:
         """A node dies or returns. Milliseconds from the probes' verdict until the last transaction has ended."""
-        name, dead = self._names[number], state is MemberState.DEAD
+        name = self._names[number]
+        dead = state is MemberState.DEAD
         self._silent = {(FIRST_NODE + number).packed} if dead else set()
-        self._changed_at, sent = None, self._sent
+        self._changed_at = None
+        sent = self._sent
         self.core.member_changed(member(name, state), time.monotonic())
         self._run(lambda: self._changed_at is not None and self._sent > sent)
         avoided = self.core.avoided_count
@@ -162,7 +166,8 @@ def decider_of(addresses: int, names: list[str], replicas: int) -> Decider:
     for number in range(addresses):
         pods = range(number * replicas, (number + 1) * replicas)
         endpoints = [Endpoint([str(_FIRST_POD + pod)], ready, names[pod % len(names)]) for pod in pods]
-        name, plain = f"web-{number}", decide.service(number)
+        name = f"web-{number}"
+        plain = decide.service(number)
         made.set_service(replace(plain, spec=replace(plain.spec, selector={"app": name})))
         labels = dict([("kubernetes.io/service-name", name), CONTROLLER])
         metadata = ObjectMeta(name=name, namespace="default", labels=labels)
@@ -183,7 +188,8 @@ def measure(addresses: int, nodes: int, replicas: int, runs: int) -> Row:
         speaker = Speaker(decider, names, socket.if_nametoindex("eth0"))
         stack.callback(speaker.child.stop)
         first = speaker.start(decisions)
-        deaths, returns = [], []
+        deaths = []
+        returns = []
         for run in range(runs):
             number = 1 + run % (nodes - 1)
             deaths.append(speaker.change(number, MemberState.DEAD))

@@ -139,7 +139,8 @@ def measure(yard: Yard, stack: ExitStack, entries: int, doomed: int) -> Run:
     until("the speakers' ring", yard.agreed)
     with kernel.inside(busy.namespace):
         count = int(Path("/proc/sys/net/netfilter/nf_conntrack_count").read_text())
-    pid, known = yard.status(busy.name, vips=False)["relay"]["pid"], len(_lines(yard, living.name))
+    pid = yard.status(busy.name, vips=False)["relay"]["pid"]
+    known = len(_lines(yard, living.name))
     ip(f"link set to-{dying.name} down")
     anyio.run(_publish, yard.kubeconfig, dying.name, pods)
     times = _errors(clients, _PATIENCE_S)
@@ -189,7 +190,8 @@ def main(argv: list[str] | None = None) -> int:
     if files < (needed := 2 * doomed + 4 * LIVING + 100):
         raise SystemExit(f"bench.resets: needs {needed} open files, but `ulimit -Hn` allows {files}")
     resource.setrlimit(resource.RLIMIT_NOFILE, (needed, files))
-    measured, runs = commit(), []
+    measured = commit()
+    runs = []
     for _ in range(args.runs):
         runs.append(run_once(entries, doomed))
         print(f"{runs[-1]}, load average {os.getloadavg()[0]:.1f}", flush=True)

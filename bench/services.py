@@ -56,7 +56,8 @@ def play(name: str, variant: Variant, cases: Iterable[str]) -> list[Result]:
 
 def play_until_decided(suite: series.Suite, name: str, cases: Sequence[str]) -> list[Result]:
     """Play cases of a series, and then in further labs those that the suite wants repeated."""
-    variant, results = suite.series[name].variant, []
+    variant = suite.series[name].variant
+    results = []
     while cases and (more := play(name, variant, cases)):
         results += more
         cases = suite.to_repeat(variant, results)
@@ -100,7 +101,8 @@ class Command(argparse.ArgumentParser):
 
     def __init__(self, module: str, doc: str, suite: series.Suite, *, labs: int) -> None:
         super().__init__(prog=f"python -m {module}", description=doc.splitlines()[0])
-        self._suite, names = suite, ", ".join(suite.series)
+        self._suite = suite
+        names = ", ".join(suite.series)
         self.add_argument("names", nargs="*", metavar="SERIES", help=f"{names} (default: all)")
         text = f"labs at a time (default {labs})"
         self.add_argument("--labs", type=int, choices=range(1, 9), default=labs, metavar="N", help=text)

@@ -90,7 +90,8 @@ class Speaker(relay_verdict.Speaker):
 
     def die(self, number: int) -> tuple[float, float, float]:
         """The `cut_off_ms`, `death_ms` and `rewritten` of one death. As in a ring, a doubt precedes the verdict."""
-        before, self._misses = dict(self.maps), 0
+        before = dict(self.maps)
+        self._misses = 0
         self._silent = {(relay_verdict.FIRST_NODE + number).packed}
         self.core.member_doubted(
             relay_verdict.member(self._names[number], MemberState.ALIVE), time.monotonic()
@@ -107,7 +108,8 @@ class Speaker(relay_verdict.Speaker):
 
     def tell(self, number: int, state: MemberState) -> None:
         """Pass on the ring's news, and wait until the kernel has all that follows."""
-        name, self._changed_at = self._names[number], None
+        name = self._names[number]
+        self._changed_at = None
         if state is MemberState.ALIVE:
             self._silent = set()
         self.core.member_changed(relay_verdict.member(name, state), time.monotonic())
@@ -159,7 +161,8 @@ def measure(addresses: int, nodes: int, hosts: int, runs: int) -> Row:
         stack.callback(ip, "link delete eth0")
         speaker = Speaker(decider, names, socket.if_nametoindex("eth0"))
         stack.callback(speaker.child.stop)
-        first, deaths = speaker.start(decisions), []
+        first = speaker.start(decisions)
+        deaths = []
         for _ in range(runs):
             deaths.append(speaker.die(1))
             speaker.tell(1, MemberState.ALIVE)

@@ -116,7 +116,8 @@ async def _status(lab: Lab) -> SpeakerStatus:
 
 async def _in_lab(services: int, changes: int) -> tuple[str, tuple[float, ...], tuple[float, ...]]:
     """kube-proxy's version, and the times of the changes without spreading and with it."""
-    local, counts = {"type": "LoadBalancer", "externalTrafficPolicy": "Local"}, itertools.count(1)
+    local = {"type": "LoadBalancer", "externalTrafficPolicy": "Local"}
+    counts = itertools.count(1)
     async with Lab(3, settings=LabSettings(kubernetes="real", ipv6=False, node_grace_s=600)) as lab:
         await lab.apply(install.manifest("namespace.yaml"))
         await lab.apply([install.secret(install.random_key())])
@@ -146,9 +147,12 @@ async def _in_lab(services: int, changes: int) -> tuple[str, tuple[float, ...], 
 
 def _listing(hosts: int) -> Listing:
     """Each of the nodes has 1 to 3 Pods. One map is computed, and stored under every number."""
-    rng, names, link = random.Random(0), decide.names(hosts), Link(1, 4)
+    rng = random.Random(0)
+    names = decide.names(hosts)
+    link = Link(1, 4)
     pods = tuple(Pods(name, *[rng.randint(1, 3)] * 3) for name in sorted(names))
-    planner, maps = SpreadPlanner(names[0]), BucketMaps()
+    planner = SpreadPlanner(names[0])
+    maps = BucketMaps()
     planner.set_nodes(frozenset(names), frozenset())
     planner.set_proven({link: dict.fromkeys(names[1:], bytes(4))})
     planner.set_address(ip_address("198.18.1.1"), [link], Spread(SpreadRule(None, pods), frozenset(), False))

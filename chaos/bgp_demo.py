@@ -58,7 +58,9 @@ class BgpDemo(Demo):
 
     async def _learnt(self, address: str, hops: set[str]) -> dict[str, frozenset[str]]:
         """Wait until the router knows these ways to an address, and show its table; its routes to Services."""
-        router, wanted, found = self._lab.routers["frr"], frozenset(hops), dict[str, frozenset[str]]()
+        router = self._lab.routers["frr"]
+        wanted = frozenset(hops)
+        found = dict[str, frozenset[str]]()
 
         async def learnt() -> bool:
             found.clear()

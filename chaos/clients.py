@@ -45,7 +45,8 @@ async def start(
     The instruments are put into `started`, in the order in which they are to be stopped. A `cold` client forgets its
     neighbour entry again and again.
     """
-    lab, way = stage.lab, stage.way
+    lab = stage.lab
+    way = stage.way
     which = "-twin" if vip in stage.scene.twins else ""
     neighbour = None
     if vip in stage.scene.owners:

@@ -108,7 +108,8 @@ class Demo:
             if self._leaves_out(relay):
                 self._say(f"powering {before} on again")
                 await self._power_on(observer, before, held)
-                connections, broken = 0, 0
+                connections = 0
+                broken = 0
             else:
                 connections, broken = await self._bring_back(
                     observer, address, before, held=held, relay=relay

@@ -41,7 +41,8 @@ async def arrange(lab: Lab, layout: Layout) -> None:
         return
     for node in lab.plan.nodes:
         if layout in WITH_SECOND_PORT:
-            port, namespace = second_port(node.name), lab.entrance(node.name)[1].removeprefix("--net=")
+            port = second_port(node.name)
+            namespace = lab.entrance(node.name)[1].removeprefix("--net=")
             pair = f"ip link add {port} up master br-data type veth peer name eth1 netns {namespace}"
             await run(lab, SWITCH, pair.split())
             value = 0 if layout == "open-spare-port" else 2

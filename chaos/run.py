@@ -172,7 +172,8 @@ class _Run:
 
     async def play(self) -> Run:
         """The whole run, and everything put right after it."""
-        lab, stage = self._stage.lab, self._stage
+        lab = self._stage.lab
+        stage = self._stage
         try:
             recorder = await running.start_recorder(
                 lab.switch_exec,
@@ -181,7 +182,8 @@ class _Run:
                 interface=SEGMENT,
             )
             self._started.append(recorder)
-            scene = stage.scene = await self._cast(recorder)
+            scene = await self._cast(recorder)
+            stage.scene = scene
             run = await self._measure(scene)
         finally:
             for one in self._started:
@@ -227,8 +229,11 @@ class _Run:
         )
 
     async def _measure(self, scene: Scene) -> Run:
-        lab, stage, scenario = self._stage.lab, self._stage, self._scenario
-        watched = scene.watched = watched_of(scene)
+        lab = self._stage.lab
+        stage = self._stage
+        scenario = self._scenario
+        watched = watched_of(scene)
+        scene.watched = watched
         observer = await running.start_observer(
             lab.observer_exec,
             self._directory / "observer.jsonl",
@@ -297,7 +302,8 @@ class _Run:
         observer: running.Observer,
     ) -> Run:
         """Wait for rest after the fault, end the records and read them."""
-        stage, scenario = self._stage, self._scenario
+        stage = self._stage
+        scenario = self._scenario
         if scenario.down_after:
             scene.off.update(scene.victims)
         up = [node for node in stage.nodes if node not in scene.off]
@@ -375,7 +381,8 @@ class _Run:
 
     async def _start_clients(self, scene: Scene) -> list[clients.Client]:
         """Who asks through the scene's addresses."""
-        way, scenario = self._stage.way, self._scenario
+        way = self._stage.way
+        scenario = self._scenario
         return [
             await clients.start(
                 self._stage,

@@ -126,7 +126,8 @@ def assess(evidence: Evidence, *, failure: str | None = None) -> Run:
     sent, lost = probe_figures.sent_and_lost(probe, since=evidence.fault - LEAD_S)
     before = owner_node(evidence, evidence.fault - 0.1)
     after = owner_after(evidence, before)
-    since, until = evidence.fault, evidence.end
+    since = evidence.fault
+    until = evidence.end
     suspected, detected, elected = _logged(evidence, before, after)
     mac = evidence.macs.get(after or "", "")
     announced = observer_figures.first_announcement(evidence.observer, evidence.vip, mac, since=since)
@@ -249,7 +250,8 @@ def _settled(evidence: Evidence, run: Run) -> Run:
     """When the right owners were there, and when the client knew."""
     if not evidence.right:
         return run
-    macs, since = evidence.macs, evidence.fault
+    macs = evidence.macs
+    since = evidence.fault
     asked = set(evidence.observer.vips)
     reached = [
         observer_figures.alone_since(evidence.observer, vip, macs[node])
@@ -275,7 +277,9 @@ def _from_frames(evidence: Evidence, run: Run) -> Run:
     """What the packet record says: who announced what at last, and where that is no return, of the way there."""
     if evidence.frames is None:
         return run
-    macs, since, until = evidence.macs, evidence.fault, evidence.end
+    macs = evidence.macs
+    since = evidence.fault
+    until = evidence.end
     owned = {vip: macs[node] for vip, node in evidence.owned.items()}
     # Where no address has an owner, none can have a wrong one.
     if evidence.right or not evidence.owned:

@@ -130,7 +130,8 @@ def _read_nd(frame: bytes) -> Said | None:
     form, _, _, flags, target = _ND.unpack_from(frame, _ND_AT)
     if (protocol, header, hops) != (_ETH_P_IPV6, _ICMPV6, 255) or form not in (_SOLICITATION, _ADVERTISEMENT):
         return None
-    mac, mark = source, b""
+    mac = source
+    mark = b""
     for kind, value in _options(frame[_OPTIONS_AT:]):
         if kind in _LINK_LAYER_ADDRESSES:
             mac = value[:6]

@@ -109,7 +109,8 @@ class ConfigWatch:
 
     async def run(self) -> Never:
         """Run until cancelled."""
-        core, sources = f"/api/v1/namespaces/{self.namespace}", self.sources
+        core = f"/api/v1/namespaces/{self.namespace}"
+        sources = self.sources
         async with anyio.create_task_group() as tasks:
             named = f"metadata.name={self._config_name}"
             self._watch(

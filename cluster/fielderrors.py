@@ -29,7 +29,8 @@ def in_words(error: str, below: str = "") -> str:
     """
     placed = _PLACED.fullmatch(error)
     assert placed is not None
-    what, path = placed[1], ".".join(filter(None, (below, placed[2]))) or "the object"
+    what = placed[1]
+    path = ".".join(filter(None, (below, placed[2]))) or "the object"
     if found := _EXPECTED.fullmatch(what):
         allowed, given = (_KINDS.get(word, word) for word in found.groups())
         return f"{path}: must be {allowed}, is {given}"

@@ -24,7 +24,8 @@ def flags_of(words: Iterable[str], switches: Container[str] = ()) -> dict[str, s
             found[name] = value if equals else None
             awaiting = "" if equals or name in switches else name
         elif awaiting:
-            found[awaiting], awaiting = word, ""
+            found[awaiting] = word
+            awaiting = ""
     return found
 
 

@@ -166,7 +166,8 @@ class StatusObjects:
 
     def want(self, reports: Mapping[str, Report]) -> None:
         """Set the desired status objects, by name. All other objects of this writer will be deleted."""
-        before, self._wanted = self._wanted, reports
+        before = self._wanted
+        self._wanted = reports
         self._due.update(
             (name, None) for name in (*reports, *before) if reports.get(name) != before.get(name)
         )
@@ -203,7 +204,9 @@ class StatusObjects:
                 self._news.set()
 
     def _find_wrong(self) -> Collection[str]:
-        names, self._seen, self._wrong = self._seen.union(*self._wrong.values()), set(), {}
+        names = self._seen.union(*self._wrong.values())
+        self._seen = set()
+        self._wrong = {}
         for name in sorted(names):
             report, present = self._wanted.get(name), self._reflector.store.get(f"{self._namespace}/{name}")
             if name == self._writing:
@@ -217,7 +220,8 @@ class StatusObjects:
         """Reconcile the next queued object, and return the seconds to wait afterwards."""
         if not self._may_write():
             return PAUSE_S
-        name = self._writing = next(iter(self._due))
+        name = next(iter(self._due))
+        self._writing = name
         del self._due[name]
         try:
             wrote = await self._write(name)

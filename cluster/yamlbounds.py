@@ -61,7 +61,10 @@ class _Meter:
     """Measures a text as if its aliases were written out."""
 
     def __init__(self) -> None:
-        self.values = self._characters = self._aliased_values = self._aliased_characters = 0
+        self.values = 0
+        self._characters = 0
+        self._aliased_values = 0
+        self._aliased_characters = 0
         self._anchors: dict[str, _Size | None] = {}
         """The expanded size of each YAML anchor, or None while its list or mapping is still being parsed."""
         self._open: list[_Open] = []

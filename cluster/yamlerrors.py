@@ -26,7 +26,8 @@ def yaml_problem(error: yaml.YAMLError | UnicodeError, text: str) -> tuple[int |
     mark = (error.problem_mark or error.context_mark) if isinstance(error, yaml.MarkedYAMLError) else None
     if not isinstance(error, yaml.MarkedYAMLError) or mark is None:
         return None, "is not YAML"
-    line, problem = mark.line + 1, error.problem or ""
+    line = mark.line + 1
+    problem = error.problem or ""
     if isinstance(error, BoundError):
         return line, problem
     if "nesting depth" in problem:

@@ -83,7 +83,8 @@ class Allocator(Ledger):
 
         Automatic allocation picks these addresses last within their pool.
         """
-        before, self._spared = self._spared, frozenset(addresses)
+        before = self._spared
+        self._spared = frozenset(addresses)
         for address in before - self._spared:
             self._give_back(address)
 
@@ -115,7 +116,8 @@ class Allocator(Ledger):
         self.release(service)
         groups = list(rounds) or [[state.pool.name for state in self._pools.open_to(pool)]]
         # Try first the pool of an address in the Service's status, then that of an address in its spec.externalIPs.
-        preferred, shown = reversed(self._preferred(service, terms)), self._shows.get(service, ())
+        preferred = reversed(self._preferred(service, terms))
+        shown = self._shows.get(service, ())
         homes = {self.pool_at(address): -2 if address in shown else -1 for address in preferred}
         if homes:
             groups = [sorted(names, key=lambda name: homes.get(name, 0)) for names in groups]
@@ -274,7 +276,8 @@ class Allocator(Ledger):
                 self._bar("", address, terms) is None
                 and self.external_uses.users(address).keys() <= assignment.holders.keys()
             ):
-                best, limit = address, position
+                best = address
+                limit = position
         return best
 
     def _sharable(self, terms: Terms) -> list[tuple[Address, Assignment]]:
@@ -286,7 +289,8 @@ class Allocator(Ledger):
 
     def _preferred(self, service: str, terms: Terms) -> list[Address]:
         """Return the addresses in a Service's status, then in its spec.externalIPs, that could be newly assigned to it."""
-        found, held = [], self._held.get(service, ())
+        found = []
+        held = self._held.get(service, ())
         own = (
             address
             for address in self.external_uses.own(service)

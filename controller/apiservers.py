@@ -78,7 +78,8 @@ def wanted_slice(service: Service, source: ServerSlice, nodes: Collection[Node])
         NamedPort(each.name, source.ports[0].port if each.name == API_PORT_NAME else each.port)
         for each in service.spec.ports
     ]
-    name, namespace = service.metadata.name, service.metadata.namespace
+    name = service.metadata.name
+    namespace = service.metadata.namespace
     labels = {SERVICE_NAME: name, "endpointslice.kubernetes.io/managed-by": "controller.vipring.io"}
     # `uid` is that of the Service, which `manifest` makes the owner.
     return ServerSlice(

@@ -46,7 +46,8 @@ class ApiSliceWriter:
         on_trouble: Callable[[str, Trouble | Recovered | ObjectSkipped], None],
     ) -> None:
         def watch(path: str, only: str, item: type[T], kind: str) -> Reflector[T]:
-            selector, trouble = f"metadata.name={only}", partial(on_trouble, kind)
+            selector = f"metadata.name={only}"
+            trouble = partial(on_trouble, kind)
             return Reflector(client, path, item, field_selector=selector, rng=rng, on_trouble=trouble)
 
         self._client = client

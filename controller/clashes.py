@@ -65,7 +65,8 @@ def clash_warning(key: str, allocator: Allocator) -> tuple[EventFact, ...]:
     balancer.
     """
     for address, holder, user in _pairs(key, allocator):
-        via, terms = allocator.external_uses.users(address)[user], allocator.external_uses.terms[user]
+        via = allocator.external_uses.users(address)[user]
+        terms = allocator.external_uses.terms[user]
         # An address in spec.externalIPs clashes only if both Services have a port in common, because kube-proxy
         # separates Services by port. An address from another load balancer clashes regardless of ports, because that
         # load balancer and vipring would both announce it.

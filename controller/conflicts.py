@@ -170,7 +170,8 @@ def _text(addresses: Sequence[str], others: str, annotations: Sequence[str]) -> 
             f"another controller writes {others} into the status of this Service, which has no address from vipring, "
             "so vipring empties the status again"
         )
-    ours, several = " and ".join(f'"{address}"' for address in addresses), len(addresses) > 1
+    ours = " and ".join(f'"{address}"' for address in addresses)
+    several = len(addresses) > 1
     if others:
         return (
             f"another controller writes {others} into the status of this Service in place of {ours}, which "

@@ -40,7 +40,8 @@ class ExternalUses:
         before = self._of.pop(service, ())
         self.terms.pop(service, None)
         if used:
-            self._of[service], self.terms[service] = tuple(used), terms
+            self._of[service] = tuple(used)
+            self.terms[service] = terms
         kept = {use.address for use in used}
         ended = [use.address for use in before if use.address not in kept]
         for address in ended:

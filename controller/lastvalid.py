@@ -38,7 +38,9 @@ class LastValidWriter:
             client, self._path, ConfigMap, field_selector=f"metadata.name={NAME}", rng=rng
         )
         self._backoff = Backoff(rng)
-        self._wanted = self._written = self._error = ""
+        self._wanted = ""
+        self._written = ""
+        self._error = ""
         self._live = False
         """Whether the snapshot to store matches the cluster's current pools and L2Advertisements."""
         self._repair_due = False
@@ -114,7 +116,9 @@ class LastValidWriter:
                 await self._client.patch(
                     f"{self._path}/{NAME}", body, msgspec.Raw, _APPLY, fieldManager="vipring", force="true"
                 )
-                self._written, self._error, self._repair_due = text, "", False
+                self._written = text
+                self._error = ""
+                self._repair_due = False
                 self._backoff.reset()
         except ClusterError as error:
             if str(error) != self._error:

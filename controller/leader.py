@@ -365,7 +365,8 @@ class Leader:
         A relist arrives in parts, and a Service in a later part may have or request the address that would be assigned
         now.
         """
-        seen, deadline = -1, time.monotonic() + LIST_S
+        seen = -1
+        deadline = time.monotonic() + LIST_S
         while seen != self._changes and time.monotonic() < deadline:
             seen = self._changes
             await anyio.lowlevel.checkpoint()

@@ -41,7 +41,8 @@ class _Lease(Object, frozen=True):
 
     @property
     def record(self) -> Record:
-        holder, duration_s = self.spec.holder_identity or "", self.spec.lease_duration_seconds or 0
+        holder = self.spec.holder_identity or ""
+        duration_s = self.spec.lease_duration_seconds or 0
         return Record(holder, self.metadata.resource_version, duration_s)
 
 
@@ -214,7 +215,8 @@ class LeaderElection:
         """
         if self._of_class != NAME and (record := await self._read_of_class(client)):
             return record
-        record, self._name = await self._get(client, NAME), NAME
+        record = await self._get(client, NAME)
+        self._name = NAME
         return record
 
     async def _read_of_class(self, client: ApiClient) -> Record | None:

@@ -131,7 +131,8 @@ class Candidate:
         """From when `prepare_write` may trigger an early renewal. Infinite during a request, and after a failed one."""
         self._next: Request = Read()
         self._outputs: list[Request] = []
-        self._sent_at = self._read_at = 0.0
+        self._sent_at = 0.0
+        self._read_at = 0.0
         self._unchanged_s = 0.0
         self._longest_gap_s = 0.0
         """A cap on the time that one read adds to `_unchanged_s`, the timer after which an unrenewed Lease is taken over.
@@ -171,7 +172,8 @@ class Candidate:
         Call it before each write, and every RENEW_S while one is in flight.
         """
         if early := now >= self._early_at:
-            self._due, self._early_at = now, math.inf
+            self._due = now
+            self._early_at = math.inf
         return early
 
     def next_deadline(self) -> float | None:
@@ -181,12 +183,15 @@ class Candidate:
     def handle_timer(self, now: float) -> None:
         """Queue the next Lease request if it is due. An early call does nothing."""
         if self._due is not None and now >= self._due:
-            self._due, self._sent_at, self._early_at = None, now, math.inf
+            self._due = None
+            self._sent_at = now
+            self._early_at = math.inf
             self._outputs.append(self._next)
 
     def take_outputs(self) -> list[Request]:
         """The request to send, if there is one."""
-        outputs, self._outputs = self._outputs, []
+        outputs = self._outputs
+        self._outputs = []
         return outputs
 
     def receive_read(self, record: Record, now: float) -> None:
@@ -199,7 +204,9 @@ class Candidate:
         watched_s = min(now - self._read_at, self._longest_gap_s)
         renewed = bool(record.version) and record != self.record
         self._unchanged_s = self._unchanged_s + watched_s if record == self.record else 0.0
-        self.record, self._read_at, self._longest_gap_s = record, now, 2 * POLL_S
+        self.record = record
+        self._read_at = now
+        self._longest_gap_s = 2 * POLL_S
         if record.holder != self.identity and (record.version or now >= self.write_until):
             self.term = None
             self.write_until = self.cancel_at = self.lead_until = -math.inf
@@ -210,17 +217,22 @@ class Candidate:
         if self.standing_by and self._unchanged_s < self._duration_s:
             self._failures = 0
             if renewed and now >= self._watch_at:
-                self._next, self._due, self._watch_at = Watch(record.version), now, now + UNWATCHED_S
+                self._next = Watch(record.version)
+                self._due = now
+                self._watch_at = now + UNWATCHED_S
             else:
-                self._next, self._due = Read(), now + POLL_S
+                self._next = Read()
+                self._due = now + POLL_S
         else:
-            self._next, self._due = Claim(record.version), now
+            self._next = Claim(record.version)
+            self._due = now
 
     def receive_watched(self, record: Record, now: float) -> bool:
         """Process a watch event for the Lease. Returns True for a renewal; otherwise the caller must end the watch."""
         self._watch_at = now
         if renewed := record.holder == self.record.holder:
-            self.record, self._read_at = record, now
+            self.record = record
+            self._read_at = now
         return renewed
 
     def watch_ended(self, now: float) -> None:
@@ -229,14 +241,17 @@ class Candidate:
 
     def receive_claimed(self, version: str, now: float) -> None:
         """Record that the Lease was acquired or renewed with this resourceVersion, and schedule the next renewal."""
-        self.record, self._failures = Record(self.identity, version, self.timers.duration_s), 0
+        self.record = Record(self.identity, version, self.timers.duration_s)
+        self._failures = 0
         self._work(self._sent_at + WRITE_S, late_s=min(now - self._sent_at, SLOW_S))
-        self._next, self._due = Claim(version), self._sent_at + self.timers.renew_s
+        self._next = Claim(version)
+        self._due = self._sent_at + self.timers.renew_s
         self._early_at = self._sent_at + RENEW_S
 
     def request_failed(self, error: ClusterError, now: float) -> None:
         """Schedule a retry, with backoff, after a Lease request was refused or timed out."""
-        status, wait_s = error.status, error.wait_s
+        status = error.status
+        wait_s = error.wait_s
         if status in (403, 404) and not self._required and self.record == Record():
             self._work(math.inf)
             wait_s = BARRED_S

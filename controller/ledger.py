@@ -87,7 +87,8 @@ class Ledger:
         homes = {
             address: state for address in self._assignments if (state := fresh.find(address)) is not None
         }
-        self._pools, self.source = fresh, source
+        self._pools = fresh
+        self.source = source
         self.reservations.set_pools(pools)
         for address, state in homes.items():
             self._assignments[address].state = state
@@ -103,7 +104,8 @@ class Ledger:
 
         They count as taken. Addresses outside the pools are recorded too, because a later pool may contain them.
         """
-        before, now = self._shows.get(service, frozenset()), frozenset(addresses)
+        before = self._shows.get(service, frozenset())
+        now = frozenset(addresses)
         for address in before - now:
             showing = self._shown[address]
             del showing[service]
@@ -261,7 +263,8 @@ class Ledger:
         assert state is not None
         assignment = self._assignments.get(address)
         if assignment is None:
-            assignment = self._assignments[address] = Assignment(state)
+            assignment = Assignment(state)
+            self._assignments[address] = assignment
             state.addresses[address.version] += 1
         assignment.holders[service] = terms
         if terms.port_bits:

@@ -81,7 +81,8 @@ class Controller:
 
     def ready(self) -> str | None:
         """Return why the controller is not ready, or None if it is a standby or has read Services and configuration."""
-        core, errors = self._term.core, self._troubles.errors
+        core = self._term.core
+        errors = self._troubles.errors
         if self._standing_by():
             return None
         why = next(iter(errors.values()), "waiting for the API server")
@@ -165,7 +166,8 @@ class Controller:
                 await anyio.sleep(max(POLL_S, min(error.wait_s, MAX_RETRY_AFTER_S)))
                 continue
             self._trouble("leases", Recovered())
-            before, self._blocked = self._blocked, why_waiting(found, namespace) if found else ""
+            before = self._blocked
+            self._blocked = why_waiting(found, namespace) if found else ""
             if not found:
                 break
             if self._blocked != before:

@@ -119,7 +119,8 @@ class Reconciler:
         known = self._services.get(key)
         facts = []
         if known is not None and known.metadata.uid != service.metadata.uid:
-            facts, known = self.remove_service(key), None
+            facts = self.remove_service(key)
+            known = None
         self._services[key] = service
         self._queue[key] = None
         self._queue_neighbours(key)
@@ -185,13 +186,15 @@ class Reconciler:
 
         If so, and a pool selects Namespaces by label, a Service is not reconciled until its Namespace has arrived.
         """
-        before, self._expects_namespaces = self._expects_namespaces, expected
+        before = self._expects_namespaces
+        self._expects_namespaces = expected
         if before != expected:
             self._queue_all()
 
     def set_unused(self, unused: str) -> list[LogFact]:
         """Set the warning about a second source of configuration that is ignored; empty if there is none."""
-        before, self.unused = self.unused, unused
+        before = self.unused
+        self.unused = unused
         return (
             []
             if unused in ("", before)
@@ -257,7 +260,8 @@ class Reconciler:
 
     def _reconcile_service(self, service: Service) -> Step:
         key = service.metadata.key
-        before, held = self.allocator.releases, self.allocator.addresses_of(key)
+        before = self.allocator.releases
+        held = self.allocator.addresses_of(key)
         self.allocator.stop_keeping(key)
         ours = service.is_of_class(self._lb_class)
         unclear: tuple[LogFact, ...] = ()
@@ -389,7 +393,9 @@ class Reconciler:
             # The API server did not store the annotations that we wrote, so queue the Service again. The watch cannot
             # be relied on for that: it sends no event if the write changed nothing.
             self._queue[key] = None
-        write.written_for, write.stored, write.resend = service, stored, False
+        write.written_for = service
+        write.stored = stored
+        write.resend = False
         write.sent = frozenset(write.outcome.addresses)
         self._writes.confirm(self._services[key])
         before = self.allocator.releases
@@ -446,7 +452,8 @@ class Reconciler:
 
         With `post`, a refusal also gets an Event.
         """
-        before, facts = self.config_error, []
+        before = self.config_error
+        facts = []
         config = self._gate.take(found, self.allocator.conflict, loaded=self.config is not None)
         refusal = self.refusal
         if config is not None:
@@ -510,10 +517,8 @@ class Reconciler:
         """
         if self._use_reader is None:
             return
-        key, used = (
-            service.metadata.key,
-            self._use_reader.used_by(service, labels_expected=self._expects_namespaces),
-        )
+        key = service.metadata.key
+        used = self._use_reader.used_by(service, labels_expected=self._expects_namespaces)
         if used or self.allocator.external_uses.of(key):
             self._queue.update(dict.fromkeys(set_uses(key, used, terms_of(service), self.allocator)))
 

@@ -145,7 +145,9 @@ class ResourceStatusWriter:
 
         Call `batches.changed` whenever the resources, the pool usage, the configuration error or `leading` change.
         """
-        watch, last, count_at = self._watch, None, 0.0
+        watch = self._watch
+        last = None
+        count_at = 0.0
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._state.run)
             tasks.start_soon(self._repair, batches)
@@ -211,7 +213,8 @@ class ResourceStatusWriter:
         return True
 
     async def _write(self, kind: Kind, resource: Resource, status: Checked) -> None:
-        metadata, stored = resource.metadata, resource.status
+        metadata = resource.metadata
+        stored = resource.status
         if (patch := status_patch(status, stored)) is not None:
             path = f"{kind.path(metadata.namespace)}/{metadata.name}/status"
             try:
@@ -222,7 +225,8 @@ class ResourceStatusWriter:
                 if error.status not in (404, 422):
                     raise
             self._failures.over()
-        before, (valid,) = self._written.get(metadata.uid), status.conditions
+        before = self._written.get(metadata.uid)
+        (valid,) = status.conditions
         self._written[metadata.uid] = _Written(status, stored)
         self._overwritten.discard(_key(kind, resource))
         # Check again: the watch may have reported another program's write while this request was in flight.

@@ -46,7 +46,8 @@ class Restores:
             return []
         if current != current_addresses(service) or obstacle_of(service):
             return []
-        affected, terms = [], terms_of(service)
+        affected = []
+        terms = terms_of(service)
         for address in set(current).difference(held):
             holders = self._allocator.holders(address).items()
             rivals = [

@@ -74,7 +74,9 @@ def reassert(service: Service, current: Iterable[Address], allocator: Allocator)
     """Register a Service's `current` addresses with the allocator, where allowed, before new ones are assigned."""
     if obstacle_of(service):
         return
-    key, terms, held = service.metadata.key, terms_of(service), []
+    key = service.metadata.key
+    terms = terms_of(service)
+    held = []
     for address in current:
         if address.version in versions_of(service):
             with contextlib.suppress(AllocationError):
@@ -144,7 +146,8 @@ def converge(
             for entry in ingress_of(current) or service.status.load_balancer.ingress
         )
         return Outcome(None, obstacle=obstacle, facts=(cleared(key, held, obstacle),) if held else ())
-    found, terms = Findings(key, allocator.source), terms_of(service)
+    found = Findings(key, allocator.source)
+    terms = terms_of(service)
     if allocator.source == "resources" and needs_both(service) and len(versions_of(service)) < 2:
         found.too_few_cluster_ips(_not_enough(service))
     kept = _keep(service, current, terms, allocator, found)

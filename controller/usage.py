@@ -37,7 +37,8 @@ def usage_of(state: PoolState, unheld: Mapping[tuple[str, Version], int]) -> Poo
 
     `unheld` counts, by pool and IP version, the addresses that are unassigned but not free, such as externalIPs.
     """
-    pool, families = state.pool, {}
+    pool = state.pool
+    families = {}
     for version in (4, 6):
         networks = [network for network in pool.networks if network.version == version]
         if networks:

@@ -97,7 +97,8 @@ class WorkQueue:
             return self._paused_until - now
         backoff = self._backoffs.get(key)
         if backoff is None:
-            backoff = self._backoffs[key] = Backoff(self._rng, first_s=_FIRST_S, cap_s=_CAP_S)
+            backoff = Backoff(self._rng, first_s=_FIRST_S, cap_s=_CAP_S)
+            self._backoffs[key] = backoff
         due = now + backoff.next_delay(retry_after_s)
         self._due[key] = due
         heapq.heappush(self._delayed, (due, key))

@@ -96,7 +96,8 @@ class Writes:
     def note_stripped(self, key: str) -> None:
         """Mark a write as undone and due again, because the server stored another status, as after a mutating webhook."""
         write = self.open[key]
-        write.written_for, write.stripped = None, True
+        write.written_for = None
+        write.stripped = True
         self.last[key] = write.outcome.addresses, write.outcome.pool
 
     def overdue(self) -> list[str]:

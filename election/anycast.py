@@ -43,7 +43,8 @@ def announcing_nodes(
 
     Only the nodes that the Service's endpoints and advertisements allow are examined.
     """
-    rule, homes = rule_of([service], Order.CURRENT), election.homes.get(address)
+    rule = rule_of([service], Order.CURRENT)
+    homes = election.homes.get(address)
     for node in among if rule.nodes is None else among & rule.nodes:
         if _answer(election, service, homes, rule, node).refusal is None:
             yield node

@@ -91,7 +91,9 @@ class Election:
         Changes to node eligibility and maintenance apply at once. A Service's ranking rule is rebuilt only at its next
         `set_service` or `renew`, because ranking again costs one hash for each node and address.
         """
-        self._order, self._serving_alike, self._by_segment = order, serving_alike, by_segment
+        self._order = order
+        self._serving_alike = serving_alike
+        self._by_segment = by_segment
         self._refresh(self._known() | self._eligible | set(self._owned))
         if maintenance != self._heeds_maintenance:
             self._heeds_maintenance = maintenance
@@ -317,7 +319,8 @@ class Election:
 
     def _refusal(self, address: Address, entry: _Entry, node: str) -> Reason:
         """Why a node is no candidate for an address."""
-        services, homes = map(self._services.__getitem__, entry.keys), self._homes.get(address)
+        services = map(self._services.__getitem__, entry.keys)
+        homes = self._homes.get(address)
         reason = self._ineligible(node) or address_refusal(node, homes, entry.rule, services, self._order)
         return reason or Reason.SEGMENT_LOST
 
@@ -337,7 +340,8 @@ class Election:
 
     def _ineligible(self, node: str) -> Reason | None:
         """Return why ring membership or the Node object bars a node from all addresses, or None if it is eligible."""
-        view, members = self._nodes.get(node), self._members
+        view = self._nodes.get(node)
+        members = self._members
         alive = (view is not None or self._order is Order.V09) if members is None else node in members
         if not alive:
             return Reason.SPEAKER_NOT_ALIVE
@@ -394,15 +398,18 @@ class Election:
         rule = self._rule(address, keys)
         entry = self._entries.get(address)
         if entry is None:
-            entry = self._entries[address] = _Entry(keys, rule)
+            entry = _Entry(keys, rule)
+            self._entries[address] = entry
             self._owners[address] = None
             self._elect(address, entry)
             return
         entry.keys = keys
         if entry.rule == rule:
             return
-        before, entry.rule = entry.rule, rule
-        owner, changed = self._owners[address], differing_nodes(before, rule)
+        before = entry.rule
+        entry.rule = rule
+        owner = self._owners[address]
+        changed = differing_nodes(before, rule)
         if owner is None or changed is None or owner in changed or self._ineligible(owner):
             self._elect(address, entry)
         else:
@@ -495,7 +502,8 @@ class Election:
 
     def _changed(self) -> set[Address]:
         """The addresses whose owner is different since the last call."""
-        touched, self._touched = self._touched, {}
+        touched = self._touched
+        self._touched = {}
         return {address for address, before in touched.items() if self._owners.get(address) != before}
 
 

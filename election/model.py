@@ -78,7 +78,8 @@ class Reason(enum.StrEnum):
     def __new__(cls, code: str, sentence: str) -> Self:
         """Create an enum member from its code and explanation. A missing explanation fails at import time."""
         member = str.__new__(cls, code)
-        member._value_, member.sentence = code, sentence
+        member._value_ = code
+        member.sentence = sentence
         return member
 
     NOT_OWNER = "notOwner", "another node ranks before it"

@@ -33,7 +33,8 @@ def digest(node: str, text: str) -> bytes:
 
 def digests(nodes: Iterable[str], text: str) -> dict[str, bytes]:
     """The `digest` of each node, at a lower cost than one by one."""
-    tail, sha256 = f"#{text}".encode(), hashlib.sha256
+    tail = f"#{text}".encode()
+    sha256 = hashlib.sha256
     return {node: sha256(node.encode() + tail).digest() for node in nodes}
 
 

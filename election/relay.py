@@ -68,9 +68,11 @@ def group_rule(elected: Sequence[ServiceView], routed: Sequence[ServiceView], or
     nodes = _union([allowed for _, allowed, _ in services])
     candidates = _union([_candidates(*each) for each in services])
     first = (elected or routed)[0]
-    text, weights = str(first.addresses[0]), first.weights
+    text = str(first.addresses[0])
+    weights = first.weights
     if elected and order is Order.V09:
-        text, weights = first.key, _NO_WEIGHTS
+        text = first.key
+        weights = _NO_WEIGHTS
     size = LARGE if routed else SMALL
     return GroupRule(text, size, nodes, weights or _NO_WEIGHTS, None if candidates is nodes else candidates)
 
@@ -128,7 +130,8 @@ class Shortlist:
     )
 
     def __init__(self, rule: GroupRule, former: tuple[str, ...] = ()) -> None:
-        self._rule, self._former = rule, former
+        self._rule = rule
+        self._former = former
         self._by_digest_alone = not (rule.weights or former) and rule.candidates is None
         self._visits: tuple[str, ...] = ()
         """A cache of the shortlist's nodes sorted by hash, so that `group` need not hash them again."""
@@ -146,12 +149,14 @@ class Shortlist:
         They might still have older connections, so they can be in the relay group, in addition to its normal size.
         """
         removed, added = _difference(self._nodes, nodes)
-        self._nodes, self._uncounted = nodes, uncounted
+        self._nodes = nodes
+        self._uncounted = uncounted
         if removed:
             self._ranked = _without(self._ranked, removed)
         hashes = self._insert(added) if added else 0
         if not self._exhaustive and self._length() > len(self._ranked):
-            self._ranked, self._exhaustive = (), True
+            self._ranked = ()
+            self._exhaustive = True
             hashes += self._insert(nodes)
         return hashes
 
@@ -263,7 +268,8 @@ class Shortlist:
     def _keep(self, ranked: tuple[str, ...]) -> None:
         self._ranked = ranked
         if len(ranked) > (kept := self._length() + _SPARE):
-            self._ranked, self._exhaustive = ranked[:kept], False
+            self._ranked = ranked[:kept]
+            self._exhaustive = False
 
 
 def _ranked(rule: GroupRule, nodes: Iterable[str]) -> tuple[str, ...]:

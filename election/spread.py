@@ -114,7 +114,9 @@ def spread_of(elected: Sequence[ServiceView], routed: Sequence[ServiceView]) -> 
 
 
 def _pods(service: ServiceView) -> tuple[Pods, ...]:
-    ready, serving, listed = Counter[str](), Counter[str](), Counter[str]()
+    ready = Counter[str]()
+    serving = Counter[str]()
+    listed = Counter[str]()
     for each in service.endpoints:
         if each.node is not None:
             ready[each.node] += each.count * each.ready
@@ -189,7 +191,8 @@ def buckets(weights: Mapping[str, int], holders: Mapping[str, int], part: int, n
     members: Iterable[Iterable[int]] = repeat(range(len(everyone)))
     if len(names) > LARGE:
         scores = scores if weights == holders else _scores(draws, names, holders)
-        places, own = range(len(names)), everyone.index(node)
+        places = range(len(names))
+        own = everyone.index(node)
         members = ({own, *sorted(places, key=row.__getitem__)[:LARGE]} for row in scores)
     return [
         Bucket(target, tuple([everyone[place] for place in sorted(chosen, key=row.__getitem__)]))

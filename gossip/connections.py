@@ -88,7 +88,8 @@ class Connections:
 
     def open(self, output: OpenStream) -> None:
         """Start a task that connects, writes the request, and passes the received bytes to the node."""
-        link = self._links[output.stream] = _Link(anyio.CancelScope())
+        link = _Link(anyio.CancelScope())
+        self._links[output.stream] = link
         self._tasks.start_soon(self._dial, output, link.scope)
 
     def write(self, stream: int, data: bytes) -> None:
@@ -132,7 +133,8 @@ class Connections:
             self._tasks.start_soon(self._answer, stream)
 
     async def _dial(self, output: OpenStream, scope: anyio.CancelScope) -> None:
-        number, error = output.stream, None
+        number = output.stream
+        error = None
         with scope:
             try:
                 self._check_own_address()
@@ -175,7 +177,8 @@ class Connections:
             if number is None:
                 return
             with anyio.CancelScope() as scope:
-                link = self._links[number] = _Link(scope)
+                link = _Link(scope)
+                self._links[number] = link
                 error = await self._converse(stream, number, link)
             del self._links[number]
             if not scope.cancelled_caught:

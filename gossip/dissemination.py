@@ -99,7 +99,8 @@ class Dissemination:
                 return
 
     def _recipients(self, now: float) -> Iterable[Member]:
-        config, me = self._context.config, self._membership.me
+        config = self._context.config
+        me = self._membership.me
         if self._membership.partners.in_use:
             return (self._membership.members[self._partners.take()] for _ in range(config.gossip_nodes))
         horizon = now - config.gossip_to_the_dead_time_s
@@ -113,7 +114,8 @@ class Dissemination:
 
     def push_pull(self, now: float) -> None:
         """Exchange state with one member."""
-        config, members = self._context.config, self._membership
+        config = self._context.config
+        members = self._membership
         scale = push_pull_scale(len(members.order))
         self._context.timers.set((TimerKind.PUSH_PULL, 0), now + scale * config.push_pull_interval_s)
         peers = members.pick(1, lambda member: member.state is MemberState.ALIVE and member is not members.me)

@@ -32,7 +32,8 @@ class Driver:
 
     async def run(self) -> None:
         """Run iterations until cancelled. An exception from an iteration propagates."""
-        loop = self._loop = asyncio.get_running_loop()
+        loop = asyncio.get_running_loop()
+        self._loop = loop
         self._over = loop.create_future()
         for each in self._readable:
             loop.add_reader(each, self._take)
@@ -68,10 +69,12 @@ class Driver:
         """Replace the timer, even if the deadline moved later: a needless wake-up costs more than a new timer."""
         if self._alarm is not None:
             self._alarm.cancel()
-        self._alarm, self._alarm_at = None, deadline
+        self._alarm = None
+        self._alarm_at = deadline
         if deadline is not None:
             self._alarm = loop.call_at(deadline, self._ring)
 
     def _ring(self) -> None:
-        self._alarm = self._alarm_at = None
+        self._alarm = None
+        self._alarm_at = None
         self._take()

@@ -72,7 +72,9 @@ class _Stream:
         self.message = message
         self.others = others
         self.end = end
-        self.connected = self.answered = self.gone = False
+        self.connected = False
+        self.answered = False
+        self.gone = False
 
 
 class Exchanges:
@@ -264,7 +266,9 @@ class Exchanges:
         self, number: int, stream: _Stream, action: Callable[[], StreamMessage | None], now: float
     ) -> None:
         reader = stream.reader
-        before, message, fault = reader.buffered, None, None
+        before = reader.buffered
+        message = None
+        fault = None
         try:
             message = action()
         except DecodeError as error:

@@ -154,8 +154,12 @@ class Meta:
         if not isinstance(body, dict):
             return None
         software, version = body.get(b"s"), body.get(b"v")
-        draining, eligible, hashes = body.get(b"d", False), body.get(b"e", True), body.get(b"g", b"")
-        instance, order, order_given = body.get(b"i", b""), body.get(b"o", b""), body.get(b"og", False)
+        draining = body.get(b"d", False)
+        eligible = body.get(b"e", True)
+        hashes = body.get(b"g", b"")
+        instance = body.get(b"i", b"")
+        order = body.get(b"o", b"")
+        order_given = body.get(b"og", False)
         if not (isinstance(software, bytes) and isinstance(version, bytes)):
             return None
         if not (isinstance(hashes, bytes) and isinstance(instance, bytes) and isinstance(order, bytes)):

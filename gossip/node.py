@@ -94,7 +94,8 @@ class SwimNode:
         checked_meta(meta)
         if not 0 < advertise[1] <= 0xFFFF:
             raise UsageError(f"advertise: port is {advertise[1]}; 1 to 65535 is allowed")
-        context = self._context = Context(config, rng)
+        context = Context(config, rng)
+        self._context = context
         self._encrypted = keyring is not None
         self._codec = PacketCodec(config, keyring, entropy)
         self._queue = BroadcastQueue(config.retransmit_mult)
@@ -237,7 +238,8 @@ class SwimNode:
 
     def ping(self, to: tuple[str, int]) -> int:
         """Send a UDP ping to any endpoint. Return the sequence number that `PingAnswered` will report."""
-        me, sequence = self._membership.me, self._context.next_sequence()
+        me = self._membership.me
+        sequence = self._context.next_sequence()
         self._pings.append(sequence)
         self._transmitter.send_alone(Endpoint(*to), encode(Ping(sequence, "", me.addr, me.port, me.name)))
         return sequence
@@ -250,7 +252,8 @@ class SwimNode:
         later joins, because that would flood the ring when all members start together.
         """
         if not self._introduced:
-            self._introduced, self._sent_incarnation = True, 0
+            self._introduced = True
+            self._sent_incarnation = 0
         self._dissemination.joined(now)
 
     def _met(self, member: Member) -> None:
@@ -357,9 +360,11 @@ class SwimNode:
         decoded = self._codec.unpack(data, source)
         messages = decoded.messages
         for fault in decoded.faults:
-            reason, detail = fault.reason, fault.detail
+            reason = fault.reason
+            detail = fault.detail
             if not self._encrypted and _looks_encrypted(data):
-                reason, detail = RejectReason.ENCRYPTED, "looks encrypted; this ring has no key"
+                reason = RejectReason.ENCRYPTED
+                detail = "looks encrypted; this ring has no key"
             self._context.reject(source, reason, detail, now)
         traffic = self._context.counters.received[type(messages[0]).__name__ if messages else "rejected"]
         traffic.packets += 1
@@ -476,7 +481,9 @@ class SwimNode:
             self._context.emit(UserMessage(source, message.payload, reliable=False))
 
     def _acked(self, ack: Ack, now: float) -> None:
-        lane, probed, direct = self._lane, self._prober.target, self._prober.direct
+        lane = self._lane
+        probed = self._prober.target
+        direct = self._prober.direct
         if lane is not None and lane.acked(ack.seq, now):
             return
         if not self._prober.acked(ack, now):

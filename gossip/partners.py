@@ -35,7 +35,8 @@ class Partners:
         """Update the ranking of gossip targets after another member has joined, died, left or changed its metadata."""
         pair = "\0".join(sorted((self._name, member.name)))
         entry = hashlib.sha256(pair.encode()).digest()[:8], member.name
-        at, present = bisect.bisect_left(self._ranked, entry), member.state.present
+        at = bisect.bisect_left(self._ranked, entry)
+        present = member.state.present
         listed = self._ranked[at : at + 1] == [entry]
         if present and not listed:
             self._ranked.insert(at, entry)

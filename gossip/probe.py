@@ -159,7 +159,9 @@ class Prober:
         probe = self._current
         if probe is None:
             return
-        config, me, member = self._context.config, self._membership.me, probe.member
+        config = self._context.config
+        me = self._membership.me
+        member = probe.member
         probe.direct = False
         # Give the indirect pings their full time, even if this process has stalled.
         probe.end = max(probe.end, now + config.probe_interval_s - config.probe_timeout_s)
@@ -216,7 +218,8 @@ class Prober:
     def _begin(self, member: Member, now: float) -> None:
         config = self._context.config
         end = now + self._awareness.scale(config.probe_interval_s)
-        probe = self._current = _Probe(member, self._context.next_sequence(), now, end)
+        probe = _Probe(member, self._context.next_sequence(), now, end)
+        self._current = probe
         self._context.counters.probes += 1
         ping = encode(self._ping(probe))
         if member.state is MemberState.ALIVE:

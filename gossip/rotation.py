@@ -67,7 +67,8 @@ class Rotation:
 
     def read(self, key: bytes | Sequence[bytes], now: float) -> bool:
         """Record the key or keys of the secret that was just read. Return whether they have changed."""
-        keys, latest = _all(key), self._held[-1]
+        keys = _all(key)
+        latest = self._held[-1]
         if keys == latest.keys:
             return False
         # If the secret is reverted to the value that this node still sends with, skip the waiting period for new keys.

@@ -522,7 +522,8 @@ class Ring:
     def _serve_requests(self, node: SwimNode) -> None:
         if self._wanted_meta is not None:
             node.set_meta(self._wanted_meta, now=time.monotonic(), urgent=self._meta_urgent)
-            self._wanted_meta, self._meta_urgent = None, False
+            self._wanted_meta = None
+            self._meta_urgent = False
             self._perform(node.take_outputs())
         while self._requests:
             request = self._requests.popleft()

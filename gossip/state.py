@@ -311,7 +311,8 @@ class Membership:
         """Start a graceful leave. `LeaveDone` follows at once if no other member is alive."""
         if self.leaving:
             return
-        self.leaving = self._leave_pending = True
+        self.leaving = True
+        self._leave_pending = True
         self.dead(Dead(self.me.incarnation, self.me.name, self.me.name), now)
         if not any(member.state.present for member in self.order if member is not self.me):
             self._leave_sent()
@@ -325,12 +326,15 @@ class Membership:
     def come_back(self, now: float) -> None:
         """Become alive again after a graceful leave, with a higher incarnation and any pending metadata."""
         me = self.me
-        self.leaving = self._leave_pending = False
+        self.leaving = False
+        self._leave_pending = False
         me.state = MemberState.ALIVE
         me.since = now
         me.incarnation = min(me.incarnation + 1, UINT32_MAX)
         if self._meta_wanted is not None:
-            me.meta, self._meta_wanted, self._meta_since = self._meta_wanted, None, now
+            me.meta = self._meta_wanted
+            self._meta_wanted = None
+            self._meta_since = now
         self._announce_self(me.name)
 
     def forget_dead(self, now: float) -> None:
@@ -357,7 +361,8 @@ class Membership:
         The number of random draws is limited, so the result can be shorter than `count` although enough members
         qualify.
         """
-        order, rng = self.order, self._context.rng
+        order = self.order
+        rng = self._context.rng
         total = len(order)
         if total < 3 * count:
             return [member for member in rng.sample(order, total) if wanted(member)][:count]
@@ -427,7 +432,8 @@ class Membership:
         self.order[place], self.order[-1] = self.order[-1], self.order[place]
 
     def _become_alive(self, member: Member, message: Alive, port: int, now: float) -> None:
-        before, meta_before = member.state, member.meta
+        before = member.state
+        meta_before = member.meta
         member.versions = Versions.decode(message.vsn)
         member.incarnation = message.incarnation
         member.meta = message.meta

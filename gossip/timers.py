@@ -58,7 +58,8 @@ class Timers:
         """Fire at this monotonic second; an earlier setting of the same key is forgotten."""
         self.cancel(key)
         self._number += 1
-        entry = self._current[key] = _Entry(key)
+        entry = _Entry(key)
+        self._current[key] = entry
         heapq.heappush(self._heap, (at, self._number, entry))
         if len(self._heap) > 64 and len(self._heap) > 4 * len(self._current):
             self._heap = [item for item in self._heap if item[2].key is not None]

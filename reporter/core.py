@@ -165,7 +165,8 @@ class ReporterCore:
 
     def start(self, now: float) -> None:
         """Start failure detection. Call it once all kinds of objects have been listed."""
-        self._started, self._due = True, now
+        self._started = True
+        self._due = now
 
     def set_policy(self, fault: str, now: float) -> None:
         """Record whether the admission policy rejected the forbidden dry-run patches with which the reporter tests it.
@@ -223,7 +224,9 @@ class ReporterCore:
         if new is None:
             self.detector.probes.pods_changed([old] if old and self.view.memberships(old) else [])
             return
-        node, uid, was_marked = new.node, new.metadata.uid, old is not None and old.mark is not None
+        node = new.node
+        uid = new.metadata.uid
+        was_marked = old is not None and old.mark is not None
         report = self._reports.get(node)
         self._planned.pop(new.metadata.namespace, None)
         if (old is None or old.addresses != new.addresses) and self.view.memberships(new):
@@ -264,7 +267,8 @@ class ReporterCore:
             return RetryDecision.REPLACED
         if write.node in self._detected.dead if write.ready else write.node not in self._reports:
             return RetryDecision.WITHDRAWN
-        namespace, steps = write.namespace, self.view.steps
+        namespace = write.namespace
+        steps = self.view.steps
         if not (
             self._may_write(now) and self._throttle.is_open(now) and self._throttle.has_budget(namespace, now)
         ):
@@ -329,10 +333,8 @@ class ReporterCore:
         if now < self._due:
             return
         if self._started:
-            before, self._detected = (
-                self._detected,
-                self.detector.step({*self._reports, *self.view.marked}, now),
-            )
+            before = self._detected
+            self._detected = self.detector.step({*self._reports, *self.view.marked}, now)
             if self._detected != before:
                 self._planned.clear()
         for node in sorted(self._detected.dead - self._reports.keys()):
@@ -354,7 +356,8 @@ class ReporterCore:
     def take_outputs(self) -> list[Request | News]:
         """Return and clear the pending requests and log events, in order."""
         outputs: list[Request | News] = [*self.detector.requests, *self._news]
-        self.detector.requests, self._news = [], []
+        self.detector.requests = []
+        self._news = []
         return outputs
 
     def take_write(self, now: float) -> Write | None:
@@ -369,7 +372,8 @@ class ReporterCore:
         namespaces = {name for node in nodes for name in self.view.pods_on(node)}
         due = (name for name in namespaces if now >= self._planned.get(name, now))
         for namespace in self._throttle.by_priority(due, now):
-            steps, wanted = self.view.steps, self._wanted(namespace, now)
+            steps = self.view.steps
+            wanted = self._wanted(namespace, now)
             write = next((each for each in wanted if self._throttle.allows(each, now)), None)
             self._throttle.planned(namespace, self.view.steps - steps, now)
             if write is not None:
@@ -429,7 +433,8 @@ class ReporterCore:
         reasons = Counter(
             filter(None, map(Selection(self.view, node, self._detected.suspected).spared, serving))
         )
-        report = self._reports[node] = NodeReport(node, now, self.detector.speakers.boot(node) or "", reasons)
+        report = NodeReport(node, now, self.detector.speakers.boot(node) or "", reasons)
+        self._reports[node] = report
         for uid in self.view.marked.get(node, ()):
             report.mark_seen(uid, now)
         report.inherited.update(report.marked)
@@ -439,7 +444,8 @@ class ReporterCore:
         self._news.append(Reported(report, len(serving) - reasons.total(), len(serving)))
 
     def _follow(self, report: NodeReport, now: float) -> None:
-        node, speakers = report.node, self.detector.speakers
+        node = report.node
+        speakers = self.detector.speakers
         if len(speakers) == 2 and any(other != node and other in speakers for other in self.view.marked):
             # Stop marking Pods as not ready: in this two-node cluster, the supposedly dead node's reporter has marked
             # our own node's Pods, so it is alive.
@@ -460,19 +466,22 @@ class ReporterCore:
             # `_reports`. Otherwise this replica, which may still find the node dead, would handle it as a new failure.
             ending = Ending.OVERRULED
         if ending is not None and report.ending is None:
-            report.ending, report.ended_at = ending, now
+            report.ending = ending
+            report.ended_at = now
             self._news.append(Ended(node, ending))
 
     def _wanted(self, namespace: str, now: float) -> Iterator[Write]:
         for node in sorted(self._detected.dead):
-            report, node_since = self._reports[node], self.view.ready_since(node)
+            report = self._reports[node]
+            node_since = self.view.ready_since(node)
             pods = self._shuffled(node, namespace)
             if pods and report.overruled_at is None and node_since is not None:
                 pods = [pod for pod in self._covered(node, pods) if report.may_mark(pod.metadata.uid, now)]
                 if node in self._detected.in_grace:
                     pods = [pod for pod in pods if not waits_for_grace(self.view, pod)]
                 boot = self.detector.speakers.boot(node) or ""
-                boot_id, wall = self.view.nodes[node].boot_id, self._wall(now)
+                boot_id = self.view.nodes[node].boot_id
+                wall = self._wall(now)
                 mark = partial(writes.mark, boot=boot, node_since=node_since, wall=wall, boot_id=boot_id)
                 selection = Selection(self.view, node, self._detected.suspected)
                 two_nodes = len(self.detector.speakers) == 2

@@ -162,12 +162,14 @@ class Detector:
         silence_s = now - suspect.silent_since
         if silence_s > max(FAST_S, suspect.patience_s):
             # The node may have returned, so query the speakers at once.
-            suspect.next_round, suspect.interval_s = now, SLOW_S
+            suspect.next_round = now
+            suspect.interval_s = SLOW_S
         else:
             suspect.next_round = suspect.round_at + suspect.interval_s
             suspect.interval_s = min(PATIENT_S, suspect.interval_s * 1.2)
         suspect.patience_s = min(PATIENT_S, max(suspect.patience_s, 2 * silence_s))
-        suspect.silent_since = suspect.supported_since = None
+        suspect.silent_since = None
+        suspect.supported_since = None
 
     def mark_seen(self, node: str, namespace: str, now: float) -> None:
         """Record when a Pod on a suspected node was marked as not ready.
@@ -176,7 +178,8 @@ class Detector:
         only once the node is confirmed alive after this time.
         """
         if (suspect := self._suspects.get(node)) is not None:
-            suspect.marked_at[namespace], suspect.interval_s = now, SLOW_S
+            suspect.marked_at[namespace] = now
+            suspect.interval_s = SLOW_S
 
     def next_deadline(self) -> float:
         """When `step` has a request to send, apart from routine probes."""
@@ -239,9 +242,12 @@ class Detector:
         return sorted(node for node in others if self._view.ready_since(node) is not None)
 
     def _round(self, node: str, suspect: _Suspect, now: float, *, reported: bool) -> None:
-        silent_since, first = suspect.silent_since, suspect.round_at == -math.inf
-        suspect.silent_since = began = now if silent_since is None else silent_since
-        suspect.round_at, suspect.next_round = now, now + (FAST_S if now - began < PROMPT_S else SLOW_S)
+        silent_since = suspect.silent_since
+        first = suspect.round_at == -math.inf
+        began = now if silent_since is None else silent_since
+        suspect.silent_since = began
+        suspect.round_at = now
+        suspect.next_round = now + (FAST_S if now - began < PROMPT_S else SLOW_S)
         if suspect.may_confirm(now):
             suspect.confirming_since = now
         self.requests += self.probes.of_suspect(node)
@@ -273,7 +279,8 @@ class Detector:
         In a two-node cluster, one node's answer is enough. There, isolation is ruled out differently: the surviving
         speaker is believed only while it reaches its gateway.
         """
-        heard, nodes = self.probes.count_heard(since), len(self._addresses)
+        heard = self.probes.count_heard(since)
+        nodes = len(self._addresses)
         return 2 * heard > nodes or (heard, nodes) == (1, 2)
 
     def _is_dead(self, node: str, suspect: _Suspect, now: float) -> bool:

@@ -139,7 +139,8 @@ class Reporter:
     async def run(self) -> None:
         """Run until `stop`. Raises ClusterError for credentials that cannot be used."""
         access = process_access(self._options.kubeconfig, os.environ)
-        core, namespace = self.core, self._options.namespace or access.namespace
+        core = self.core
+        namespace = self._options.namespace or access.namespace
         new_client = partial(ApiClient, access, user_agent="vipring-reporter", dead_peer_s=DEAD_PEER_S)
         urgent = Connections(new_client, partial(self._set_error, "connection"))
         # Keep no idle connections, so that no request reuses one to an API server that has died.
@@ -163,7 +164,8 @@ class Reporter:
         events.give_up()
 
     async def _loop(self, urgent: Connections, events: EventRecorder) -> None:
-        core, prober = self.core, network.Prober(self._answered)
+        core = self.core
+        prober = network.Prober(self._answered)
         try:
             async with network.speaker_client() as http, anyio.create_task_group() as asks:
                 while True:

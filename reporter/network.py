@@ -156,7 +156,8 @@ async def _get(
 ) -> T | str:
     path, program = _PAGES[document]
     host = f"[{address}]" if ":" in address else address
-    params, body = {"after": after} if after else {}, bytearray()
+    params = {"after": after} if after else {}
+    body = bytearray()
     try:
         with anyio.fail_after(POLL_TIMEOUT_S if after else ASK_TIMEOUT_S):
             async with client.stream("GET", f"http://{host}:{port}/{path}", params=params) as response:

@@ -172,7 +172,8 @@ class Slice(Object, frozen=True):
     @classmethod
     def of(cls, piece: wire.Slice) -> Self:
         """Reduce a decoded EndpointSlice, and drop invalid UIDs and ports, which Kubernetes does not validate."""
-        meta, endpoints = piece.metadata, piece.endpoints or ()
+        meta = piece.metadata
+        endpoints = piece.endpoints or ()
         ports = sorted(piece.ports or (), key=lambda each: each.protocol not in (None, "TCP"))
         uids = (each.target_ref.uid for each in endpoints)
         return cls(
@@ -210,7 +211,8 @@ class Service(Object, frozen=True):
     @classmethod
     def of(cls, service: wire.Service) -> Self | None:
         """Reduce a decoded Service. Returns None if it has neither publishNotReadyAddresses nor sticky sessions."""
-        publishes_unready, sticky = service.spec.publish_not_ready_addresses, _is_sticky(service)
+        publishes_unready = service.spec.publish_not_ready_addresses
+        sticky = _is_sticky(service)
         return (
             cls(Meta.of(service.metadata), publishes_unready, sticky) if publishes_unready or sticky else None
         )

@@ -57,7 +57,8 @@ def of_detector(detector: Detector, now: float) -> Iterator[ObstacleStatus]:
 
 def _of_votes(speakers: Speakers, nodes: list[str], unreachable: Collection[str]) -> Iterator[ObstacleStatus]:
     """Report the `nodes` whose death too few speakers could confirm. A dead node's own speaker has no vote."""
-    voters, needed = speakers.voters(unreachable), speakers.needed
+    voters = speakers.voters(unreachable)
+    needed = speakers.needed
     found: dict[Obstacle, list[str]] = {}
     for node in nodes:
         others = [each for each in voters if each.node != node]
@@ -150,7 +151,8 @@ class Obstacles:
         Returns the newly reported ones, and the codes of the resolved ones.
         """
         self._since = {each.code: self._began(each, now) for each in found}
-        before, shown = self.shown, {}
+        before = self.shown
+        shown = {}
         for each in found:
             grace_s = 0.0 if each.code in _AT_ONCE else GRACE_S
             if nodes := [node for node, at in self._since[each.code].items() if now - at >= grace_s]:

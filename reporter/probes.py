@@ -125,7 +125,8 @@ class Probes:
 
     def set_nodes(self, addresses: Mapping[str, str]) -> None:
         """Replace the set of nodes to probe. `addresses` maps each node's name to its IP address."""
-        before, self._nodes = self._nodes, {}
+        before = self._nodes
+        self._nodes = {}
         for name, address in addresses.items():
             itself = Probe(name, address, self._port)
             self._nodes[name] = (
@@ -135,7 +136,9 @@ class Probes:
     def recheck(self, node: str) -> None:
         """A node has returned, so probe it soon."""
         if (entry := self._nodes.get(node)) is not None:
-            entry.due, entry.attempts, entry.failures = entry.probed + RETRY_S, 0, 0
+            entry.due = entry.probed + RETRY_S
+            entry.attempts = 0
+            entry.failures = 0
 
     def pods_changed(self, pods: Iterable[Pod]) -> None:
         """Handle `pods` joining or leaving Services: probe their nodes early if those need more Pods as probe targets."""
@@ -163,7 +166,8 @@ class Probes:
             entry.known[probe] = 0
             (entry.refusing.add if refuses else entry.refusing.discard)(probe)
         if entry.attempts and entry.accepts() and self._reaches_pods(entry):
-            entry.attempts = entry.failures = 0
+            entry.attempts = 0
+            entry.failures = 0
 
     def control(self, own_node: str, now: float) -> list[Probe]:
         """Return the probe of port 0 that detects an intercepting proxy, if it is due.
@@ -232,7 +236,8 @@ class Probes:
         A node is listed only after its periodic probes have failed MISSES times. That wait is skipped for `suspects`,
         the nodes that may be dead, because the failure detector probes them itself.
         """
-        nodes, pods = [], []
+        nodes = []
+        pods = []
         for name, entry in self._nodes.items():
             if entry.attempts < MISSES and name not in suspects:
                 continue

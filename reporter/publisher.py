@@ -79,7 +79,9 @@ class Publisher:
         """The ConfigMap was added, changed or deleted."""
         if now - self._stored_at >= SETTLED_S:
             self._overrule_s = OVERRULE_S[0]
-        self._stored, self._stored_at, self._replaced = new, now, ""
+        self._stored = new
+        self._stored_at = now
+        self._replaced = ""
         size = sum(map(len, new.data.values())) if new else 0
         self._not_before = max(self._not_before, now + max(APART_S, size / BYTES_PER_S))
         self._due = min(self._due, now)
@@ -163,11 +165,13 @@ class Publisher:
     def ended(self, write: Write, status: int, now: float) -> None:
         """Record a ConfigMap write's final HTTP status or NO_ANSWER, and back off after an error."""
         written, _ = self._under_way or ({}, {})
-        self._under_way, self._due = None, now
+        self._under_way = None
+        self._due = now
         if self._withdrawn is not write:
             self._withdrawn = None
         if status == HTTPStatus.OK or status in STALE:
-            self._replaced, self._retry_s = write.version, RETRY_S[0]
+            self._replaced = write.version
+            self._retry_s = RETRY_S[0]
         else:
             self._not_before = max(self._not_before, now + self._retry_s)
             self._retry_s = min(RETRY_S[1], 2 * self._retry_s)
@@ -192,7 +196,9 @@ class Publisher:
                 self._claimed.pop(node, None)
         self._outdated.clear()
         if self._entries != before and (wanted := addresses.data(self._entries)) != self._wanted:
-            self._wanted, self._has_news, self._overrule_s = wanted, True, OVERRULE_S[0]
+            self._wanted = wanted
+            self._has_news = True
+            self._overrule_s = OVERRULE_S[0]
 
 
 def _targets(entries: Iterable[Entry]) -> set[tuple[str, str, int]]:

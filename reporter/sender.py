@@ -17,11 +17,15 @@ from reporter.throttle import NO_ANSWER
 
 async def deliver(delivery: Delivery, first: ApiClient, connections: Connections) -> bool:
     """Send a write with the client `first`, and retries on new connections. Returns whether `first` got a response."""
-    write, changed, answered = delivery.write, anyio.Event(), False
+    write = delivery.write
+    changed = anyio.Event()
+    answered = False
 
     async def attempt(client: ApiClient) -> None:
         nonlocal answered
-        status, text, retry_after_s = int(HTTPStatus.OK), "", 0.0
+        status = int(HTTPStatus.OK)
+        text = ""
+        retry_after_s = 0.0
         sent_at = time.monotonic()
         try:
             await client.patch(write.path, write.body, msgspec.Raw, write.content_type)

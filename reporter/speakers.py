@@ -112,10 +112,12 @@ class Speakers:
 
     def set_nodes(self, addresses: Mapping[str, str]) -> None:
         """Replace the set of known speakers. `addresses` maps each node's name to its speaker's address."""
-        before, self._speakers = self._speakers, {}
+        before = self._speakers
+        self._speakers = {}
         for name, address in addresses.items():
             rank = zlib.crc32(f"{self._own_node}/{name}".encode())
-            speaker = self._speakers[name] = before.get(name) or _Speaker(address, rank)
+            speaker = before.get(name) or _Speaker(address, rank)
+            self._speakers[name] = speaker
             speaker.address = address
         self._judge(self._speakers.values())
         self.followed = [name for name in self.followed if name in addresses]
@@ -137,13 +139,15 @@ class Speakers:
             cut_off = speaker.member_list is not None and not speaker.credible
             return name in accused, speaker.failed_at, cut_off, speaker.rank
 
-        before, self.followed = self.followed, sorted(self._speakers, key=preference)[:FOLLOWED]
+        before = self.followed
+        self.followed = sorted(self._speakers, key=preference)[:FOLLOWED]
         asks = []
         for name in self.followed:
             speaker = self._speakers[name]
             if name not in before:
                 # Discard a newly polled speaker's last response, which may be a minute old.
-                speaker.member_list, speaker.credible = None, False
+                speaker.member_list = None
+                speaker.credible = False
             if now >= speaker.poll_at:
                 speaker.poll_at = math.inf
                 asks.append(
@@ -192,8 +196,12 @@ class Speakers:
             # nodes.
             member_list = msgspec.structs.replace(member_list, alive=self._last_alive)
         self._last_alive = member_list.alive
-        before, speaker.member_list, speaker.boot = speaker.member_list, member_list, member_list.boot
-        speaker.as_of, speaker.failed_at, speaker.error = ask.sent_at, -math.inf, ""
+        before = speaker.member_list
+        speaker.member_list = member_list
+        speaker.boot = member_list.boot
+        speaker.as_of = ask.sent_at
+        speaker.failed_at = -math.inf
+        speaker.error = ""
         speaker.resets = member_list.resets
         self._judge([speaker])
         self.any_answered = True
@@ -206,7 +214,10 @@ class Speakers:
         if ask.after is not None:
             speaker.poll_at = now + RETRY_S
         if ask.sent_at >= speaker.as_of:
-            speaker.member_list, speaker.credible, speaker.failed_at, speaker.error = None, False, now, error
+            speaker.member_list = None
+            speaker.credible = False
+            speaker.failed_at = now
+            speaker.error = error
 
     def accused(self) -> set[str]:
         """Return the nodes that some polled speaker declares dead, ignoring speakers in a minority partition."""

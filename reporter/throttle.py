@@ -135,7 +135,8 @@ class Throttle:
             del self._used[write.path]
         if status == HTTPStatus.TOO_MANY_REQUESTS:
             return
-        repeats, key = self._repeats.setdefault(write.node, {}), (write.path, write.pods, write.ready)
+        repeats = self._repeats.setdefault(write.node, {})
+        key = (write.path, write.pods, write.ready)
         first_s, longest_s = REPEAT_S
         pause_s = min(longest_s, 2 * repeats[key].pause_s) if key in repeats else first_s
         repeats[key] = _Repeat(pause_s, now + pause_s)

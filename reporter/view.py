@@ -203,7 +203,8 @@ class ClusterView:
         That excludes terminating endpoints, and Services with publishNotReadyAddresses. The result is empty if the Pod
         or its namespace exceeds a size limit.
         """
-        endpoints, uid = self._endpoints.get(pod.metadata.namespace), pod.metadata.uid
+        endpoints = self._endpoints.get(pod.metadata.namespace)
+        uid = pod.metadata.uid
         if endpoints is None or endpoints.waiting or uid in endpoints.crowded:
             return []
         found = endpoints.by_pod.get(uid, {})

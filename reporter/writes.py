@@ -104,8 +104,10 @@ def _pod(pod: Pod, ready: dict[str, str | None]) -> Write:
         "metadata": {"resourceVersion": meta.resource_version},
         "status": {"conditions": [{"type": "Ready", **ready}]},
     }
-    path, pods = pod_path(meta.namespace, meta.name), frozenset({meta.uid})
-    node, up = pod.node, ready["status"] == "True"
+    path = pod_path(meta.namespace, meta.name)
+    pods = frozenset({meta.uid})
+    node = pod.node
+    up = ready["status"] == "True"
     return Write("pod", path, STRATEGIC_PATCH, body, meta.resource_version, meta.namespace, node, pods, up)
 
 

@@ -61,7 +61,8 @@ class ApiYield:
 
     def update(self, now: float) -> None:
         """Give up the address or take it back. Call it before each batch of decisions."""
-        found, yielding = self._found, self._yielding
+        found = self._found
+        yielding = self._yielding
         ready = found is None or found.state != ApiServerState.NOT_READY
         yielded_before = yielding.yields
         address = self._address()
@@ -90,7 +91,8 @@ class ApiYield:
 
         A ready server leaves the address to no node in maintenance, which is next in a rolling restart.
         """
-        decider, members = self._state.decider, self._ring.table
+        decider = self._state.decider
+        members = self._ring.table
         servers = {endpoint.node_name for endpoint in decider.endpoints(self._service)}
         if ready and not decider.in_maintenance():
             servers -= decider.maintenance_nodes()

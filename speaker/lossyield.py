@@ -34,7 +34,9 @@ class LossYield:
 
         Call it before each batch of decisions. `tick` is true for the main loop's periodic call.
         """
-        link, ring, decider = self._link, self._ring, self._state.decider
+        link = self._link
+        ring = self._ring
+        decider = self._state.decider
         if tick:
             gateway_lossy = self._state.gateway_path(now) is PathQuality.LOSSY
             link.update(ring.path_qualities(), ring.table, self._can_move, now, gateway_lossy=gateway_lossy)
@@ -42,7 +44,8 @@ class LossYield:
         inputs = (decider.batches, ring.table.revision) if link.yields else None
         if inputs == self._inputs or decider.pending:
             return
-        self._inputs, before = inputs, self._prefixes
+        self._inputs = inputs
+        before = self._prefixes
         self._prefixes = self._left_to(self._takers()) if link.yields else None
         ring.set_lossy(self._prefixes)
         if self._prefixes is None and link.yields:
@@ -57,7 +60,8 @@ class LossYield:
         """Return the nodes to which this node may leave its addresses."""
         # Leave out nodes that may be worse owners than this one: those that may be unable to forward, lose packets too,
         # cannot serve some pool, or are in maintenance.
-        members, maintained = self._ring.table, self._state.decider.election.maintenance_nodes
+        members = self._ring.table
+        maintained = self._state.decider.election.maintenance_nodes
         return members.eligible.difference(members.waiting, members.lossy, members.blocked.values, maintained)
 
     def _left_to(self, takers: set[str]) -> frozenset[Network] | None:
@@ -68,12 +72,15 @@ class LossYield:
 
     def _can_move(self) -> bool:
         """Whether at least one address would move to another node, and the relay would keep their connections open."""
-        state, decider, takers = self._state, self._state.decider, self._takers()
+        state = self._state
+        decider = self._state.decider
+        takers = self._takers()
         relay = state.relay.gaps()
         own = self._ring.table.present.values.get(state.node)
         if own is None or decider.pending:
             return False
-        ring_address, election = ip_address(own), decider.election
+        ring_address = ip_address(own)
+        election = decider.election
         moving = [
             each
             for each in decider.owned()

@@ -160,7 +160,8 @@ class Speaker:
         started = time.monotonic()
         self._epoch = time.time() - started
         self._instance = f"{time.time_ns():x}"
-        node, ring = options.node_name, options.ring
+        node = options.node_name
+        ring = options.ring
         decider = Decider(
             node=node,
             order=Order(options.order or Order.CURRENT),
@@ -203,7 +204,8 @@ class Speaker:
         )
         self._gate = StartGate(relaying)
         reach = Reachability(ring.port if ring is not None else DEFAULT_RING_PORT)
-        keeper = self._ring = self._keeper(ring, decider, pods, reach) if ring is not None else None
+        keeper = self._keeper(ring, decider, pods, reach) if ring is not None else None
+        self._ring = keeper
         self._ticker = Ticker(self._renew, keeper.tick_near if keeper is not None else lambda at, _: at)
         self.state: SpeakerState = SpeakerState(
             node=node,
@@ -360,9 +362,8 @@ class Speaker:
         """With --api-service and a ring, keep asking this node's API server whether it is ready."""
         if self._ring is None or not (name := self._options.api_service):
             return
-        api_yield = self._api_yield = ApiYield(
-            f"{namespace}/{name}", self.state, self._ring, self._write_line
-        )
+        api_yield = ApiYield(f"{namespace}/{name}", self.state, self._ring, self._write_line)
+        self._api_yield = api_yield
 
         def report(found: ApiServerStatus | None) -> None:
             self._ticker.schedule.changed(time.monotonic())
@@ -379,7 +380,8 @@ class Speaker:
 
     async def _leave(self, client: ApiClient) -> None:
         """Hand the addresses over, and meanwhile withdraw the BGP routes if the node may be shutting down."""
-        self._leaving = self._ring_events.leaving = True
+        self._leaving = True
+        self._ring_events.leaving = True
         self._ticker.schedule.changed(time.monotonic())
         log.info("leaving")
         others = len(self._ring_events.eligible) > 1

@@ -66,7 +66,8 @@ class MembersPage:
             if (view := self._liveness.to_probe(self._table, now)) is not None:
                 self._probe(view)
             found = self._liveness.document(self._table)
-            self._kept, self._kept_until = (found, msgspec.json.encode(found)), now + PROBE_GAP_S
+            self._kept = (found, msgspec.json.encode(found))
+            self._kept_until = now + PROBE_GAP_S
         return self._kept
 
     def _wake(self) -> None:

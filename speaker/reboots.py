@@ -21,7 +21,8 @@ class Reboots:
 
     def set_node(self, old: Node | None, new: Node, now: float) -> None:
         """Record a reboot if the Node's boot ID has changed. `old` is None for a new Node."""
-        before, after = old.status.node_info.boot_id if old else "", new.status.node_info.boot_id
+        before = old.status.node_info.boot_id if old else ""
+        after = new.status.node_info.boot_id
         if before and after and before != after:
             self._seen.append((now, new.metadata.name))
 

@@ -34,7 +34,8 @@ def marked_nodes(published: Iterable[ConfigMap]) -> tuple[dict[str, MarkedNode],
     Return those Pods by node, and an error message for each invalid entry. A node with an invalid entry is treated as
     having no such Pods.
     """
-    nodes, errors = {}, []
+    nodes = {}
+    errors = []
     for config_map in published:
         for node, text in (config_map.data or {}).items():
             try:

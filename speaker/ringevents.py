@@ -74,7 +74,8 @@ class RingEventHandler:
 
     def joined(self) -> None:
         """Start acting on the ring's members. Called again whenever this speaker's eligibility changes."""
-        state, ring = self._state, self.ring
+        state = self._state
+        ring = self.ring
         state.journal.joined(time.monotonic())
         if ring is None:
             self.update_mode()
@@ -97,7 +98,8 @@ class RingEventHandler:
         state.decider.set_members(self.eligible, "joined")
 
     def _own_eligibility_changed(self, ring: RingKeeper) -> None:
-        state, lost = self._state, lost_by(ring.advertised_meta)
+        state = self._state
+        lost = lost_by(ring.advertised_meta)
         self._set_lost(state.node, lost, lossy=state.is_lossy(state.node))
         for listener in state.listeners():
             listener.eligibility_changed()
@@ -173,7 +175,8 @@ class RingEventHandler:
 
     def _record_eligibility(self, name: str, lost: frozenset[Network] | None, *, lossy: bool) -> None:
         """Tell the journal what a member may own. One that gives up only the API servers' address has lost no link."""
-        journal, api_yielded = self._state.journal, self._state.api_yielded(name)
+        journal = self._state.journal
+        api_yielded = self._state.api_yielded(name)
         full = lost is not None and lost.issubset(api_yielded)
         journal.eligibility(name, time.monotonic(), full=full, lossy=lossy)
         journal.api_yield(name, api_yielded)
@@ -184,8 +187,10 @@ class RingEventHandler:
 
     def _rejected(self, event: PeerRejected) -> None:
         assert self._options.ring is not None
-        peers, complaints = self._state.peers, self._state.complaints
-        peer, times = event.source.host, event.suppressed + 1
+        peers = self._state.peers
+        complaints = self._state.complaints
+        peer = event.source.host
+        times = event.suppressed + 1
         if event.reason is RejectReason.UNDECRYPTABLE:
             complaints.count(peer, times)
             if self.ring is None or not self.ring.table.present.names(peer):
@@ -209,7 +214,8 @@ class RingEventHandler:
         self._yield_blocked(now)
         self._record_recoveries()
         self._remind(now)
-        peers, reach = self._state.peers, self._state.reach
+        peers = self._state.peers
+        reach = self._state.reach
         due = self.ring is not None and not self.leaving and reach.is_due(now)
         if due and (found := reach.report(peers.running(reach.failed()), now)) is not None:
             self._write(unreachable_line(found, lambda at: peers.node_at(at) or at))
@@ -269,7 +275,8 @@ class RingEventHandler:
     def _report_relay(self, now: float) -> None:
         if self.ring is None or self.leaving:
             return
-        node, decider = self._state.node, self._state.decider
+        node = self._state.node
+        decider = self._state.decider
         report = self._reporter.report(decider.hop_segments(), self._reports, now)
         if report != self._reports[node]:
             self._reports[node] = report
@@ -291,7 +298,7 @@ class RingEventHandler:
         self._read_pods()
         self._read_members()
         before = self._state.mode
-        found = self._state.mode = self._speakers.mode(
+        found = self._speakers.mode(
             flag=self._flag,
             ignores_label=self._options.ignore_exclude_lb,
             before=before.order,
@@ -299,6 +306,7 @@ class RingEventHandler:
             inherited=before.label_inherited,
             heeds_cordon=self._options.cordon_is_maintenance,
         )
+        self._state.mode = found
         self._state.decider.set_dialect(
             found.order,
             serving_alike=found.serving_alike,

@@ -89,7 +89,8 @@ class ServiceEvents:
 
         If all speakers see a condition, just one of them posts its Event. `now` is monotonic seconds.
         """
-        decider, source = state.decider, state.decider.configured_by
+        decider = state.decider
+        source = state.decider.configured_by
 
         ownerless = set(decider.ownerless())
 

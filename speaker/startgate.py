@@ -58,7 +58,9 @@ class StartGate:
         self._gave_up = now >= self._until
         if not (self._gave_up or self._prepared()):
             return []
-        held, self._held, self._until = self._held, [], None
+        held = self._held
+        self._held = []
+        self._until = None
         waiting = [each for each in announcers if each is not self._relay]
         return [output for decisions in held for each in waiting for output in each.decided(decisions)]
 

@@ -178,7 +178,8 @@ class SpeakerState:
 
         The check runs only once that address is unused or replaced. Return the configuration to apply, or None.
         """
-        config, refusal = self.gate.waiting, self.gate.refusal
+        config = self.gate.waiting
+        refusal = self.gate.refusal
         if config is None or refusal is None or (orphan := refusal.orphan) is None:
             return None
         used = self.decider.users(orphan) or orphan in self.on_wire()
@@ -300,7 +301,8 @@ class SpeakerState:
 
     def config_status(self) -> ConfigStatus:
         """The configuration's part of /status."""
-        config, refusal = self.decider.config, self.gate.refusal
+        config = self.decider.config
+        refusal = self.gate.refusal
         return ConfigStatus(
             loaded=config is not None,
             stale=refusal is not None,
@@ -371,7 +373,8 @@ class StatusPage:
         if self._view == TABLE:
             yield from self._table()
         yield from self._read_shares()
-        state, decider = self._state, self._state.decider
+        state = self._state
+        decider = self._state.decider
         advertisers = state.advertisers()
         if self._view:
             advertisers = [each for each in advertisers if each.protocol not in ANYCAST]
@@ -448,7 +451,8 @@ class StatusPage:
 
     def document(self, not_ready: NotReady | None, now: float) -> SpeakerStatus:
         """Return the complete /status document. Exhaust `fill` first."""
-        state, decider = self._state, self._state.decider
+        state = self._state
+        decider = self._state.decider
         document = SpeakerStatus(
             node=state.node,
             version=state.version,

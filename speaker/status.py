@@ -675,11 +675,9 @@ def address_status(
 
     `known` caches the announcing nodes across calls. `node_sets` collects the large node sets, each with its index.
     """
-    pool, elected, routed = (
-        decider.pool_of(address),
-        decider.is_elected(address),
-        decider.goes_everywhere(address),
-    )
+    pool = decider.pool_of(address)
+    elected = decider.is_elected(address)
+    routed = decider.goes_everywhere(address)
     nodes = decider.announcing(address, known) if routed else frozenset()
     return AddressStatus(
         address=str(address),

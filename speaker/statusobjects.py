@@ -81,10 +81,8 @@ class StatusWriter:
     ) -> None:
         self._state = state
         self._peers_of = peers_of
-        objects, node = (
-            partial(StatusObjects, client, namespace=namespace, rng=rng, pod=self._pod),
-            node_label(state.node),
-        )
+        objects = partial(StatusObjects, client, namespace=namespace, rng=rng, pod=self._pod)
+        node = node_label(state.node)
         # In a network partition, speakers on both sides overwrite the same object, and their corrections back off.
         # `epoch` resets that backoff at each membership change, such as the partition's end.
         self._layer2 = objects(L2_STATUS, labels={"metallb.io/node": node}, epoch=self._membership)
@@ -99,8 +97,10 @@ class StatusWriter:
         Writing starts when `resources_came` is set, which means that a configuration was found in CRDs.
         """
         await resources_came.wait()
-        state, batches = self._state, Batches(BATCH_S)
-        state.on_config, state.undone = batches.changed, self._undone
+        state = self._state
+        batches = Batches(BATCH_S)
+        state.on_config = batches.changed
+        state.undone = self._undone
         for each in state.advertisers():
             each.announced.on_change = batches.changed
         batches.changed()

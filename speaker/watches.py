@@ -76,7 +76,8 @@ class KubernetesWatches:
     def watches(self, client: ApiClient) -> list[Callable[[], Coroutine[object, object, Never]]]:
         """Return one coroutine function for each watched resource kind. Each runs until cancelled."""
         options = self._options
-        namespace = self._namespace = options.namespace or client.namespace
+        namespace = options.namespace or client.namespace
+        self._namespace = namespace
         config = ConfigWatch(
             client,
             namespace=namespace,
@@ -232,7 +233,8 @@ class KubernetesWatches:
             self._state.decider.set_service(change.obj)
 
     def _slice(self, slices: SliceWatch, change: Upserted[EndpointSlice] | Deleted[EndpointSlice]) -> None:
-        decider, old = self._state.decider, None
+        decider = self._state.decider
+        old = None
         if isinstance(change, Deleted):
             decider.remove_slice(change.obj)
         else:
@@ -271,7 +273,8 @@ class KubernetesWatches:
         state.updates += reading.about is not None
         state.decider.configured_by = reading.about
         state.decider.peer_objects = reading.peers
-        state.config_source, state.config_unused = reading.source, reading.unused
+        state.config_source = reading.source
+        state.config_unused = reading.unused
         self._grace.advertisements = reading.advertisements
         if reading.source == "resources" and reading.found != MISSING:
             self.resources_came.set()
@@ -336,7 +339,8 @@ def _differs(change: Upserted[Node] | Upserted[Pod]) -> bool:
 
     A kubelet's periodic status update changes only the resourceVersion.
     """
-    new, old = change.obj, change.old
+    new = change.obj
+    old = change.old
     if old is None:
         return True
     return old != replace(new, metadata=replace(new.metadata, resource_version=old.metadata.resource_version))

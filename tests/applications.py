@@ -69,7 +69,8 @@ class Applications:
         spec["tolerations"] = [*spec.get("tolerations", ()), {**UNREACHABLE, "tolerationSeconds": 300}]
         endpoints = []
         for number, node in enumerate(nodes):
-            ip, own = str(IPv4Address("198.18.128.0") + len(self.lists["pods"])), f"{name}-{number}"
+            ip = str(IPv4Address("198.18.128.0") + len(self.lists["pods"]))
+            own = f"{name}-{number}"
             body = {"spec": {**spec, "nodeName": node}, "status": {**_READY, "podIPs": [{"ip": ip}]}}
             made = self.put("pods", f"{namespace}/{own}", {**selector, "pod-template-hash": "abc"}, **body)
             made["metadata"]["ownerReferences"] = [owner]

@@ -64,7 +64,8 @@ class ClusterApi(ThreadingHTTPServer):
 
     def answer(self, path: str, query: dict[str, str]) -> object | None:
         """The body of an answer; None for one that hangs."""
-        cluster, kind = self.cluster, path.rpartition("/")[2]
+        cluster = self.cluster
+        kind = path.rpartition("/")[2]
         if kind in self.documents:
             return self.documents[kind]
         if kind != "status":

@@ -51,7 +51,9 @@ class Cluster:
 
     def __init__(self, nodes=3, addresses=4, *, routed=0, dead: Collection[str] = (), now=NOW, reporters=()):
         self.reporters = reporters
-        self.now, self.routed, self.dead = now, routed, set(dead)
+        self.now = now
+        self.routed = routed
+        self.dead = set(dead)
         self.nodes = {
             f"n{number}": str(IPv4Address("198.18.0.10") + number) for number in range(1, nodes + 1)
         }
@@ -67,7 +69,8 @@ class Cluster:
         )
 
     def _add(self, number):
-        address, keys = str(IPv4Address("198.19.1.0") + number), (f"team-{number % 40}/web-{number}",)
+        address = str(IPv4Address("198.19.1.0") + number)
+        keys = (f"team-{number % 40}/web-{number}",)
         if self.routed and number % self.routed == 0:
             address = str(IPv4Address("198.19.128.0") + number)
             first = tuple(sorted(self.alive)[:RANKED])

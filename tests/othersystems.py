@@ -122,7 +122,8 @@ def imitate(system: str) -> None:
     """Change this process for good. Call it before any module of the project is imported."""
     assert system in SYSTEMS
     assert not _OWN & set(sys.modules)
-    windows, real_import = system == "win32", builtins.__import__
+    windows = system == "win32"
+    real_import = builtins.__import__
     changed = {"sys": {"platform": system}} | (_windows_names() if windows else {})
     unix = _ONLY_UNIX if windows else {}
     views = {

@@ -24,7 +24,8 @@ def record(*values: object) -> None:
 
 def record_change(title: str, before: Sequence[str], after: Iterable[str]) -> None:
     """Record only the lines that differ. Those that have gone are cut short, because another test records them."""
-    after, changes = list(after), []
+    after = list(after)
+    changes = []
     if after == before:
         return
     for kind, first, last, start, end in difflib.SequenceMatcher(
@@ -86,7 +87,8 @@ def _read(path: Path) -> dict[str, list[str]]:
 
 def _write(path: Path, outputs: dict[str, list[str]]) -> None:
     path.parent.mkdir(exist_ok=True)
-    lines, seen = [], set()
+    lines = []
+    seen = set()
     for name in sorted(outputs):
         lines.append(f"=== {name}")
         for line in outputs[name]:

@@ -64,7 +64,9 @@ class Judge:
     """Times may be off by `within_s`. `counts` says how much was compared, and how much was not."""
 
     def __init__(self, timeline, truth, within_s):
-        self.timeline, self.truth, self.within_s = timeline, truth, within_s
+        self.timeline = timeline
+        self.truth = truth
+        self.within_s = within_s
         self.blind = [(gap["start"], gap["end"]) for gap in timeline["unwitnessed"] if gap["node"] is None]
         self.blind += truth.unnoticed
         self.counts = Counter()
@@ -91,7 +93,8 @@ class Judge:
         """A pause needs a stall. A cut needs a lost link, unless no other node was left to answer."""
         nodes = {each.node for each in self.truth.troubles}
         for told in self.timeline["interruptions"]:
-            start, end = told["at"] - BACK_S, told["at"] + told["seconds"]
+            start = told["at"] - BACK_S
+            end = told["at"] + told["seconds"]
             during = [each for each in self.truth.troubles if each.start < end and start < each.end]
             for node in told["nodes"]:
                 own = {each.kind for each in during if each.node == node}

@@ -66,7 +66,11 @@ _EMPTY: Final = {"root": 0o700, "tmp": 0o1777, "var/tmp": 0o1777} | dict.fromkey
 )
 _OUTSIDE_DEBIAN: Final = ("/venv/", "/usr/local/", "/etc/ld.so.cache")
 _MOST_LINKS: Final = 40
-_PT_LOAD, _PT_DYNAMIC, _PT_INTERP, _DT_NEEDED, _DT_STRTAB = 1, 2, 3, 1, 5
+_PT_LOAD = 1
+_PT_DYNAMIC = 2
+_PT_INTERP = 3
+_DT_NEEDED = 1
+_DT_STRTAB = 5
 
 
 class RootError(Exception):
@@ -121,7 +125,8 @@ class Sources:
 
     def _follow(self, name: str) -> list[str]:
         links: list[str] = []
-        reached, left = "/", name.split("/")
+        reached = "/"
+        left = name.split("/")
         while left:
             step = posixpath.normpath(posixpath.join(reached, left.pop(0)))
             if (target := self._links.get(step)) is None:
@@ -130,7 +135,8 @@ class Sources:
             links.append(step)
             if len(links) > _MOST_LINKS:
                 raise RootError(f"the links of {name} form a loop")
-            reached, left = "/" if target.startswith("/") else reached, target.split("/") + left
+            reached = "/" if target.startswith("/") else reached
+            left = target.split("/") + left
         return [*links, reached]
 
 

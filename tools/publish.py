@@ -118,7 +118,8 @@ def package_chart(repository: str, work: Path, name: str = "vipring") -> Path:
     chart = shutil.copytree(ROOT / "manifests/chart", work / name)
 
     def change(file: str, key: str, old: str, new: str) -> None:
-        text, line = (chart / file).read_text(encoding="utf-8"), f"{key}: {old}"
+        text = (chart / file).read_text(encoding="utf-8")
+        line = f"{key}: {old}"
         if text.count(line) != 1:
             raise BuildError(f"manifests/chart/{file} must say {line!r} once")
         (chart / file).write_text(text.replace(line, f"{key}: {new}"), encoding="utf-8", newline="\n")

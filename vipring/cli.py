@@ -282,7 +282,8 @@ def show_help(
     Any other words are searched in the manual's headings. A single match is printed, and several are listed.
     Exit 2 if nothing is found.
     """
-    root, commands = context.find_root(), typer.main.get_group(app).commands
+    root = context.find_root()
+    commands = typer.main.get_group(app).commands
     if topic is None:
         typer.echo(root.get_help())
         return

@@ -75,7 +75,8 @@ def _output_option() -> Any:
 
 def _ignored(option: Any) -> Any:
     option = copy.copy(option)
-    option.hidden, option.expose_value = True, False
+    option.hidden = True
+    option.expose_value = False
     return option
 
 
@@ -99,7 +100,8 @@ class Group(TyperGroup):
     def __init__(self, **settings: Any) -> None:
         super().__init__(**settings)
         self.context_settings = {"help_option_names": ["-h", "--help"]}
-        output, completers = _output_option(), {"output": lambda _: FORMATS, **self.completers()}
+        output = _output_option()
+        completers = {"output": lambda _: FORMATS, **self.completers()}
         ignored = [_ignored(each) for each in self.params if each.opts[0] in _GLOBAL_FLAGS]
         self.params.insert(0, output)
         for command in self.commands.values():

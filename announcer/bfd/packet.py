@@ -9,7 +9,12 @@ from typing import Final, NamedTuple
 PACKET_BYTES: Final = 24
 _FORMAT: Final = struct.Struct("!BBBB5I")
 _VERSION: Final = 1
-_POLL, _FINAL, _INDEPENDENT, _AUTHENTICATED, _DEMAND, _MULTIPOINT = 32, 16, 8, 4, 2, 1
+_POLL = 32
+_FINAL = 16
+_INDEPENDENT = 8
+_AUTHENTICATED = 4
+_DEMAND = 2
+_MULTIPOINT = 1
 
 
 class State(IntEnum):
@@ -33,7 +38,9 @@ DIAGNOSTICS: Final = (
     "reverse concatenated path down",
 )
 """The text of each BFD diagnostic code, which gives the reason for leaving the state Up."""
-EXPIRED, SIGNALED_DOWN, ADMINISTRATIVELY_DOWN = 1, 3, 7
+EXPIRED = 1
+SIGNALED_DOWN = 3
+ADMINISTRATIVELY_DOWN = 7
 
 
 class Packet(NamedTuple):

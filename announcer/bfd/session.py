@@ -126,7 +126,8 @@ class Session:
     def stop(self) -> None:
         """Send AdminDown to the peer, and stop transmitting."""
         if self.state is not State.ADMIN_DOWN:
-            self.state, self._diagnostic = State.ADMIN_DOWN, ADMINISTRATIVELY_DOWN
+            self.state = State.ADMIN_DOWN
+            self._diagnostic = ADMINISTRATIVELY_DOWN
             self._outputs += [Send(self._packet())] * FAREWELLS
 
     # Packets from the peer
@@ -135,9 +136,12 @@ class Session:
         """Process a control packet of this session (RFC 5880 section 6.8.6, the steps after the session lookup)."""
         if self.state is State.ADMIN_DOWN:
             return
-        self._remote, self._heard_at = packet, now
+        self._remote = packet
+        self._heard_at = now
         if packet.final and self._polled is not None:
-            self._agreed, self._polled, self._pausing = self._polled, None, True
+            self._agreed = self._polled
+            self._polled = None
+            self._pausing = True
         was = self.state
         self._follow(packet)
         if packet.poll:
@@ -190,7 +194,8 @@ class Session:
 
     def take_outputs(self) -> list[Output]:
         """Return and clear the pending outputs, which the caller must execute in order."""
-        outputs, self._outputs = self._outputs, []
+        outputs = self._outputs
+        self._outputs = []
         return outputs
 
     def detection_time_s(self) -> float:
@@ -253,9 +258,12 @@ class Session:
         )
 
     def _enter(self, state: State, diagnostic: int) -> None:
-        self.state, self._diagnostic = state, diagnostic
+        self.state = state
+        self._diagnostic = diagnostic
         if state is not State.UP:
-            self._agreed, self._polled, self._pausing = self._advertised, None, False
+            self._agreed = self._advertised
+            self._polled = None
+            self._pausing = False
 
     def _report_path(self, path: Path, reason: str = "") -> None:
         if path is not self.path:

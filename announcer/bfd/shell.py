@@ -137,7 +137,8 @@ class _Shell:
             if place not in self._receivers:
                 beside = [one for other, one in self._receivers.items() if other[:2] == place[:2]]
                 try:
-                    opened = self._receivers[place] = _receiver(*place, beside)
+                    opened = _receiver(*place, beside)
+                    self._receivers[place] = opened
                     self._poll.register(opened, select.POLLIN)
                 except OSError as error:
                     if needed:

@@ -191,7 +191,8 @@ class Table:
 
     def take_outputs(self) -> list[Output]:
         """Return and clear the pending outputs, which the caller must execute in order."""
-        outputs, self._outputs = self._outputs, []
+        outputs = self._outputs
+        self._outputs = []
         return outputs
 
     def _begin(self, key: Key, config: SessionConfig, now: float) -> None:
@@ -241,7 +242,9 @@ class Table:
         entry.troubled = False
 
     def _why_waiting(self, entry: _Entry) -> str:
-        key, stray, port = entry.report.key, self._stray, port_of(multihop=entry.multihop)
+        key = entry.report.key
+        stray = self._stray
+        port = port_of(multihop=entry.multihop)
         if entry.session.state is State.INIT:
             source = key.local or "this node"
             return f"the peer's packets arrive, but it does not get or accept those from {source} to UDP port {port}"
@@ -265,7 +268,8 @@ class Table:
                     entry.report = report._replace(sent=report.sent + 1)
                     self._outputs.append(Transmit(report.key, output.packet.encode(), entry.multihop))
                 case Changed(path, reason):
-                    up, was_up = path is Path.UP, report.path is Path.UP
+                    up = path is Path.UP
+                    was_up = report.path is Path.UP
                     if up and entry.multihop != entry.session.config.multihop:
                         reason = f"on UDP port {port_of(multihop=entry.multihop)}, which the peer uses"
                     entry.report = report._replace(

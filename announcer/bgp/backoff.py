@@ -37,7 +37,8 @@ class Backoff:
 
     def accepted(self) -> None:
         """Record that a session is established."""
-        self._rejected_at, self.rejected_s = None, 0.0
+        self._rejected_at = None
+        self.rejected_s = 0.0
 
     def failed(self, now: float, longest_s: float, *, rejected: bool) -> float:
         """Return the seconds until the next attempt. `rejected`: the peer closed the connection before its OPEN."""

@@ -53,7 +53,8 @@ class InterfaceRouter:
         self.close()
         if (numbered := _other_end(self._interface)) is not None:
             return numbered
-        opened = self._socket = _open(self._interface)
+        opened = _open(self._interface)
+        self._socket = opened
         self._loop.add_reader(opened, self._read, opened)
         self._advertise(opened, iter(FIRST_PAUSES_S))
         try:
@@ -78,7 +79,8 @@ class InterfaceRouter:
         if self._socket is not None:
             self._loop.remove_reader(self._socket)
             self._socket.close()
-        self._socket = self._alarm = None
+        self._socket = None
+        self._alarm = None
 
     def _advertise(self, opened: socket.socket, pauses: Iterator[float]) -> None:
         self._alarm = self._loop.call_later(next(pauses, ADVERTISE_S), self._advertise, opened, pauses)

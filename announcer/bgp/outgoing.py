@@ -114,7 +114,8 @@ class Outgoing:
 
     def take_news(self) -> dict[Prefix, bool]:
         """Return the prefixes that were newly advertised (True) or withdrawn (False) since the last call."""
-        news, self._news = self._news, {}
+        news = self._news
+        self._news = {}
         return news
 
     def want(self, routes: Mapping[Prefix, Route]) -> None:
@@ -161,7 +162,8 @@ class Outgoing:
         terms = self._terms
         if terms is None:
             return
-        due, self._due = self._due, {}
+        due = self._due
+        self._due = {}
         gone, fresh = self._sorted(due, terms)
         self._asked.clear()
         for family in Family:
@@ -180,7 +182,8 @@ class Outgoing:
         gone: list[Prefix] = []
         fresh: dict[tuple[Family, Path], list[Prefix]] = {}
         for prefix in due:
-            route, family = self._wanted.get(prefix), family_of(prefix)
+            route = self._wanted.get(prefix)
+            family = family_of(prefix)
             path = None
             if route is not None:
                 if (route, family) not in paths:

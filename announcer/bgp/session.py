@@ -265,7 +265,8 @@ class Session:
         """
         if self.state is not State.CONNECT:
             return
-        self._own, self._router_id = own, router_id
+        self._own = own
+        self._router_id = router_id
         self._framer = Framer()
         families = self._offers[0]
         restart = None
@@ -338,7 +339,8 @@ class Session:
 
     def take_outputs(self) -> list[Output]:
         """Return and clear the pending outputs, which the caller must execute in order."""
-        outputs, self._outputs = self._outputs, []
+        outputs = self._outputs
+        self._outputs = []
         return outputs
 
     def _connect(self, now: float) -> None:
@@ -385,7 +387,8 @@ class Session:
         """
         if kind is Kind.NOTIFICATION:
             notification = Notification(body[0], body[1], body[2:])
-            reason, ending = f"the peer said: {notification}", _ending_of(notification)
+            reason = f"the peer said: {notification}"
+            ending = _ending_of(notification)
             fault = faults.of_received(notification)
             if (notification.code, notification.subcode) == _UNACCEPTABLE_HOLD_TIME:
                 reason += f"; raise holdTime from {self.config.hold_time_s}s, or lower the router's minimum"
@@ -430,7 +433,8 @@ class Session:
             raise PeerError(Code.OPEN, 3, f"the router ID {peer.router_id}, which is this node's own")
         # A mismatch of address families is not reported with the subcode "Unsupported Capability", because a router may
         # react to that subcode by no longer offering any capabilities (RFC 5492).
-        usable, offered = peer.families & config.families, self._offers[0]
+        usable = peer.families & config.families
+        offered = self._offers[0]
         if not usable:
             raise PeerError(Code.OPEN, 0, "none of the address families whose routes it is to get")
         if not usable & offered or (usable - offered and not self._offered_again):
@@ -445,14 +449,16 @@ class Session:
         self._enter(State.OPEN_CONFIRM)
 
     def _established(self, now: float) -> None:
-        peer, config = self.peer, self.config
+        peer = self.peer
+        config = self.config
         assert peer is not None
         self._established_at = now
         kept_s = config.restart_s if self._restarted and peer.graceful_restart else None
         self.restart_refused = kept_s is not None and BUSY_S < self._backoff.rejected_s < kept_s + BUSY_S
         self._backoff.accepted()
         self._restarted = False
-        self._refusals, self._offered_again = 0, False
+        self._refusals = 0
+        self._offered_again = False
         self._notified_reason = ""
         self._renew(now)
         terms = Terms(
@@ -553,7 +559,10 @@ class Session:
         rejected: bool = False,
     ) -> None:
         self.peer = None
-        self._expires_at = self._keepalive_at = self._update_at = self._missing_at = None
+        self._expires_at = None
+        self._keepalive_at = None
+        self._update_at = None
+        self._missing_at = None
         pause = self._backoff.failed(now, self.config.longest_pause_s, rejected=rejected)
         self._attempt_at = now + pause * self._rng.uniform(0.75, 1.0)
         if reason:

@@ -183,7 +183,8 @@ class Peering:
         remote = self.remote
         if not isinstance(remote.address, IPv6Address) or not remote.address.is_link_local:
             return remote
-        plain, link = IPv6Address(remote.address.packed), remote.address.scope_id or remote.interface
+        plain = IPv6Address(remote.address.packed)
+        link = remote.address.scope_id or remote.interface
         link = link or link_of(plain, remote.source, present or interfaces.read(), interfaces.gateways())
         if not link:
             raise ConnectError(
@@ -218,8 +219,10 @@ class Peering:
             self._call = None
             self.session.refused(_in_words(error, remote), self._loop.time(), of_error(error))
         else:
-            self._call, self._link, self.local = None, link, local
-            own = self._own = Own(
+            self._call = None
+            self._link = link
+            self.local = local
+            own = Own(
                 local,
                 present,
                 node=self._node,
@@ -227,6 +230,7 @@ class Peering:
                 pinned=remote.source is not None,
                 router_id=self._router_id,
             )
+            self._own = own
             self.session.connected(own.next_hops, own.router_id, self._loop.time())
         self.perform()
 
@@ -236,7 +240,8 @@ class Peering:
         if self._link is not None:
             self._closing.add(self._link)
             self._link.hang_up()
-        self._call = self._link = None
+        self._call = None
+        self._link = None
 
     def heard(self, link: _Link, data: bytes) -> None:
         """Pass received bytes to the session, unless `link` is an earlier connection."""

@@ -140,7 +140,8 @@ class Codec(Generic[Message]):
 
 
 def _column(kind: Any, adapters: Mapping[object, Adapter]) -> _Column:
-    origin, arguments = get_origin(kind), get_args(kind)
+    origin = get_origin(kind)
+    arguments = get_args(kind)
     of = partial(_column, adapters=adapters)
     if kind in adapters:
         wire, dump, load = adapters[kind]
@@ -194,7 +195,8 @@ class _Bytes:
     def read(self, reader: _Reader, count: int) -> Sequence[Any]:
         lengths = _LENGTHS.read(reader, count)
         # No bounds check is needed here, because `Codec.decode` rejects an offset beyond the end of the frame.
-        start, reader.offset = reader.offset, reader.offset + sum(lengths)
+        start = reader.offset
+        reader.offset = reader.offset + sum(lengths)
         return _cut(reader.frame, lengths, start)
 
 
@@ -243,7 +245,9 @@ class _Converted:
     __slots__ = ("_dump", "_load", "_wire")
 
     def __init__(self, wire: _Column, dump: Callable[[Any], Any], load: Callable[[Any], Any]) -> None:
-        self._wire, self._dump, self._load = wire, dump, load
+        self._wire = wire
+        self._dump = dump
+        self._load = load
 
     def write(self, values: Sequence[Any]) -> bytes:
         return self._wire.write(list(map(self._dump, values)))
@@ -258,7 +262,9 @@ class _Limited:
     __slots__ = ("_allowed", "_measure", "_wire")
 
     def __init__(self, wire: _Column, allowed: Container[int], measure: Callable[[Any], int]) -> None:
-        self._wire, self._allowed, self._measure = wire, allowed, measure
+        self._wire = wire
+        self._allowed = allowed
+        self._measure = measure
 
     def write(self, values: Sequence[Any]) -> bytes:
         return self._wire.write(values)

@@ -40,7 +40,8 @@ class _Followed(Generic[T]):
 
     def publish(self) -> None:
         try:
-            self.last = present = self.subject.read()
+            present = self.subject.read()
+            self.last = present
         except OSError:
             self.due = True
             return

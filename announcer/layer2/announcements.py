@@ -45,7 +45,8 @@ class Announcements:
 
         For a renamed interface, return events that report its announced addresses under the new name.
         """
-        before, self._interfaces = self._interfaces, interfaces
+        before = self._interfaces
+        self._interfaces = interfaces
         for index, view in before.items():
             if index not in interfaces or interfaces[index].mac != view.mac:
                 self._schedule.stop_interface(index)

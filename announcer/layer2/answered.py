@@ -62,7 +62,8 @@ class AnsweredRequests:
         """Add the queued ARP or NDP requests to the metrics, and record which hosts sent them."""
         if not self.uncounted:
             return
-        uncounted, self.uncounted = self.uncounted, []
+        uncounted = self.uncounted
+        self.uncounted = []
         for interface, request, success in uncounted:
             address = self._wire.target_ip(request)
             tally = self._counts.of(address)

@@ -182,12 +182,14 @@ class ConflictDetector:
 
     def take_events(self) -> list[ForeignAnswer]:
         """Return the conflict events since the last call."""
-        events, self._events = self._events, []
+        events = self._events
+        self._events = []
         return events
 
     def take_defended(self) -> list[bytes]:
         """Return the addresses that must be announced again to defend them against a foreign host."""
-        defended, self._defended = self._defended, []
+        defended = self._defended
+        self._defended = []
         return defended
 
     # The methods below choose which addresses to probe for, and classify the hosts that reply.
@@ -197,7 +199,8 @@ class ConflictDetector:
         self._contested_next = not self._contested_next
         if self._contests and self._contested_next:
             address = next(iter(self._contests))
-            contest = self._contests[address] = self._contests.pop(address)
+            contest = self._contests.pop(address)
+            self._contests[address] = contest
             if contest.unanswered >= OVER_PROBES and now - contest.heard >= OVER_S:
                 self.forget(address)
                 self._events.append(ForeignAnswer(unpacked(address), contest.mac, b"", contest=Contest.OVER))
@@ -218,7 +221,8 @@ class ConflictDetector:
             for address, since in self._quiet_since.items()
             if now - since < SETTLED_S or _turns(address, now) > _turns(address, self._round_began)
         ]
-        self._round_began, self._round_at = now, now + ROUND_S
+        self._round_began = now
+        self._round_at = now + ROUND_S
 
     def _test_for_proxy(self, address: bytes, now: float) -> None:
         """Probe for a random unused address, for which only a proxy ARP or NDP host replies.
@@ -280,8 +284,11 @@ class ConflictDetector:
         if contest is None:
             if len(self._contests) >= MAX_CONTESTS:
                 return Contest.NONE
-            contest = self._contests[alarm.address] = _Contest()
-        contest.mac, contest.heard, contest.unanswered = alarm.mac, now, 0
+            contest = _Contest()
+            self._contests[alarm.address] = contest
+        contest.mac = alarm.mac
+        contest.heard = now
+        contest.unanswered = 0
         if who is Who.EVERYTHING:
             return Contest.NONE
         if now - contest.defended >= DEFEND_S and contest.times < DEFENCES:

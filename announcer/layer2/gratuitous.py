@@ -194,7 +194,8 @@ class GratuitousSchedule:
         full = len(self._for_members) >= MEMBERS_AT_ONCE and address not in self._for_members
         if burst is not None and not full:
             self._for_members[address] = now + MEMBERS_FOR_S
-            burst.started, burst.times = now, MEMBERS_S
+            burst.started = now
+            burst.times = MEMBERS_S
 
     def answered(self, address: bytes, interface: int, host: bytes) -> None:
         """Record that a host has replied to its unicast update, so that it gets no second one."""
@@ -264,7 +265,10 @@ class GratuitousSchedule:
 
     def _next(self, entry: _Entry, now: float) -> Due | None:
         """Advance the entry's burst and return its frame, or None if the frame is too late or no longer needed."""
-        address, interface, burst, step = entry.address, entry.interface, entry.burst, entry.step
+        address = entry.address
+        interface = entry.interface
+        burst = entry.burst
+        step = entry.step
         late = bool(step) and now >= entry.due + FRAMES_S[-1]
         if entry.to is not None:
             needed = not late and entry.to.address not in burst.answered

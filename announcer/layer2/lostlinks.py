@@ -73,5 +73,6 @@ class LostLinks:
         for name in sorted(self.left.union(silent)):
             if states.get(name, PortState.DOWN) is PortState.DOWN:
                 states[name] = PortState.LOST
-        before, self._ports = self._ports, tuple(self._selection.ports(states)) if states else ()
+        before = self._ports
+        self._ports = tuple(self._selection.ports(states)) if states else ()
         return [PortsChanged(self._ports)] if self._ports != before else []

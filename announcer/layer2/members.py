@@ -89,11 +89,14 @@ class MemberFrames:
 
     def _hear_flags(self, interface: int, frame: bytes, trailer: Trailer, now: float) -> bool:
         """Handle a probe that carries a notice or asks for one. Return whether it carries one, even a forged one."""
-        signer, heard = self._neighbours.sender.signer, self._neighbours.sender.wire.parse(frame)
+        signer = self._neighbours.sender.signer
+        heard = self._neighbours.sender.wire.parse(frame)
         assert signer is not None
         if not isinstance(heard, Said):
             return False
-        address, name, notice = heard.target_ip, trailer.name, signed.notice_in(trailer)
+        address = heard.target_ip
+        name = trailer.name
+        notice = signed.notice_in(trailer)
         if notice is None:
             if trailer.flags & FLAG_UNSURE and self._neighbours.members.is_at(
                 interface, name, heard.sender_mac
@@ -107,7 +110,8 @@ class MemberFrames:
         return notice is not None
 
     def _sign_answer(self, reply: bytes, probe: Trailer, *, flags: int = 0) -> bytes:
-        signer, answer = self._neighbours.sender.signer, self._neighbours.sender.wire.parse(reply)
+        signer = self._neighbours.sender.signer
+        answer = self._neighbours.sender.wire.parse(reply)
         assert signer is not None
         assert isinstance(answer, Said)
         return signer.sign(answer, Kind.ANSWER, to=probe.name, flags=flags, nonce=probe.proof)
@@ -141,7 +145,8 @@ class MemberFrames:
 
         The result is False only for a routine announcement on a large segment, where dozens arrive each second.
         """
-        hellos, name = self._neighbours.hellos, trailer.name
+        hellos = self._neighbours.hellos
+        name = trailer.name
         # FLAG_STARTING means that the sender has just started, and is not returning from a partition, so this node need
         # not announce its addresses again. Ignore the flag if this speaker is starting too, or neither would do so.
         starting = trailer.flags & FLAG_STARTING and not hellos.is_starting(now)
@@ -166,7 +171,8 @@ class MemberFrames:
         """
         signer = self._neighbours.sender.signer
         assert signer is not None
-        address, name = heard.sender_ip, trailer.name
+        address = heard.sender_ip
+        name = trailer.name
         lost, asked = self._heal_probes.nonce(name), self._member_probes.nonce(name)
         reunited = lost is not None and signer.verifies(heard, trailer, lost)
         vouched = asked is not None and signer.verifies(heard, trailer, asked)
@@ -198,7 +204,8 @@ class MemberFrames:
 
     def _receive_news(self, interface: int, heard: Said, trailer: Trailer, now: float) -> None:
         """Handle a verified frame in which a member announces an address, or asks this node to take the address over."""
-        address, name = heard.sender_ip, trailer.name
+        address = heard.sender_ip
+        name = trailer.name
         at_home = self._neighbours.selection.is_home(interface, address)
         self._neighbours.hellos.meet([name], now)
         match trailer.kind:

@@ -41,7 +41,8 @@ class PeriodicAnnouncements:
 
     def set_interval(self, interval_s: int, now: float) -> None:
         """Announce all addresses again every `interval_s` seconds from now on. 0 turns that off."""
-        self._interval_s, self._next_at = interval_s, now + interval_s
+        self._interval_s = interval_s
+        self._next_at = now + interval_s
 
     def next_deadline(self) -> float | None:
         """When `take` has something to do."""

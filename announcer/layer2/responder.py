@@ -123,7 +123,8 @@ class ResponderCore:
         """
         self._wire = wire
         self._entropy = entropy
-        self._mark, self._marked = wire.mark, wire.marked
+        self._mark = wire.mark
+        self._marked = wire.marked
         self._has_echoes = wire.version == 4
         self.pings = Pings(now=now)
         """Decides which ICMP echo requests are answered."""
@@ -136,7 +137,8 @@ class ResponderCore:
         self._gap_s = gap_s
         self._ran = now
         self._counts = Counts(now)
-        self._neighbours = neighbours = Neighbours(wire)
+        neighbours = Neighbours(wire)
+        self._neighbours = neighbours
         self._limit = neighbours.sender.limit
         self._schedule = GratuitousSchedule(
             frames_per_s=frames_per_s,
@@ -152,7 +154,8 @@ class ResponderCore:
             from announcer.layer2.segment.groups import Groups
             from announcer.layer2.wire.mld import parse_query
 
-            self._groups, self._parse_query = Groups(neighbours.selection, neighbours.sender), parse_query
+            self._groups = Groups(neighbours.selection, neighbours.sender)
+            self._parse_query = parse_query
         priorities = Priorities()
         self._claims = ClaimBook(neighbours, priorities, entropy, now=now)
         self._member_probes = MemberProbes(

@@ -106,7 +106,8 @@ class UnsignedFrames:
 
         A reply without a nonce may come from an ARP cache, so it is checked by a unicast probe.
         """
-        address, audit = heard.sender_ip, self._conflicts.nonce(heard.sender_ip)
+        address = heard.sender_ip
+        audit = self._conflicts.nonce(heard.sender_ip)
         echoes = heard.operation == REPLY and echo.is_echo(heard.target_ip)
         if echoes and any(echo.covers(heard, nonce) for nonce in self._claims.nonces(address, member)):
             self._claims.answered(address, member, now, go=echo.lets_go(heard))

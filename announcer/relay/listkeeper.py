@@ -75,7 +75,8 @@ class ListKeeper:
             self._jobs.start(self._measure(tables))
 
     def _measure(self, tables: Mapping[int, Table]) -> Job:
-        started, lists = monotonic(), []
+        started = monotonic()
+        lists = []
         with suppress(OSError), closing(Netfilter()) as kernel:
             for version, table in tables.items():
                 counters = table.counters()
@@ -113,7 +114,8 @@ def _refreshes(version: int, table: Table) -> Iterator[tuple[bytes, list[bytes]]
     Clients on this node or in its Pods are skipped, because they die with the node. None is yielded at times to let
     other jobs run.
     """
-    next_hops, outside = table.entries.next_hops(), {None, *table.entries.interfaces}
+    next_hops = table.entries.next_hops()
+    outside = {None, *table.entries.interfaces}
     with closing(KernelRoutes()) as routes:
         for ends in conntrack.waiting_clients(version, next_hops):
             if ends is None:

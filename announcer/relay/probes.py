@@ -142,7 +142,8 @@ def ip_packet(source: bytes, destination: bytes, protocol: int, ttl: int, payloa
 
 def decode(message: bytes, version: int, token: bytes) -> Probe | None:
     """The probe that an ICMP message answers. None for any other bytes."""
-    size, payload = len(FOREIGN[version].packed), message[_MESSAGE.size :]
+    size = len(FOREIGN[version].packed)
+    payload = message[_MESSAGE.size :]
     if len(payload) not in {size, 2 * size}:
         return None
     address, source = payload[:size], payload[size:]

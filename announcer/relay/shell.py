@@ -199,7 +199,8 @@ class _Shell:
     def _commit(self, *, replace: bool) -> None:
         for table in self._tables.values():
             table.commit(replace=replace)
-        staged, self._staged = self._staged, set()
+        staged = self._staged
+        self._staged = set()
         if len(staged) == 1 and not replace and self._check_at is not None:
             # A node failure causes several Commits in a row, so sync only the changed IP version. The other one can
             # wait for its periodic check.
@@ -209,7 +210,8 @@ class _Shell:
             self._sync(self._tables.values())
 
     def _check(self) -> None:
-        tables, now = self._tables.values(), monotonic()
+        tables = self._tables.values()
+        now = monotonic()
         # Do not poll nftables for changes while both the IPv4 and the IPv6 table have failed. The kernel module
         # nf_tables may be missing, and then each query would run modprobe.
         may_ask = not all(table.has_failed for table in tables)
@@ -258,7 +260,8 @@ class _Shell:
         changing would delay the deletion of other Services' entries.
         """
         if self._deletions and self._deleting not in self._jobs:
-            asked, self._deletions = self._deletions, {}
+            asked = self._deletions
+            self._deletions = {}
             self._deleting = conntrack.delete_flows(asked, self._addresses(), self._resetter.reset)
             self._jobs.appendleft(self._deleting)
         try:

@@ -149,7 +149,8 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
 
 def _can_add(metallb: MetalLB) -> bool:
     """Whether the recorded runs are of this commit. Raises ChaosError if they had other programs."""
-    earlier, fresh = results.recorded(), services.fresh_facts()
+    earlier = results.recorded()
+    fresh = services.fresh_facts()
     if (earlier.metallb, earlier.kubernetes) != (metallb.version, fresh.kubernetes):
         raise ChaosError(
             f"--add needs the recorded versions: MetalLB {earlier.metallb} and Kubernetes {earlier.kubernetes}"

@@ -25,7 +25,8 @@ class _Reading(NamedTuple):
 
 
 def _read(pid: int) -> _Reading:
-    ticks, mb = sum(map(int, stat_fields(pid)[11:15])), memory_mb(pid)
+    ticks = sum(map(int, stat_fields(pid)[11:15]))
+    mb = memory_mb(pid)
     cpu_s = ticks / os.sysconf("SC_CLK_TCK")
     # The images are on a tmpfs, so the kernel counts the program's files as shared memory.
     return _Reading(time.monotonic(), cpu_s, mb["Pss"], mb["Pss_Anon"])

@@ -59,7 +59,8 @@ _KEPT_PORTS: Final = 1000
 
 def per_second(requests: Sequence[clients.Request], client: str, fault: float) -> list[tuple[int, int]]:
     """The sent and the failed requests of each second of the window. The first has those that the fault interrupted."""
-    sent, failed = [0] * WINDOW_S, [0] * WINDOW_S
+    sent = [0] * WINDOW_S
+    failed = [0] * WINDOW_S
     for one in requests:
         after = one.started - fault
         if one.client == client and (-TIMEOUT_S if one.error else 0) <= after < WINDOW_S:
@@ -195,7 +196,8 @@ class _Steps:
         )
 
     async def _open_connections(self, policy: str, stack: contextlib.ExitStack) -> running.Traffic:
-        lab, first = self._site.lab, next(self._ports)
+        lab = self._site.lab
+        first = next(self._ports)
         client = await running.start_traffic(
             lab.client_exec,
             lab.run_dir / f"connections-{first}.jsonl",

@@ -70,12 +70,18 @@ async def play(
 
 class _Trial:
     def __init__(self, site: Site, setup: Setup, run: Run, logs: Path | None) -> None:
-        self._site, self._lab, self._setup, self._run, self._logs = site, site.lab, setup, run, logs
+        self._site = site
+        self._lab = site.lab
+        self._setup = setup
+        self._run = run
+        self._logs = logs
         self._kubectl = Kubectl(site.stage, lambda _: None).run
         self._singles = {each.app for each in setup.shapes}.intersection(SINGLES)
 
     async def install(self, metallb: MetalLB | None) -> None:
-        site, lab, setup = self._site, self._lab, self._setup
+        site = self._site
+        lab = self._lab
+        setup = self._setup
         program = await anyio.to_thread.run_sync(tool, "traefik")
         traefik = objects.traefik(program, {**site.addresses, CLUSTER: ""}, None)
         await lab.apply(each for each in traefik if each["metadata"]["name"] != CLUSTER)
@@ -117,7 +123,8 @@ class _Trial:
 
     async def cut(self) -> forecasts.Forecast:
         """Take the forecast, and then cut the power."""
-        site, lab = self._site, self._lab
+        site = self._site
+        lab = self._lab
         await self._settled()
         places = {
             host: (lab.entrance(host), found)
@@ -138,7 +145,8 @@ class _Trial:
             print(f"  {OWNER} loses power", flush=True)
             cut = await lab.power_off(OWNER)
             failing = await _watch(running, cut, self._setup.watch_s)
-            seen, rows = running.requests(), found.by_name()
+            seen = running.requests()
+            rows = found.by_name()
         self._run.cuts.append(
             {
                 each.name: Measured(
@@ -172,7 +180,8 @@ class _Trial:
 
     async def _audited(self) -> forecasts.Forecast:
         """Forecast with the viewer's roles. The API server's audit log also has the requests that it refuses."""
-        lab, account = self._lab, "--serviceaccount=default:viewer"
+        lab = self._lab
+        account = "--serviceaccount=default:viewer"
         await lab.apply(install.manifest("viewer.yaml"))
         await self._kubectl("create", "serviceaccount", "viewer")
         await self._kubectl("create", "clusterrolebinding", "viewer", "--clusterrole=vipring-viewer", account)
@@ -181,7 +190,8 @@ class _Trial:
         )
         kubeconfig = lab.run_dir / "viewer.kubeconfig"
         write_private(kubeconfig, lab.kubeconfig.read_text())
-        token, file = await self._kubectl("create", "token", "viewer"), f"--kubeconfig={kubeconfig}"
+        token = await self._kubectl("create", "token", "viewer")
+        file = f"--kubeconfig={kubeconfig}"
         await self._kubectl("config", "set-credentials", "viewer", f"--token={token}", file)
         await self._kubectl("config", "set-context", "--current", "--user=viewer", file)
         found = await forecasts.take(kubeconfig, OWNER)
@@ -194,7 +204,8 @@ class _Trial:
 
     async def _place(self, apps: Collection[str]) -> None:
         """Bring the single Pods to the node that will die, without an affinity that would tie them to it."""
-        stage, others = self._site.stage, self._lab.nodes[1:]
+        stage = self._site.stage
+        others = self._lab.nodes[1:]
         await self._kubectl("cordon", *others)
         for app in apps:
             await self._kubectl(

@@ -15,7 +15,8 @@ _HEAD: Final = ("shape", "class", "cause", "requests fail for", "longest wait", 
 def _rows(setup: Setup, cut: Mapping[str, Measured]) -> Iterator[list[str]]:
     for shape in setup.shapes:
         found = cut[shape.name]
-        today, outage = found.forecast.today, found.outage
+        today = found.forecast.today
+        outage = found.outage
         failing = f"{outage.seconds:.1f} s" if found.recovered else f"all {setup.watch_s:g} s of the run"
         yield [
             shape.summary,

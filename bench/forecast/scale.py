@@ -26,7 +26,8 @@ def measure(scratch: Path) -> dict[str, list[float]]:
     Raises ChaosError if one reads too little, or the forecast exceeds a screen.
     """
     cluster = Cluster(NODES, SERVICES, routed=4, reporters=("n1", "n2"))
-    applications, nodes = Applications(cluster), list(cluster.nodes)
+    applications = Applications(cluster)
+    nodes = list(cluster.nodes)
     for number, row in enumerate(cluster.rows):
         places = [nodes[(number + each) % NODES] for each in range(1 if number in _SINGLE else 3)]
         applications.add(row.services[0], *places, address=row.address)

@@ -144,7 +144,8 @@ def _step(found: Comparison, product: Product, step: Step) -> dict[str, str]:
         (sum(each.broken for each in one.connections.values()) for one in effects), "g"
     )
     for kind, policy in itertools.product(KINDS, POLICIES) if step is Step.DEATH else ():
-        resets, which = found.resets(product, policy, kind), f"{kind}, {policy.capitalize()}"
+        resets = found.resets(product, policy, kind)
+        which = f"{kind}, {policy.capitalize()}"
         cells[f"Last reset, s: {which}"] = typical(max(one.seconds) for one in resets if one.seconds)
         cells[f"Without a reset, of 50: {which}"] = typical((one.missing for one in resets), "g")
     return cells
@@ -171,7 +172,8 @@ def measured(found: Comparison) -> list[str]:
         if any(step in run.effects for run in found.runs)
     }
     sections["Idle"] = [_idle(found, product) for product in products]
-    builds, loads = [(found.version, run.commit) for run in found.runs], [run.load for run in found.runs]
+    builds = [(found.version, run.commit) for run in found.runs]
+    loads = [run.load for run in found.runs]
     lines = marks.origin('"compare --metallb DIR"', builds, loads, f"Kubernetes {found.kubernetes}")[1:]
     for title, columns in sections.items():
         rows = ([name, *(column[name] for column in columns)] for name in columns[0])

@@ -55,7 +55,9 @@ def _rates(results: Sequence[Result]) -> list[str]:
 def measured(found: Mapping[str, Any]) -> list[str]:
     """The table of events, and that of downloads."""
     facts = msgspec.convert(found, connections.Facts)
-    runs, events, downloads = facts.runs, [], []
+    runs = facts.runs
+    events = []
+    downloads = []
     for lab in connections.LABS:
         for case, title in lab.cases.items():
             results = connections.results(runs, lab, case)

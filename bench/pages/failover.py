@@ -23,7 +23,8 @@ def _figure(result: Result, name: str) -> str:
 def outages(found: Mapping[str, Any]) -> list[str]:
     """A row for each published scenario."""
     results = msgspec.convert(found["results"], dict[str, Result])
-    rows, broken = [], []
+    rows = []
+    broken = []
     for name, (_, title) in PUBLISHED.items():
         if (result := results.get(name)) is None:
             broken.append(f"{name}: {UNKNOWN}")

@@ -45,7 +45,8 @@ def _text(x: float, y: float, style: str, words: str, anchor: str = "start") -> 
 
 
 def _strip(strip: Strip, top: int) -> list[str]:
-    colour, base = "ours" if strip.ours else "theirs", top + _HEIGHT
+    colour = "ours" if strip.ours else "theirs"
+    base = top + _HEIGHT
     bars = "".join(
         f"M{_LEFT + second * _STEP} {base}v{-max(1, share * _HEIGHT):.1f}h{_STEP - 1}V{base}z"
         for second, share in enumerate(strip.shares)
@@ -63,7 +64,8 @@ def _strip(strip: Strip, top: int) -> list[str]:
 
 def svg(groups: Mapping[str, Sequence[Strip]]) -> str:
     """The strips under their headings, above one time axis."""
-    parts, y = [_text(16, 32, "title", _TITLE)], 36
+    parts = [_text(16, 32, "title", _TITLE)]
+    y = 36
     for heading, strips in groups.items():
         y += 32
         parts.append(_text(16, y, "group", heading))

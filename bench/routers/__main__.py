@@ -39,7 +39,9 @@ def row(case, router, runs):
 
 async def play(names, times):
     """Print each case's rows as it ends, and return whether all runs kept their bounds."""
-    good, began, load = True, time.monotonic(), 0.0
+    good = True
+    began = time.monotonic()
+    load = 0.0
     print(HEAD)
     async with running_site() as site:
         for case in (case for name, case in CASES.items() if name in names):

@@ -42,7 +42,8 @@ class Seen(NamedTuple):
 
 class Site:
     def __init__(self, lab):
-        self.lab, self.stage = lab, Stage(lab)
+        self.lab = lab
+        self.stage = Stage(lab)
         self.up = list(lab.nodes)
         self.states = {}
         """When each state of a router was first seen in the last run. That tells a late session from a late route."""
@@ -60,7 +61,8 @@ class Site:
             await lab.apply(install.manifest(name))
         await lab.apply([install.secret(install.random_key()), pool, advertisement, profile])
         for kind, address in ADDRESSES.items():
-            spec = self._specs[kind] = {**peer["spec"], "peerAddress": str(ROUTERS[kind].address)}
+            spec = {**peer["spec"], "peerAddress": str(ROUTERS[kind].address)}
+            self._specs[kind] = spec
             if kind == "bird":
                 del spec["bfdProfile"]
             service = install.echo_service(kind, address)
@@ -102,7 +104,8 @@ class Site:
             await self.lab.wait(lambda kind=kind: self._routes(kind), WITHIN_S, f"the routes of {kind}")
 
     async def _routes(self, kind):
-        router, spec = self.lab.routers[kind], self._specs[kind]
+        router = self.lab.routers[kind]
+        spec = self._specs[kind]
         good = {
             address
             for address, session in (await router.sessions()).items()
@@ -118,7 +121,8 @@ class Site:
 
     async def measure(self, act):
         """Return what was `Seen` behind each router. `act` may return the moment from which `failing_s` counts."""
-        lab, changes = self.lab, {kind: [] for kind in ADDRESSES}
+        lab = self.lab
+        changes = {kind: [] for kind in ADDRESSES}
         await self.settled()
         clients = {
             kind: await running.start_traffic(

@@ -90,7 +90,8 @@ def _measure(cluster: str, logs: Path, directory: Path, measured: str, options: 
     code = 0
     logs.mkdir(parents=True)
     for step, measure in _set_up(cluster, logs, options).items():
-        figures, failure = {}, ""
+        figures = {}
+        failure = ""
         try:
             figures = {name: round(value, 3) for name, value in measure().items()}
         except Exception as error:  # noqa: BLE001 - the later steps still run
@@ -116,7 +117,8 @@ def main(argv: list[str]) -> int:
     compile_packages()
     for name in ("etcd", "kube-apiserver", "kubectl"):
         program(name)  # A missing one is built, which needs the machine's network.
-    logs, code = _LOGS / time.strftime("%Y%m%d-%H%M%S"), 0
+    logs = _LOGS / time.strftime("%Y%m%d-%H%M%S")
+    code = 0
     directory = logs if options.trial else results.DIRECTORY
     # All clusters get this commit, because a run of another one deletes the earlier results.
     measured = commit()

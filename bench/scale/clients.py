@@ -33,7 +33,10 @@ class Clients:
     async def connection(self, kind: str, address: str, lives_s: float) -> None:
         """Count one connection. It is broken if it cannot be opened, or if any request gets no answer."""
         self.figures[kind] += 1
-        began, writer, answer, last = time.monotonic(), None, b"", False
+        began = time.monotonic()
+        writer = None
+        answer = b""
+        last = False
         try:
             while not last:
                 asked = time.monotonic()

@@ -59,9 +59,13 @@ def _host_rules(address: str) -> str:
 
 class Crowd:
     def __init__(self, size: int, source: Path, logs: Path, *, rest_s: float) -> None:
-        self._size, self._rest_s, self._started = size, rest_s, 0.0
-        layout = self._layout = Layout(size)
-        site = self._site = Site(len(REAL) + 1, source, logs)
+        self._size = size
+        self._rest_s = rest_s
+        self._started = 0.0
+        layout = Layout(size)
+        self._layout = layout
+        site = Site(len(REAL) + 1, source, logs)
+        self._site = site
         self._connect_stubs()
         site.add_services(layout.endpoints, REAL)
         in_parallel(self._register, layout.stubs, 4)
@@ -82,7 +86,8 @@ class Crowd:
         self._tell(msgspec.json.encode(settings).decode())
 
     def _connect_stubs(self) -> None:
-        layout, site = self._layout, self._site
+        layout = self._layout
+        site = self._site
         ip([f"route add local {network} dev lo" for network in (STUB_NETWORK, POD_NETWORK)], _HOST)
         nft(_host_rules(site.address(_HOST)), _HOST)
         ip([f"route add {STUB_NETWORK} via {site.address(_HOST)}"])
@@ -116,7 +121,8 @@ class Crowd:
 
     def _observe(self, seconds: float) -> int:
         """Wait, and return the most neighbour entries meanwhile."""
-        most, end = 0, time.monotonic() + seconds
+        most = 0
+        end = time.monotonic() + seconds
         while (left := end - time.monotonic()) > 0:
             time.sleep(min(left, 0.5))
             most = max(most, meters.neighbours(self._site))
@@ -142,7 +148,8 @@ class Crowd:
     def command(self, name: str) -> Figures:
         """Run a command of vipring, and keep its output beside the logs."""
         self._tell("refresh")
-        site, began = self._site, time.monotonic()
+        site = self._site
+        began = time.monotonic()
         variables = {"KUBECONFIG": str(site.plane.kubeconfig), "COLUMNS": "120"}
         with site.spawn(SWITCH, name, [*VIPRING, name], piped=True, **variables) as process:
             try:
@@ -160,7 +167,8 @@ class Crowd:
         expected = {(node, verb, resource) for node, resource in watched for verb in ("list", "watch")}
         site.plane.stop_server()
         time.sleep(_OUTAGE_S)
-        mark, before = site.plane.audit.mark(), meters.api_bytes(site)
+        mark = site.plane.audit.mark()
+        before = meters.api_bytes(site)
         site.plane.start_server()
         wait(
             "all lists and watches", lambda: expected <= {read[:3] for read in meters.reads(site, mark)}, 150
@@ -182,9 +190,11 @@ class Crowd:
 
     def rest(self) -> Figures:
         self._outlast_start()
-        frames, used = meters.broadcasts(), meters.cpu_s(self._site)
+        frames = meters.broadcasts()
+        used = meters.cpu_s(self._site)
         entries = self._observe(self._rest_s)
-        used, frames = meters.cpu_s(self._site) - used, meters.broadcasts() - frames
+        used = meters.cpu_s(self._site) - used
+        frames = meters.broadcasts() - frames
         rates = {
             f"{kind}_per_s": frames[kind] / len(REAL) / self._rest_s
             for kind in ("kernel", "hellos", "probes")
@@ -212,7 +222,10 @@ class Crowd:
 
     def _die(self, groups: Sequence[Sequence[str]], *, message: str = "dead") -> Figures:
         """Let one group of stubs die after the other. They all return in the end."""
-        frames, took, entries, dead = meters.broadcasts(), [], 0, []
+        frames = meters.broadcasts()
+        took = []
+        entries = 0
+        dead = []
         used = meters.cpu_s(self._site)
         try:
             for group in groups:

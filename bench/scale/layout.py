@@ -39,7 +39,8 @@ class Layout:
         self.victims = [name for name in self.stubs if set(REAL).isdisjoint(self.watchers(name))][:_VICTIMS]
         self.endpoints: dict[str, dict[str, str]] = {}
         """For each Service's address, its Pods' addresses by node. One of its three Pods is on a victim."""
-        others, pods = itertools.cycle(name for name in self.stubs if name not in self.victims), Counter()
+        others = itertools.cycle(name for name in self.stubs if name not in self.victims)
+        pods = Counter()
         for number, address in enumerate(_service_addresses([*REAL, *names])):
             hosts = self.victims[number * _VICTIMS // SERVICES], next(others), next(others)
             pods.update(hosts)

@@ -31,7 +31,8 @@ _AVOIDED: Final = Request(_GET_SET_ELEMENTS, 4, name(1, "vipring_relay") + name(
 
 def cpu_s(site: Site) -> Counter[str]:
     """The CPU time of each node's speaker so far, with its child processes."""
-    nodes, used = {process.pid: node for node, process in site.speakers.items()}, Counter()
+    nodes = {process.pid: node for node, process in site.speakers.items()}
+    used = Counter()
     for entry in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
             pid, parent = int(entry.name), int(stat_fields(int(entry.name))[1])
@@ -68,7 +69,8 @@ def broadcasts() -> Counter[str]:
 
 def avoided_after(nodes: Collection[str], pairs: Collection[bytes], since: float) -> list[float]:
     """For each node, the seconds from `since` until its kernel avoids all pairs of a Service's and a Pod's packed address."""
-    waiting, took = [], []
+    waiting = []
+    took = []
 
     def all_avoid() -> bool:
         for netfilter in list(waiting):
@@ -104,7 +106,8 @@ class Read(NamedTuple):
 
 def reads(site: Site, mark: int = 0) -> list[Read]:
     """The reads since a mark of the audit log. A list of one object only compares versions, and is left out."""
-    nodes, found = {str(node.mgmt_address): node.name for node in site.plan.nodes}, []
+    nodes = {str(node.mgmt_address): node.name for node in site.plan.nodes}
+    found = []
     for line in site.plane.audit.path.read_bytes()[mark:].split(b"\n")[:-1]:
         # A server that is killed may leave half a line, and other hosts are no keys of `nodes`.
         with contextlib.suppress(ValueError, KeyError):

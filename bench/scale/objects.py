@@ -44,7 +44,8 @@ def node(name: str, address: str, now: str) -> Object:
 
 def pod(name: str, node_name: str, workload: Object) -> Object:
     """A Pod from the template of a DaemonSet or a Deployment."""
-    template, metadata = workload["spec"]["template"], workload["metadata"]
+    template = workload["spec"]["template"]
+    metadata = workload["metadata"]
     owner = {
         "apiVersion": "apps/v1",
         "kind": workload["kind"],

@@ -54,7 +54,8 @@ def record(directory: Path, cluster: str, run: Run) -> None:
 def limits(found: Found) -> Iterator[Limit]:
     """The limits whose figures were measured. Each judges the last run of its step."""
     last = {(cluster, run.step): run.figures for cluster, runs in found.items() for run in runs}
-    large, small = f"stubs-{TODAY}-1000", f"stubs-{TODAY}-100"
+    large = f"stubs-{TODAY}-1000"
+    small = f"stubs-{TODAY}-100"
     for what, step, name, bound in (
         ("time for one death, relative to 100 members", "death", "median_s", 1.5),
         ("CPU time at rest, relative to 100 members", "rest", "cpu_percent", 1.5),

@@ -170,7 +170,8 @@ class Site:
         """Create a Service for each address in `endpoints`, and write kube-proxy's rules on `nodes`."""
         for namespace in objects.NAMESPACES:
             self.call("POST", "/api/v1/namespaces", {"metadata": {"name": namespace}})
-        slices, services = [], []
+        slices = []
+        services = []
         for address, namespace in zip(endpoints, itertools.cycle(objects.NAMESPACES)):
             name = f"service-{len(slices)}"
             self.call("POST", f"/api/v1/namespaces/{namespace}/services", objects.service(name, address))
@@ -194,7 +195,8 @@ class Site:
         self.call("POST", "/api/v1/nodes", objects.node(name, address, _now()))
 
     def add_speaker_pod(self, node: str, address: str, *, ready: bool) -> None:
-        name = self._pods[node] = f"speaker-{next(self._serial)}"
+        name = f"speaker-{next(self._serial)}"
+        self._pods[node] = name
         self.call("POST", _PODS, objects.pod(name, node, self._daemon_set))
         self._report(name, address, ready=ready)
 
@@ -229,12 +231,13 @@ class Site:
         address = self.address(node)
         self.add_speaker_pod(node, address, ready=False)
         arguments = self._daemon_set["spec"]["template"]["spec"]["containers"][0]["args"]
-        process = self.speakers[node] = self.spawn(
+        process = self.spawn(
             node,
             node,
             [*VIPRING, *arguments, *self._speaker_flags, f"--kubeconfig={self._kubeconfig}"],
             **daemons.speaker_environment(node, address, _PRIVATE),
         )
+        self.speakers[node] = process
 
         def ready() -> bool:
             if process.poll() is not None:

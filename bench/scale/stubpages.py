@@ -78,7 +78,8 @@ class Pages:
         if query not in self._answers:
             self._answers[query] = asyncio.create_task(self._client.get(query))
         real = await self._answers[query]
-        name, body = self._names[address], real.content
+        name = self._names[address]
+        body = real.content
         if real.is_success and query.startswith("/status"):
             body = msgspec.json.encode(status_of(name, address, msgspec.json.decode(body), self._table))
         elif real.is_success and query.startswith("/journal"):

@@ -108,7 +108,8 @@ class Members:
 
     def _accused(self, receiver: str, news: Suspect | Dead) -> None:
         """Refute the accusation of a live stub, and pass the death of a silent one on."""
-        name, known = news.node, self._stubs[news.node]
+        name = news.node
+        known = self._stubs[news.node]
         if name not in self.silent and news.incarnation >= known.incarnation:
             self._stubs[name] = msgspec.structs.replace(known, incarnation=news.incarnation + 1)
             self._announce(name, self._stubs[name])
@@ -142,7 +143,8 @@ class Members:
 
     async def exchange(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Answer one state exchange."""
-        stream, message = StreamReader(_CONFIG, self._keys), None
+        stream = StreamReader(_CONFIG, self._keys)
+        message = None
         with contextlib.closing(writer), contextlib.suppress(OSError):
             while message is None and (data := await reader.read(1 << 20)):
                 message = stream.feed(data)
@@ -173,7 +175,8 @@ class Responders:
         self._signers = {name: signed.Signer(name, [key]) for name in settings.addresses}
         self._addresses = {name: socket.inet_aton(address) for name, address in settings.addresses.items()}
         self._names = {address: name for name, address in self._addresses.items()}
-        self._wire, self._mac = wire, wire.getsockname()[4]
+        self._wire = wire
+        self._mac = wire.getsockname()[4]
 
     def hello(self, name: str, to: bytes = BROADCAST, flags: int = 0) -> None:
         if name not in self._silent:
@@ -184,7 +187,8 @@ class Responders:
 
     def receive(self) -> None:
         data = self._wire.recv(128)
-        heard, trailer = arp.parse(data), signed.read(arp.trailer(data))
+        heard = arp.parse(data)
+        trailer = signed.read(arp.trailer(data))
         if trailer is None or not isinstance(heard, Said):
             return
         asked = self._names.get(heard.target_ip)
@@ -228,7 +232,8 @@ async def _obey(line: str, members: Members, responders: Responders, pages: Page
 async def _serve(settings: Settings) -> None:
     wire = socket.socket(socket.AF_PACKET, socket.SOCK_RAW)
     wire.bind(("eth0", _ETH_P_ARP))
-    members, pages = Members(settings), Pages(settings.addresses, settings.speaker_url)
+    members = Members(settings)
+    pages = Pages(settings.addresses, settings.speaker_url)
     responders = Responders(settings, members, wire)
     asyncio.get_running_loop().add_reader(wire, responders.receive)
     await asyncio.start_server(members.exchange, "0.0.0.0", settings.port)

@@ -30,7 +30,8 @@ class Update:
     """
 
     def __init__(self, size: int, source: Path, logs: Path, *, relay: bool) -> None:
-        site = self._site = Site(size, source, logs, [] if relay else ["--relay=off"])
+        site = Site(size, source, logs, [] if relay else ["--relay=off"])
+        self._site = site
         self._nodes = site.plan.names
         self._addresses = [str(POOL[1 + number]) for number in range(_SERVICES_A_NODE * size)]
         pods = {node.name: self._start_pod(node) for node in site.plan.nodes[:_PODS]}
@@ -41,7 +42,9 @@ class Update:
         self._settle()
 
     def _start_pod(self, node: NodePlan) -> str:
-        pod, gateway, address = f"pod-{node.name}", node.pod_network[1], node.pod_network[2]
+        pod = f"pod-{node.name}"
+        gateway = node.pod_network[1]
+        address = node.pod_network[2]
         ip([f"netns add {pod}"])
         sysctls.reset(pod)
         pair = f"link add veth0 type veth peer name eth0 netns {pod}"
@@ -64,18 +67,17 @@ class Update:
 
     def roll(self, percent: int) -> Figures:
         """Replace all speakers as the DaemonSet controller does: it rounds the share up, and goes on whenever a Pod is ready."""
-        site, at_once = self._site, math.ceil(len(self._nodes) * percent / 100)
+        site = self._site
+        at_once = math.ceil(len(self._nodes) * percent / 100)
         order = random.Random(percent).sample(self._nodes, len(self._nodes))
         command = [sys.executable, "-m", "bench.scale.clients", *self._addresses]
         with site.spawn(
             CLIENT.name, f"clients-{percent}", command, piped=True, PYTHONPATH=str(ROOT)
         ) as clients:
             clients.stdout.readline()
-            moves, deaths, began = (
-                site.logged("serviceAnnounced"),
-                site.logged("memberDead"),
-                time.monotonic(),
-            )
+            moves = site.logged("serviceAnnounced")
+            deaths = site.logged("memberDead")
+            began = time.monotonic()
             in_parallel(self._replace, order, at_once)
             seconds = time.monotonic() - began
             self._settle()

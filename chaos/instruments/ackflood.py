@@ -39,7 +39,8 @@ def flood(address: str, port: int) -> float:
         for number, source_port in enumerate(PORTS):
             if not number % _BURST:
                 time.sleep(max(began + number / PER_S - time.monotonic(), 0))
-            packet, started = _ack(addresses, source_port, port), time.perf_counter()
+            packet = _ack(addresses, source_port, port)
+            started = time.perf_counter()
             raw.send(packet)
             times.append(time.perf_counter() - started)
     return statistics.median(times)

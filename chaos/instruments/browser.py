@@ -111,7 +111,8 @@ def _run(groups: list[Group], profile: Path, out: TextIO) -> str:
     options = f"--user-data-dir={profile}", f"--host-resolver-rules={','.join(hosts)}", page.as_uri()
     command = ["setpriv", "--pdeathsig", "KILL", PROGRAM, *_FLAGS, *options]
     environment = {"PATH": "/usr/bin:/bin", "HOME": str(profile), "TMPDIR": str(profile)}
-    offset_s, said = time.monotonic() - time.time(), ""
+    offset_s = time.monotonic() - time.time()
+    said = ""
     with subprocess.Popen(command, stderr=subprocess.PIPE, env=environment, errors="replace") as browser:
         for said in browser.stderr or ():
             if found := re.search("WRONG(.*)END", said):

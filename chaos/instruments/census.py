@@ -28,7 +28,9 @@ _MOST_FAILURES: Final = 5
 
 def _ask(args: argparse.Namespace, source: str, port: int) -> tuple[str, str, str, float]:
     family = socket.AF_INET6 if ":" in args.address else socket.AF_INET
-    question, times, answer = b"\n".rjust(args.size), [], b""
+    question = b"\n".rjust(args.size)
+    times = []
+    answer = b""
     with socket.socket(family, socket.SOCK_DGRAM if args.udp else socket.SOCK_STREAM) as sock:
         sock.settimeout(_TIMEOUT_S)
         # Closing sends a reset and leaves no TIME_WAIT, so the port is free at once.
@@ -70,7 +72,8 @@ def main() -> None:
     parser.add_argument("--size", type=int, default=2, help="bytes of a question, and at least of its answer")
     parser.add_argument("--exchanges", type=int, default=1, help="questions on each connection")
     args = parser.parse_args()
-    rows, failures = [], 0
+    rows = []
+    failures = 0
     for source, port in zip(itertools.cycle(args.sources), range(*args.ports)):
         rows.append(_ask(args, source, port))
         failures += not rows[-1][1]

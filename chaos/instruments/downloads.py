@@ -23,7 +23,9 @@ _CONNECT_WITHIN_S: Final = 10.0
 
 
 def _mbit_s(connections: Sequence[socket.socket], seconds: float) -> float:
-    buffer, received, began = bytearray(1 << 22), 0, time.monotonic()
+    buffer = bytearray(1 << 22)
+    received = 0
+    began = time.monotonic()
     while time.monotonic() < began + seconds:
         time.sleep(_READ_EVERY_S)
         for connection in connections:

@@ -74,7 +74,8 @@ def _connect(
             if wanted.kind == "api":
                 # The client sends no secret, so it need not verify the server.
                 tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-                tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+                tls.check_hostname = False
+                tls.verify_mode = ssl.CERT_NONE
                 link.sock = tls.wrap_socket(link.sock)
             if wanted.tied_to in {greet(link), ""}:
                 link.sock.settimeout(None)
@@ -131,7 +132,8 @@ def _grpc(wanted: Connection, opened: Opened) -> None:
     host = f"[{wanted.address}]" if ":" in wanted.address else wanted.address
     while True:
         with grpc.insecure_channel(f"{host}:{wanted.port}") as channel:
-            call, tied = channel.unary_unary("/back/Name"), False
+            call = channel.unary_unary("/back/Name")
+            tied = False
             with contextlib.suppress(grpc.RpcError):
                 tied = call(b"", timeout=_ATTEMPT_S).decode() == wanted.tied_to
             if tied:

@@ -43,7 +43,8 @@ class Watcher:
         self._out = out
         self._forget_s = forget_s
         entry = socket.if_nametoindex(interface), vip
-        self._question, self._deletion = question(*entry), deletion(*entry)
+        self._question = question(*entry)
+        self._deletion = deletion(*entry)
         self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 0)
         self._before: str | None = None
         self._due = time.monotonic()

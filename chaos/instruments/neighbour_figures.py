@@ -79,10 +79,12 @@ def astray_s(record: NeighbourRecord, owned: Iterable[Interval], *, since: float
     for entry, following in itertools.zip_longest(record.entries, record.entries[1:]):
         if not entry.mac:
             continue
-        begins, ends = max(entry.at, since), min(following.at if following is not None else until, until)
+        begins = max(entry.at, since)
+        ends = min(following.at if following is not None else until, until)
         astray: float | None = None
         for interval in seen:
-            start, end = max(interval.start, begins), min(interval.end, ends)
+            start = max(interval.start, begins)
+            end = min(interval.end, ends)
             if start >= end:
                 continue
             if not interval.owners or entry.mac in interval.owners:

@@ -84,7 +84,8 @@ class Observer:
             wire = wire_of(vip)
             sender = self._senders[wire][self._number % len(self._senders[wire])]
             self._asked[sender] = self._number
-            at, asking = time.monotonic(), self._sockets[wire]
+            at = time.monotonic()
+            asking = self._sockets[wire]
             asking.send(wire.question(asking.getsockname()[4], sender, vip))
             self.add("q", self._number, text_of(vip), at)
             if pace_s:
@@ -110,7 +111,8 @@ class Observer:
                 self._receive(said, time.monotonic())
 
     def _receive(self, said: Said, now: float) -> None:
-        vip, who = text_of(said.sender), said.mac.hex(":")
+        vip = text_of(said.sender)
+        who = said.mac.hex(":")
         if said.sender == said.target:
             self.add("g", vip, who, "request" if said.asks else "reply", now)
         elif not said.asks and said.target in self._asked:
@@ -134,7 +136,8 @@ def observe_once(observer: Observer, out: TextIO) -> None:
 
 def observe(observer: Observer, out: TextIO, stopped: list[bool]) -> None:
     """Send requests and record replies until `stopped` is not empty. Then listen for two more intervals."""
-    due = flush = time.monotonic()
+    due = time.monotonic()
+    flush = due
     end: float | None = None
     while True:
         now = time.monotonic()

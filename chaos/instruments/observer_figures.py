@@ -144,7 +144,8 @@ def _union_s(
         for interval in intervals(record, vip)
         if wanted(interval.owners) and interval.end > since and interval.start < until
     )
-    total, reached = 0.0, since
+    total = 0.0
+    reached = since
     for start, end in spans:
         total += max(0.0, end - max(start, reached))
         reached = max(reached, end)

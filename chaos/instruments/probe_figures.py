@@ -161,7 +161,8 @@ def longest_pause_s(record: ProbeRecord, *, since: float, until: float) -> float
 
 def without_lost_in(record: ProbeRecord, spans: Iterable[tuple[float, float]]) -> ProbeRecord:
     """Return the record without the lost requests that were sent within one of `spans` (monotonic seconds)."""
-    found, answered = tuple(spans), {answer.number for answer in record.answered}
+    found = tuple(spans)
+    answered = {answer.number for answer in record.answered}
     sent = (
         question
         for question in record.sent

@@ -104,7 +104,9 @@ def _ahead_s() -> float:
     """Return the wall clock's offset from the monotonic clock, from the quickest of five readings."""
     looks = []
     for _ in range(5):
-        before, wall, after = time.monotonic(), time.time(), time.monotonic()
+        before = time.monotonic()
+        wall = time.time()
+        after = time.monotonic()
         looks.append((after - before, wall - before))
     return min(looks)[1]
 
@@ -113,19 +115,22 @@ def record(
     taps: Mapping[Wire, socket.socket], out: TextIO, networks: Collection[Network], stopped: list[bool]
 ) -> None:
     """Record frames until `stopped` is not empty."""
-    flush, ahead = time.monotonic(), _ahead_s()
+    flush = time.monotonic()
+    ahead = _ahead_s()
     while not stopped:
         select.select(taps.values(), [], [], FLUSH_S)
         for at, said in heapq.merge(*(_said(wire, found) for wire, found in taps.items()), key=itemgetter(0)):
             kind = kind_of(said, networks)
             if kind is not None:
-                macs, addresses = (said.source, said.to), (said.sender, said.target)
+                macs = (said.source, said.to)
+                addresses = (said.sender, said.target)
                 _add(out, "f", kind, *(mac.hex(":") for mac in macs), *map(text_of, addresses), at - ahead)
         now = time.monotonic()
         if now >= flush:
             out.flush()
             # The offset is measured again, because the wall clock may have been adjusted.
-            flush, ahead = now + FLUSH_S, _ahead_s()
+            flush = now + FLUSH_S
+            ahead = _ahead_s()
     statistics = (found.getsockopt(_SOL_PACKET, _PACKET_STATISTICS, 8) for found in taps.values())
     _add(out, "end", time.monotonic(), sum(struct.unpack("=II", one)[1] for one in statistics))
 

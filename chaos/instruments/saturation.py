@@ -30,7 +30,8 @@ def upload(address: str, port: int, seconds: float) -> None:
 
 def stream(address: str, port: int, seconds: float, mbit_s: float) -> None:
     """Send datagrams at a fixed rate."""
-    interval_s, began = 8 * len(_PAYLOAD) / (mbit_s * 1e6), time.monotonic()
+    interval_s = 8 * len(_PAYLOAD) / (mbit_s * 1e6)
+    began = time.monotonic()
     with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM) as sock:
         for number in range(int(seconds / interval_s)):
             if (early_s := began + number * interval_s - time.monotonic()) > 0:

@@ -41,7 +41,8 @@ async def _receive(sock: socket.socket, target: tuple[str, int]) -> None:
 
 
 async def _download(target: tuple[str, int], port: int, out: TextIO) -> None:
-    began, result = time.monotonic(), OK
+    began = time.monotonic()
+    result = OK
     with socket.socket(socket.AF_INET6 if ":" in target[0] else socket.AF_INET) as sock:
         sock.setblocking(False)
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER)

@@ -63,7 +63,10 @@ _BLOCK_INTERVAL_S: Final = 0.005
 _TCP_INFO: Final = struct.Struct("B23xI72xI")
 """tcpi_state, tcpi_unacked and tcpi_total_retrans of linux/tcp.h."""
 _ESTABLISHED: Final = 1
-_TCP_REPAIR, _TCP_REPAIR_QUEUE, _TCP_QUEUE_SEQ, _TCP_SEND_QUEUE = 19, 20, 21, 2
+_TCP_REPAIR = 19
+_TCP_REPAIR_QUEUE = 20
+_TCP_QUEUE_SEQ = 21
+_TCP_SEND_QUEUE = 2
 
 
 def _reason(error: OSError) -> str:
@@ -172,7 +175,10 @@ class Client:
         return answer.decode().split()
 
     async def _request(self, kind: socket.SocketKind = socket.SOCK_STREAM) -> None:
-        number, started, pod, error = next(self._numbers), time.monotonic(), "", ""
+        number = next(self._numbers)
+        started = time.monotonic()
+        pod = ""
+        error = ""
         with self._socket(kind) as sock:
             try:
                 async with asyncio.timeout(REQUEST_TIMEOUT_S):
@@ -190,7 +196,10 @@ class Client:
             await self._connection(asyncio.Event(), busy=number % 2 == 0 and number < 2 * CONNECTIONS)
 
     async def _connection(self, opened: asyncio.Event, *, busy: bool) -> None:
-        pod, peer, longest, error = "", "", 0.0, ""
+        pod = ""
+        peer = ""
+        longest = 0.0
+        error = ""
         with self._socket() as sock:
             try:
                 async with asyncio.timeout(self._open_within_s):
@@ -250,7 +259,9 @@ class Client:
         return len(_BLOCK)
 
     async def _transfer(self, step: Callable[[socket.socket], Coroutine[None, None, int]]) -> None:
-        moved, longest, error = 0, 0.0, ""
+        moved = 0
+        longest = 0.0
+        error = ""
         with self._socket() as sock:
             await self._loop.sock_connect(sock, self._target)
             self.record("ready", time.monotonic())
@@ -320,8 +331,13 @@ class ReconnectingClient(Client):
 
     # The standard library has @override only from Python 3.12 on.
     async def _connection(self, opened: asyncio.Event, *, busy: bool) -> None:  # type: ignore[explicit-override]
-        port, resets, answered = next(self._ports), 0, time.monotonic()
-        pod, peer, longest, error = "", "", 0.0, ""
+        port = next(self._ports)
+        resets = 0
+        answered = time.monotonic()
+        pod = ""
+        peer = ""
+        longest = 0.0
+        error = ""
         while error != TIMEOUT and not self._stopped.is_set():
             with self._socket(port=port) as sock:
                 # Conntrack ignores only numbers below an old entry's. The kernel's own are higher for the first two minutes.

@@ -115,7 +115,8 @@ class _Sender:
             self._out.write(json.dumps([self._client.name, started, body, error, waited, outcome]) + "\n")
 
         slow = asyncio.get_running_loop().call_later(TIMEOUT_S, write, "", None, "timeout")
-        patient, kept = self._client.patient, bool(self._idle)
+        patient = self._client.patient
+        kept = bool(self._idle)
         body, outcome = await self._attempt(PATIENCE_S if patient else TIMEOUT_S)
         if patient and kept and outcome in _CONNECTION_LOST:
             write("", None, outcome)

@@ -90,7 +90,8 @@ def _instructions(lab: Lab, address: str | None, url: str) -> Iterator[str]:
     scripts = sysconfig.get_path("scripts")
     if shutil.which("vipring") is None and shutil.which("vipring", path=scripts):
         yield f'export PATH={shlex.quote(scripts)}:"$PATH"'
-    node, client = lab.nodes[0], shlex.join(lab.entrance(CLIENT.name))
+    node = lab.nodes[0]
+    client = shlex.join(lab.entrance(CLIENT.name))
     yield "vipring status"
     yield f"vipring lab --power-off {node}   # cuts a node's power"
     yield f"vipring lab --power-on {node}    # restores it"

@@ -154,7 +154,8 @@ class Peer:
             run_s=run_s,
         )
         self._next += 1
-        event, answers = anyio.Event(), list[Reply]()
+        event = anyio.Event()
+        answers = list[Reply]()
         self._open[request.id] = (event, answers)
         try:
             write(self._sink, request)

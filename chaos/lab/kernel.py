@@ -225,7 +225,8 @@ def set_capabilities(keep: Iterable[str]) -> None:
     execve by uid 0 sets the first two anew, within the bounding set.
     """
     mask = sum(1 << CAPABILITIES.index(name) for name in set(keep))
-    low, high = mask & 0xFFFFFFFF, mask >> 32
+    low = mask & 0xFFFFFFFF
+    high = mask >> 32
     header = struct.pack("=Ii", _CAP_VERSION_3, 0)
     _check(_libc.capset(header, struct.pack("=6I", low, low, 0, high, high, 0)), "capset")
 

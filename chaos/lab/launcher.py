@@ -36,7 +36,8 @@ _FOR_OTHERS = (
 
 def _enter_namespaces() -> None:
     """As root directly, otherwise inside a user namespace with our own uid as 0. Raises OSError."""
-    uid, gid = os.geteuid(), os.getegid()
+    uid = os.geteuid()
+    gid = os.getegid()
     if uid == 0:
         try:
             kernel.unshare(_NAMESPACES)

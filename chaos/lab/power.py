@@ -49,7 +49,8 @@ async def power_switch(lab: Lab) -> AsyncIterator[None]:
     turn = anyio.Lock()
 
     async def perform(request: _Request) -> _Answer:
-        node, state = request.node, "on" if request.on else "off"
+        node = request.node
+        state = "on" if request.on else "off"
         try:
             lab.plan.node(node)
             if request.on != (node in off):

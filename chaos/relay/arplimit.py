@@ -46,7 +46,8 @@ class _Count:
     @contextlib.asynccontextmanager
     async def setting(self, site: Site) -> AsyncIterator[None]:
         """Add Services until the owner has five, and start counting."""
-        lab, variant = site.lab, site.variant
+        lab = site.lab
+        variant = site.variant
         found = await planned_owners.services_of_one(lab.nodes, _SERVICES, variant.family, owner=site.owner)
         used = [site.addresses[name] for name in SERVICES]
         added = [(name, one) for name, (one,) in found.items() if one not in used][: _SERVICES - len(used)]
@@ -78,7 +79,8 @@ class _Count:
     async def survey(self, site: Site) -> ArpFrames:
         """Evaluate the frames since the case began."""
         rows = [line.split() for line in self._counter.lines()[1:] if line.endswith("\n")]
-        most, taken = {}, {ip_address(one).packed: math.inf for one in self._addresses if ":" not in one}
+        most = {}
+        taken = {ip_address(one).packed: math.inf for one in self._addresses if ":" not in one}
         failed_at = self._failed_at or math.inf
         for node in site.lab.plan.nodes:
             frames = sorted(

@@ -100,7 +100,8 @@ def _owner_first(site: Site) -> list[str]:
 
 async def drain_and_reboot(site: Site, *, place: int) -> None:
     """Drain one node, cut its power, boot it, uncordon it, and give it a new Pod. `place` 0 is the owner."""
-    node, kubectl = _owner_first(site)[place], Kubectl(site.stage, lambda _: None)
+    node = _owner_first(site)[place]
+    kubectl = Kubectl(site.stage, lambda _: None)
     if not kubectl.installed:
         raise ChaosError("kubectl is not installed; install it with: apt-get install kubernetes-client")
     async with _downloading(site):
@@ -133,7 +134,8 @@ async def _downloading(site: Site) -> AsyncIterator[None]:
     clients: list[_Downloads] = []
     with contextlib.ExitStack() as stack:
         for service in (CLUSTER, LOCAL):
-            path, first = site.lab.run_dir / f"{_RECORDS}-{next(_numbers)}-{service}.txt", site.first_port()
+            path = site.lab.run_dir / f"{_RECORDS}-{next(_numbers)}-{service}.txt"
+            first = site.first_port()
             target = site.addresses[service], PORT_SHIFT + backend.BULK_PORT
             words = *target, "--ports", first, first + PORT_BLOCK, "--out", path
             process = await run([sys.executable, "-I", "-S", timed_downloads.__file__, *map(str, words)])

@@ -143,8 +143,10 @@ async def _overload(site: Site) -> None:
 
 
 def _lossy_owner(percent: int) -> tuple[Case, Case]:
-    name, summary = f"yield-{percent}", f"the owner's cable loses {percent} % each way for {_FAULT_S} s"
-    away, back = (0, _MOVE_S), (_FAULT_S, _FAULT_S + _RETURN_S)
+    name = f"yield-{percent}"
+    summary = f"the owner's cable loses {percent} % each way for {_FAULT_S} s"
+    away = (0, _MOVE_S)
+    back = (_FAULT_S, _FAULT_S + _RETURN_S)
     return (
         _case(name, summary, partial(_lose, percent=percent), due_s=(away,), most_yields=1),
         _case(

@@ -102,7 +102,8 @@ class _SliceEvent(msgspec.Struct):
 
 async def _note_unready(site: Site, *, task_status: TaskStatus[None]) -> None:
     """Add the nodes to `site.unready` on which an endpoint that exists now stops being ready. A poll could miss it."""
-    api, selector = site.lab.api, f"kubernetes.io/service-name={LOCAL}"
+    api = site.lab.api
+    selector = f"kubernetes.io/service-name={LOCAL}"
     slices, version = await api.list(_SLICES, EndpointSlice, label_selector=selector)
     known = [one.addresses for piece in slices for one in piece.endpoints or ()]
     async with api.watch(_SLICES, {"labelSelector": selector, "resourceVersion": version}) as chunks:
@@ -231,7 +232,8 @@ async def _standby_is_down(site: Site) -> None:
 async def _new_services_after_upgrade(site: Site, *, options: Sequence[str] = ()) -> Wait:
     """Services are created for a while, because a controller may serve the first one and then be deleted."""
     await site.helm.upgrade(f"--set-string=controller.podAnnotations.restarted={next(_numbers)}", *options)
-    longest_s, end = 0.0, time.monotonic() + ADDRESS_WITHIN_S
+    longest_s = 0.0
+    end = time.monotonic() + ADDRESS_WITHIN_S
     while (began := time.monotonic()) < end:
         name = f"new-{next(_numbers)}"
         await site.lab.apply(install.echo_service(name))

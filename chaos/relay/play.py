@@ -111,7 +111,8 @@ async def play(site: Site, case: Case) -> Result:
         await start(key for key in case.clients if key[0] not in _REQUESTS)
         before = {name: await count(site) for name, count in case.never.items()}
         prelude = [await survey(site) for survey in case.prelude]
-        was_up, called = set(site.up), time.monotonic()
+        was_up = set(site.up)
+        called = time.monotonic()
         fault = await case.act(site) or called
         if not case.shuts_out:
             await _whole(requests, time.monotonic(), case.clean_s)
@@ -130,7 +131,8 @@ async def play(site: Site, case: Case) -> Result:
             figures = tuple(map(_as_closed, figures))
         grown = {name: await count(site) - before[name] for name, count in case.never.items()}
         surveys = (*prelude, *[await survey(site) for survey in case.surveys])
-    seconds, load = time.monotonic() - began, os.getloadavg()[0]
+    seconds = time.monotonic() - began
+    load = os.getloadavg()[0]
     return Result(case.name, str(site.variant), load, seconds, bool(dead), figures, grown, surveys)
 
 

@@ -477,7 +477,9 @@ async def _lab(variant: Variant, *, api_in_client: bool) -> Lab:
 
 
 async def _install(site: Site) -> None:
-    lab, way, variant = site.lab, site.stage.way, site.variant
+    lab = site.lab
+    way = site.stage.way
+    variant = site.variant
     await lab.apply(install.manifest("namespace.yaml"))
     if variant.helm:
         site.stage.daemon_set = SPEAKERS

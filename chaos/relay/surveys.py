@@ -350,7 +350,8 @@ async def small_mtu(site: Site) -> Shares:
 
     For layer 2. Raises ChaosError if it sends none.
     """
-    options, before = ["--size=4000", *await _more_clients(site)], await _too_big(site)
+    options = ["--size=4000", *await _more_clients(site)]
+    before = await _too_big(site)
     found = await shares(site, LOCAL, what=f"answers over an MTU of {SMALL_MTU}", options=options)
     if await _too_big(site) == before:
         raise ChaosError("no answer was too big for the router")

@@ -49,7 +49,8 @@ async def _reset(stage: Stage, _node: str) -> float:
 
 async def _stand_still(stage: Stage, _node: str) -> float:
     """Freeze the router. Every speaker must log the session's end exactly once, and then reconnect."""
-    started, wall = time.monotonic(), time.time()
+    started = time.monotonic()
+    wall = time.time()
     _router(stage).signal(signal.SIGSTOP)
     try:
         await anyio.sleep(stage.scene.lasts_s)
@@ -76,7 +77,8 @@ async def _stand_still(stage: Stage, _node: str) -> float:
 
 async def _storm(stage: Stage, _node: str) -> float:
     """Create many Services, and delete them again. Record how long the router takes to follow each step."""
-    services, names = "/api/v1/namespaces/default/services", [f"storm-{n}" for n in range(_STORM)]
+    services = "/api/v1/namespaces/default/services"
+    names = [f"storm-{n}" for n in range(_STORM)]
     before = set(await _router(stage).kernel_routes())
 
     async def known(count: int) -> bool:

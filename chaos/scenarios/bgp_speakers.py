@@ -46,7 +46,8 @@ async def _empty(stage: Stage, node: str) -> float:
 
     Its power is cut once its routes are withdrawn. The measurement begins with the maintenance.
     """
-    facts, before = stage.scene.facts, await _paths(stage, node)
+    facts = stage.scene.facts
+    before = await _paths(stage, node)
     await stage.cordon(node, True)
     await anyio.sleep(_CORDONED_S)
     stage.scene.require(

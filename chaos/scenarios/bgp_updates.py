@@ -63,7 +63,8 @@ def _with_requests(fault: Fault) -> Fault:
     """
 
     async def measured(stage: Stage, node: str) -> float:
-        lab, scene = stage.lab, stage.scene
+        lab = stage.lab
+        scene = stage.scene
         # Each run has its own source ports, because conntrack remembers those of the last one.
         first = 10_000 + scene.number % 4 * 5_000
         client = await running.start_traffic(

@@ -7,7 +7,8 @@ from chaos.scenarios.acts.pods import renew_speakers
 from chaos.scenarios.model import ALWAYS, Scenario
 from chaos.stage import Stage
 
-STOP_S, RUN_S = 0.09, 0.01
+STOP_S = 0.09
+RUN_S = 0.01
 
 
 async def _fault(stage: Stage, node: str) -> float:

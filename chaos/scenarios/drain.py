@@ -65,7 +65,8 @@ async def _owned(stage: Stage, node: str, *, owned: bool) -> None:
 
 async def _drain(stage: Stage, node: str) -> float:
     """Cordon the node and delete its backend, like `kubectl drain`. Then uncordon it, and start a new one."""
-    pods, number = "/api/v1/namespaces/default/pods", stage.scene.number
+    pods = "/api/v1/namespaces/default/pods"
+    number = stage.scene.number
     await stage.cordon(node, True)
     started = time.monotonic()
     await stage.lab.api.delete(f"{pods}/first-{number}")

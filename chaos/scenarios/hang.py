@@ -64,7 +64,9 @@ def _fault(parts: Collection[Part]) -> Fault:
 
 async def _random(stage: Stage, node: str) -> float:
     """Stall random parts for 0.2 to 1.5 s each time, with pauses of 0.3 to 2 s."""
-    rng, first, left = stage.scene.rng, None, RANDOM_FOR_S
+    rng = stage.scene.rng
+    first = None
+    left = RANDOM_FOR_S
     while left > 0:
         seconds, pause = rng.uniform(0.2, 1.5), rng.uniform(0.3, 2.0)
         parts = rng.choice((_SPEAKER, _RESPONDER, _BOTH))

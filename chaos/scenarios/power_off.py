@@ -35,9 +35,12 @@ async def _asked_for_all(stage: Stage, node: str) -> float:
 
     The observer watches only a few addresses, and an announcement does not prove that its sender answers.
     """
-    fault, scene = await power_off(stage, node), stage.scene
+    fault = await power_off(stage, node)
+    scene = stage.scene
     await anyio.sleep(max(0.0, fault + _BACK_S - time.monotonic()))
-    record, silent, several = stage.lab.run_dir / "all.jsonl", list(scene.owners), list[str]()
+    record = stage.lab.run_dir / "all.jsonl"
+    silent = list(scene.owners)
+    several = list[str]()
     for _ in range(_ASKED):
         if silent:
             found = await running.ask_once(stage.lab.observer_exec, record, silent)
@@ -72,7 +75,9 @@ def turns(evidence: Evidence, batch: int = 0) -> Mapping[str, float]:
         return {}
     lost = [vip for vip, owner in evidence.owned.items() if owner in evidence.victims]
     families = [[vip for vip in lost if (":" in vip) is six] for six in (False, True)]
-    since, until, frames = evidence.fault, evidence.end, evidence.frames
+    since = evidence.fault
+    until = evidence.end
+    frames = evidence.frames
     return {
         "out_of_turn": sum(
             recorder_figures.out_of_turn(frames, vips, since=since, until=until, batch=batch)

@@ -88,7 +88,8 @@ async def _until_held(stage: Stage, node: str, began: float) -> None:
 
     Which speaker is first depends on the order in which memberlist's timers declare members dead.
     """
-    scene, held_ones = stage.scene, list[tuple[str, str]]()
+    scene = stage.scene
+    held_ones = list[tuple[str, str]]()
 
     async def held() -> bool:
         views = await stage.statuses([name for name in stage.nodes if name != node])
@@ -148,7 +149,8 @@ def announcers_until_hit(
 
 def _look_at_covered(stage: Stage, seen: recorder_figures.FrameRecord, off: str, at: float) -> None:
     """Record as `covered_s` the time from the power cut until all addresses of `off` were announced again."""
-    scene, mac = stage.scene, stage.lab.node_mac(off)
+    scene = stage.scene
+    mac = stage.lab.node_mac(off)
     of_off = {vip: mac for vip, owner in scene.owners.items() if owner == off}
     covered = recorder_figures.back_s(seen, of_off, since=at)
     scene.require(covered is not None, f"not every address of {off} was announced again inside the cut")
@@ -163,7 +165,8 @@ def look(evidence: Evidence) -> dict[str, float]:
     `moved_in_the_cut` counts the addresses that moved during the cut or its healing. A move does not count if the
     scenario had stopped the owner before it.
     """
-    since, until = evidence.fault, evidence.end
+    since = evidence.fault
+    until = evidence.end
     silent_s = observer_figures.longest_silence_s(
         evidence.observer, since=since, until=until, vips=[evidence.vip]
     )
@@ -171,7 +174,8 @@ def look(evidence: Evidence) -> dict[str, float]:
         return {"own_silent_s": silent_s}
     moved = 0
     for vip, owner in evidence.owned.items():
-        own, at = {vip: evidence.macs[owner]}, evidence.ended.get(owner, until)
+        own = {vip: evidence.macs[owner]}
+        at = evidence.ended.get(owner, until)
         moved += len(recorder_figures.moved(evidence.frames, own, since=since, until=at))
     return {"own_silent_s": silent_s, "moved_in_the_cut": moved}
 

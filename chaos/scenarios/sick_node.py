@@ -20,7 +20,8 @@ _RETURN_WITHIN_S: Final = 420.0
 
 
 async def _heavy_loss(stage: Stage, node: str) -> float:
-    scene, mac = stage.scene, stage.lab.node_mac(node)
+    scene = stage.scene
+    mac = stage.lab.node_mac(node)
     others = [each for each in stage.nodes if each != node]
 
     async def moved() -> bool:

@@ -81,7 +81,8 @@ class _Run:
         return passed
 
     async def _play(self, site: Site) -> None:
-        player, began = Player(site), time.monotonic()
+        player = Player(site)
+        began = time.monotonic()
         for planned in self._replayed or self._rounds(lambda: time.monotonic() - began):
             self._append("schedule.jsonl", planned)
             if violations := await player.prepare(routed=planned.routed):

@@ -160,7 +160,8 @@ async def _serve() -> None:
                 answer = connections
             case Close():
                 await _cancel(holders)
-                connections, holders = [], []
+                connections = []
+                holders = []
         print(msgspec.json.encode(answer).decode(), flush=True)
 
 

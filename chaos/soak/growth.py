@@ -58,15 +58,18 @@ class _JournalPart(msgspec.Struct):
 
 async def _journal_bytes(site: Site) -> int:
     pod = (await site.stage.speaker_pods())[SPARED].metadata.name
-    path, size = f"/api/v1/{SYSTEM}/pods/{pod}:{STATUS_PORT}/proxy/journal", 0
+    path = f"/api/v1/{SYSTEM}/pods/{pod}:{STATUS_PORT}/proxy/journal"
+    size = 0
     for log in _JOURNAL_LOGS:
-        start, more = 0, True
+        start = 0
+        more = True
         while more:
             wanted = dict.fromkeys(_JOURNAL_LOGS, "off") | {log: str(start)}
             page = await site.lab.api.get(path, dict[str, msgspec.Raw], **wanted)
             part = msgspec.json.decode(page[log], type=_JournalPart)
             size += sum(len(entry) + 1 for entry in part.entries)
-            start, more = part.first + len(part.entries), part.more
+            start = part.first + len(part.entries)
+            more = part.more
     return size
 
 

@@ -126,9 +126,11 @@ async def owners(site: Site, view: View) -> AsyncIterator[str]:
 
 async def segment(site: Site, view: View) -> AsyncIterator[str]:
     """Only the owner answers ARP or NDP, nobody answers for a former address, and the client's entries are right."""
-    nodes, request = site.stage.macs(), Resolve([*view.owners, *view.former[-_ASKED_FORMER:]])
+    nodes = site.stage.macs()
+    request = Resolve([*view.owners, *view.former[-_ASKED_FORMER:]])
     for address, macs in (await site.clients[OBSERVER.name].ask(request, dict[str, list[str]])).items():
-        answering, owner = [nodes.get(mac, mac) for mac in macs], view.owners.get(address)
+        answering = [nodes.get(mac, mac) for mac in macs]
+        owner = view.owners.get(address)
         if answering != [owner] * (owner is not None):
             yield f"{answering} answer for {address}, whose owner is {owner}"
     for entry in msgspec.json.decode(await site.shell(CLIENT.name, "ip -json neighbour")):
@@ -257,7 +259,8 @@ class Checker:
 
     async def settle(self, checks: Collection[Check] = ALL) -> list[str]:
         """Wait until all checks pass in one go. Returns what is still wrong after SETTLE_S."""
-        began, self.waited_for = time.monotonic(), {}
+        began = time.monotonic()
+        self.waited_for = {}
         while True:
             waited_s = time.monotonic() - began
             last = waited_s > SETTLE_S

@@ -93,7 +93,8 @@ def tenant_services(number: int) -> dict[str, Spec]:
     """The Services of a short-lived namespace. Their names are new, and so are their addresses for 680 tenants."""
     found = {}
     for index in range(_TENANT_SIZE):
-        network, serial = _TENANT_NETWORKS[index % 3 == 2], number * _TENANT_SIZE + index
+        network = _TENANT_NETWORKS[index % 3 == 2]
+        serial = number * _TENANT_SIZE + index
         found[f"tenant-{number}/service-{serial}"] = Spec(
             address=str(network[serial % network.num_addresses]),
             local=index % 2 == 1,

@@ -71,12 +71,16 @@ class Player:
 
     async def play(self, planned: Round) -> Outcome:
         """Play a round after `prepare`. Raises ChaosError, LabError or ClusterError if the lab fails."""
-        site, before, began, kept = self._site, self._view, time.monotonic(), 0
+        site = self._site
+        before = self._view
+        began = time.monotonic()
+        kept = 0
         assert before is not None
         skipped, violations = await self._play_steps(planned.steps, self._targets(before))
         ended = time.monotonic()
         violations += await self._checker.settle()
-        settled, waited_for = time.monotonic(), self._checker.waited_for
+        settled = time.monotonic()
+        waited_for = self._checker.waited_for
         try:
             if not violations:
                 self._view = await self._checker.look()
@@ -118,7 +122,10 @@ class Player:
         self, steps: Collection[Step], targets: list[Target]
     ) -> tuple[list[str], list[str]]:
         """Returns the steps that found no target, and those that the lab could not carry out."""
-        site, skipped, failed, open_steps = self._site, [], [], len(steps)
+        site = self._site
+        skipped = []
+        failed = []
+        open_steps = len(steps)
 
         async def play(step: Step) -> None:
             nonlocal open_steps
@@ -154,7 +161,8 @@ class Player:
 
     async def _answered(self, wanted: Collection[tuple[str, int]], seconds: float) -> set[tuple[str, int]]:
         """Those of these connections that get a further answer within so many seconds."""
-        before, deadline = await self._hold(), time.monotonic() + seconds
+        before = await self._hold()
+        deadline = time.monotonic() + seconds
         while True:
             await anyio.sleep(_ANSWER_S / 2)
             now = await self._hold()
@@ -165,7 +173,8 @@ class Player:
 
     async def _planned_move(self, planned: Round, view: View) -> tuple[int, list[str]]:
         """Every working connection must survive it, however it began. Returns their number, and the violations."""
-        site, node = self._site, planned.moved_node
+        site = self._site
+        node = planned.moved_node
         working = await self._answered(await self._hold(self._targets(view)), _ANSWER_S)
         written = await rules.read(site, node)
 

@@ -79,7 +79,8 @@ async def read(site: Site, node: str) -> Tables:
 
     Raises LabError if one is missing.
     """
-    rules, sets = 0, {}
+    rules = 0
+    sets = {}
     for family in ("ip", "ip6"):
         listed = await site.shell(node, f"nft --json list table {family} vipring_relay")
         for entry in msgspec.json.decode(listed)["nftables"]:

@@ -35,13 +35,15 @@ def _targets(*, routed: bool) -> dict[str, list[str]]:
 
 def draw(seed: int, number: int, *, routed: bool) -> Round:
     """One round. It depends on nothing but these arguments."""
-    rng, targets = random.Random(f"{seed} {number}"), _targets(routed=routed)
+    rng = random.Random(f"{seed} {number}")
+    targets = _targets(routed=routed)
     # Steps with the same target interact most, so one node and one Service are drawn far more often.
     favourites = rng.choice(targets["node"]), rng.choice(targets["service"])
     for values in targets.values():
         values.extend([each for each in favourites if each in values] * len(values))
     weights = [action.weight * (routed or not action.routed) for action in ACTIONS.values()]
-    at, steps = 0.0, []
+    at = 0.0
+    steps = []
     for name in rng.choices(list(ACTIONS), weights, k=rng.randint(*_STEPS)):
         action = ACTIONS[name]
         kind, target = rng.choice(action.kinds), rng.choice(targets[action.target])

@@ -54,7 +54,8 @@ class Client:
     def __init__(self, process: Process) -> None:
         assert process.stdin is not None
         assert process.stdout is not None
-        self._requests, self._answers = process.stdin, BufferedByteReceiveStream(process.stdout)
+        self._requests = process.stdin
+        self._answers = BufferedByteReceiveStream(process.stdout)
 
     async def ask(self, request: client.Request, answer: type[T]) -> T:
         """Send a request, and wait for its answer. Only one task may ask at a time."""
@@ -186,7 +187,9 @@ def source_through(node: str, address: str) -> str:
 async def _route_through_each_node(site: Site) -> None:
     for node in site.lab.plan.nodes:
         for via, network in ((node.address, DATA_NETWORK), (node.address6, DATA_NETWORK6)):
-            ip, source, table = f"ip -{via.version}", source_through(node.name, str(via)), 100 + node.index
+            ip = f"ip -{via.version}"
+            source = source_through(node.name, str(via))
+            table = 100 + node.index
             await site.shell(
                 STRANGER.name,
                 f"{ip} address add {source}/{network.prefixlen} dev eth0 {'nodad' * (via.version == 6)}\n"

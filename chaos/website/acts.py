@@ -141,7 +141,8 @@ async def link_cut(
     await site.settled()
     site.ring_is_fresh = False
     async with idle.counting(site, node) as connections, recorded(site) as changes:
-        cut = site.last_cut = min([await site.lab.disconnect(node, network) for network in networks])
+        cut = min([await site.lab.disconnect(node, network) for network in networks])
+        site.last_cut = cut
         await anyio.sleep(cut + seconds - time.monotonic())
         back = min([await site.lab.connect(node, network) for network in networks])
         print(f"  {node} was cut off from {wall_clock(cut)} to {wall_clock(back)}", flush=True)
@@ -263,7 +264,8 @@ async def drain(site: Site, node: str) -> None:
 async def roll_reporters(site: Site) -> Result:
     """Two rollouts, because the scheduler may be right once by chance."""
     await _rolled(site, _REPORTERS)
-    longest_s, crowded = 0.0, 0
+    longest_s = 0.0
+    crowded = 0
     for _ in range(2):
         began = time.monotonic()
         await _roll(site, _REPORTERS)

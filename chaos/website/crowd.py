@@ -25,7 +25,8 @@ OPT_IN: Final = {"vipring.io/mark-unready": "true"}
 
 async def fill(site: Site, node: str) -> None:
     """The node's kubelet is stopped for good, or it would run the Pods. Its nginx answers on their addresses."""
-    lab, plan = site.lab, site.lab.plan.node(node)
+    lab = site.lab
+    plan = site.lab.plan.node(node)
     addresses = {
         f"crowd-{number}": str(plan.pod_network[_FIRST_ADDRESS + number]) for number in range(PODS - 1)
     }

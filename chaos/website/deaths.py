@@ -172,7 +172,8 @@ async def _death(site: Site, node: str, *, steered: bool) -> Result:
 
         await until("connections stay open", all_ended, WITHIN_S)
         clean = await running.clean_for(acts.CLEAN_S, since=cut, until=cut + GIVE_UP_S)
-        ends, watched_s = holding.ends(), time.monotonic() - cut
+        ends = holding.ends()
+        watched_s = time.monotonic() - cut
         outages = {name: clients.outage(running.requests(), name, cut) for name in running.names}
     hangs = {
         Time(name): round(ends[name].at - cut if name in ends else watched_s, 3) for name in holding.names

@@ -91,7 +91,8 @@ async def counting(site: Site, node: str) -> AsyncIterator[Mapping[Count, int]]:
 
     A connection does not count if its Pod was deleted. Raises ChaosError, LabError or ClusterError.
     """
-    lab, wanted = site.lab, await _connections(site)
+    lab = site.lab
+    wanted = await _connections(site)
     held_by: dict[str, list[Connection]] = {}
     for path, connection in wanted.items():
         held_by.setdefault("" if path.target is Target.LOAD_BALANCER else path.source, []).append(connection)

@@ -144,7 +144,8 @@ class Site:
 
     async def power_off(self, node: str) -> float:
         """Cut a node's power until `boot`. Returns when, in monotonic seconds."""
-        self._off, self.deaths = node, self.deaths + 1
+        self._off = node
+        self.deaths = self.deaths + 1
         self.last_cut = await self.lab.power_off(node)
         return self.last_cut
 
@@ -153,7 +154,8 @@ class Site:
 
         Kubernetes may not have noticed its death.
         """
-        node, self._off = self._off, ""
+        node = self._off
+        self._off = ""
         if not node:
             return
         booted = int(time.time())
@@ -373,7 +375,8 @@ async def _install_website(site: Site, traefik: Path) -> None:
 
 async def install_vipring(site: Site) -> None:
     """The chart, with the layout's reporters, and the pool."""
-    lab, values = site.lab, []
+    lab = site.lab
+    values = []
     for node in site.layout.reporters:
         await lab.api.patch(
             f"/api/v1/nodes/{node}", {"metadata": {"labels": {_REPORTER_LABEL: "here"}}}, msgspec.Raw

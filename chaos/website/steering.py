@@ -79,7 +79,8 @@ def _sockets(source: str) -> list[str]:
 
 async def traefiks_served_by(site: Site, node: str) -> list[str]:
     """The node of each other Traefik that is connected to this node's API server, and to no other."""
-    lab, found = site.lab, []
+    lab = site.lab
+    found = []
     for source, other in (await _other_traefiks(site, node)).items():
         if [one for one in lab.nodes if await output(lab, one, "ss", "-Htn", *_sockets(source))] == [node]:
             found.append(other)
@@ -91,7 +92,8 @@ async def lead_traefiks_to(site: Site, node: str) -> None:
 
     A temporary rule leads the new ones here.
     """
-    lab, sources = site.lab, await _other_traefiks(site, node)
+    lab = site.lab
+    sources = await _other_traefiks(site, node)
 
     async def led() -> bool:
         for other in set(lab.nodes) - {node}:

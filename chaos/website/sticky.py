@@ -77,7 +77,8 @@ async def _prepare(site: Site) -> None:
 @contextlib.asynccontextmanager
 async def _sessions(site: Site) -> AsyncIterator[clients.Clients]:
     lab = site.lab
-    caller, cluster_ip = await site.pod(CALLER, lab.nodes[-1]), await site.cluster_ip(AFFINITY)
+    caller = await site.pod(CALLER, lab.nodes[-1])
+    cluster_ip = await site.cluster_ip(AFFINITY)
     block = _SOURCES[site.deaths % len(_SOURCES)]
     sources = [str(lab.plan.nodes[-1].pod_network[block + n]) for n in range(SESSIONS)]
     await add_addresses(caller, sources)

@@ -229,9 +229,13 @@ class EventQueue:
         share = self._share(post.key)
         known = share.known
         if isinstance(post, Create):
-            name, count, since = post.event.metadata.name, post.event.count, now
+            name = post.event.metadata.name
+            count = post.event.count
+            since = now
         else:
-            name, count, since = post.name, post.repeat.count, known[post.key].since
+            name = post.name
+            count = post.repeat.count
+            since = known[post.key].since
         _settle(share, post.key, count - known[post.key].count if isinstance(post, Patch) else count)
         known[post.key] = _Known(name, count, since)
         known.move_to_end(post.key)

@@ -233,7 +233,9 @@ class ApiClient:
         """
         for last_try in (False, True):
             items: list[T] = []
-            token, size, asked = "", limit, 0
+            token = ""
+            size = limit
+            asked = 0
             try:
                 while asked < MAX_PAGES * limit:
                     asked += size
@@ -428,7 +430,8 @@ async def _decompressed(chunks: AsyncIterator[bytes], what: str) -> AsyncGenerat
 
 async def _bounded_body(response: httpx2.Response, limit: int, what: str) -> bytes:
     """Read a response's body. Raises TooLargeError if it exceeds `limit` bytes after decompression."""
-    body, chunks = bytearray(), _chunks(response, what)
+    body = bytearray()
+    chunks = _chunks(response, what)
     if response.headers.get("Content-Encoding", "").lower() == "gzip":
         chunks = _decompressed(chunks, what)
     async for chunk in chunks:

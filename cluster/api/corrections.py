@@ -51,7 +51,9 @@ class Corrections:
 
     def reset(self) -> None:
         """Forget all corrections, because the cause of a conflict may be gone."""
-        self.undone, self._corrected, self._trial = [], {}, None
+        self.undone = []
+        self._corrected = {}
+        self._trial = None
 
     def select(self, wrong: Collection[str], now: float) -> list[str]:
         """Given the keys of all objects that are wrong now, return those that the caller must correct."""
@@ -60,11 +62,12 @@ class Corrections:
         elif self._trial is not None and now - self._corrected[self._trial].at >= SETTLED_S:
             self.reset()
         in_conflict = set(self.undone)
-        before = self._corrected = {
+        before = {
             key: each
             for key, each in self._corrected.items()
             if key in in_conflict or now - each.at < SETTLED_S
         }
+        self._corrected = before
         due = {key for key in wrong if before.get(key, _Corrected()).times < FREE}
         waiting = set(wrong) - due
         if waiting and not in_conflict:

@@ -138,7 +138,8 @@ def kubeconfig_access(
     base, named = _find(files, lambda file: file.clusters, chosen.cluster, where, "cluster")
     cluster = named.cluster
     server = _server(cluster, f"{where}: cluster {chosen.cluster!r}")
-    user_base, user = base, _User()
+    user_base = base
+    user = _User()
     if chosen.user:
         user_base, login = _find(files, lambda file: file.users, chosen.user, where, "user")
         user = login.user

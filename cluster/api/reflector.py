@@ -145,7 +145,8 @@ class Reflector(Generic[T]):
         try:
             while True:
                 await self._drain()
-                request, self._request = self._request, None
+                request = self._request
+                self._request = None
                 match request:
                     case RequestPage():
                         await self._fetch(request)

@@ -164,8 +164,10 @@ class _Content:
         except OSError as error:
             self.problem = "" if self.data else error.strerror or str(error)
             return False
-        self._stamp, self.problem = seen, ""
-        before, self.data = self.data, data
+        self._stamp = seen
+        self.problem = ""
+        before = self.data
+        self.data = data
         return data != before
 
 

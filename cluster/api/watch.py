@@ -283,7 +283,8 @@ class ListWatch(Generic[T]):
 
     def take_outputs(self) -> list[Output[T]]:
         """Return and clear the pending requests and notifications, in order."""
-        outputs, self._outputs = self._outputs, []
+        outputs = self._outputs
+        self._outputs = []
         return outputs
 
     def next_deadline(self) -> float | None:
@@ -344,7 +345,8 @@ class ListWatch(Generic[T]):
             return
         self._state = _State.WATCHING
         self._opened_at = now
-        self._heard = self._bookmarked = False
+        self._heard = False
+        self._bookmarked = False
         self._awaits_server = False
         self._outages.handle(Event.WATCH_OPENED, now)
         self._be_patient(now)
@@ -500,7 +502,8 @@ class ListWatch(Generic[T]):
         A single transient failure must not do this, or a large list would never complete on an unreliable server.
         """
         self._pages = {}
-        self._next_limit, self._asked_for = self._limit, 0
+        self._next_limit = self._limit
+        self._asked_for = 0
         self._page_failures = 0
         self._outages.handle(Event.PAGES_DROPPED, now)
         self._continue_token = ""

@@ -58,7 +58,8 @@ def config_of(config_map: ConfigMap, last_good: Config | None = None) -> Config:
         )
     config = parse_config(data.get(DATA_KEY, ""))
     remarks = list(config.remarks)
-    annotations, name = config_map.metadata.annotations, config_map.metadata.name or "config"
+    annotations = config_map.metadata.annotations
+    name = config_map.metadata.name or "config"
     bad = [f"ConfigMap {name}: {text}" for text in bad_values("ConfigMap", annotations)]
     try:
         hops = next_hops_of(annotations.get(ANNOTATION, ""))
@@ -69,7 +70,8 @@ def config_of(config_map: ConfigMap, last_good: Config | None = None) -> Config:
     next_hops = given(config.peers, hops, remarks)
     peers = tuple(dataclasses.replace(peer, next_hops=next_hops.get(peer)) for peer in config.peers)
     pools, more = pinged(config.pools, annotations.get(PING, ""), name)
-    names, where = [pool.name for pool in pools], f"of ConfigMap {name}"
+    names = [pool.name for pool in pools]
+    where = f"of ConfigMap {name}"
     _, _, not_pinged = named_pools(names, annotations.get(PING, ""), f"annotation {PING} {where}")
     spread, _, unknown = named_pools(names, annotations.get(SPREAD, ""), f"annotation {SPREAD} {where}")
     pools = tuple(dataclasses.replace(pool, spread=True) if pool.name in spread else pool for pool in pools)

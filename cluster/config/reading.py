@@ -99,5 +99,6 @@ class ConfigGate:
             self.refusal = conflict(found)
             self.waiting = found if self.refusal else None
             return None if self.refusal else found
-        self.refusal, self.waiting = None if found == MISSING and not loaded else found, None
+        self.refusal = None if found == MISSING and not loaded else found
+        self.waiting = None
         return applicable(found)

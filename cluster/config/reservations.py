@@ -113,7 +113,8 @@ class Reservations:
                 return f"{closed}: the Service has {past(Limit.LABELS)}"
         elif not selected(kept.service_selectors, service.metadata.labels):
             return f"{closed}: its serviceSelectors do not match the labels of the Service"
-        namespace, matching = service.metadata.namespace, self._matching.get(pool, ())
+        namespace = service.metadata.namespace
+        matching = self._matching.get(pool, ())
         if (
             namespace in kept.namespaces
             or namespace in matching

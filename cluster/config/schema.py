@@ -245,7 +245,9 @@ def _explained(error: str) -> str:
     if not problem or (_UNKNOWN.fullmatch(problem) and place not in _STRUCT_AT):
         # msgspec appends " - at <path>" only to errors in nested fields. This error is at the top level, so undo the
         # split: any such text was part of an unknown field's name.
-        problem, path, place = error, "", ""
+        problem = error
+        path = ""
+        place = ""
     if found := _UNKNOWN.fullmatch(problem):
         return _unknown(found[1], path, place)
     if found := _EXPECTED.fullmatch(problem):

@@ -99,7 +99,8 @@ class Sources:
 
     def set_stored(self, config_map: ConfigMap | None) -> bool:
         """Decode the ConfigMap that stores the last valid pools; None means it was deleted. Always returns True."""
-        self.stored, self.stored_error = lastvalid.NOTHING, ""
+        self.stored = lastvalid.NOTHING
+        self.stored_error = ""
         try:
             if config_map is not None:
                 self.stored = lastvalid.decoded(lastvalid.text_in(config_map))
@@ -247,7 +248,8 @@ class Sources:
         If the copy is outdated, `stored` stays false, and the copy replaces `rest` only if it announces more of the
         Services' addresses.
         """
-        refusal, left = reading.found, lastvalid.surviving(self.stored, self.resources)
+        refusal = reading.found
+        left = lastvalid.surviving(self.stored, self.resources)
         if not left.pools or not isinstance(refusal, Refusal) or refusal.rest is None:
             return reading
         verdict = self._validate_stored(left)
@@ -281,7 +283,8 @@ class Sources:
         return False
 
     def _reading(self) -> Reading:
-        source = self._last = self.source()
+        source = self.source()
+        self._last = source
         found = self.verdict().found if source == "resources" else self._guarded(self._of_config_map)
         pools = self.resources[POOL]
         if self._config_map is not None:
@@ -289,7 +292,8 @@ class Sources:
             unused = self._unused(source, f"ConfigMap {shown(metadata.name)}") if pools else ""
             return Reading(found, source, unused, reference("ConfigMap", metadata))
         if source == "resources":
-            self._last_good, self._all_pools = Config(), None
+            self._last_good = Config()
+            self._all_pools = None
         if not pools:
             uses_resources = not self._had_config_map and self.has_crds
             return Reading(found, "resources" if uses_resources else source)
@@ -336,7 +340,8 @@ class Sources:
             keys.discard(key)
         service = self._shown.get(key, Service())
         for address in _addresses(service):
-            pool, new = self._last_good.pool_of(address), all_pools.contains(address)
+            pool = self._last_good.pool_of(address)
+            new = all_pools.contains(address)
             bound = _bound_to(service) if new else ""
             named = pool is not None and (bound == pool.name or bound not in self.resources[POOL])
             old = named and not orphans(self._last_good, [address])

@@ -41,7 +41,8 @@ def near_misses(kind: str, metadata: ObjectMeta) -> Iterator[str]:
         for key in islice(keys, MAX_LABELS):
             if (meant := _meant(key)) is None:
                 continue
-            proper, kinds = KEYS[meant].place, KEYS[meant].kinds
+            proper = KEYS[meant].place
+            kinds = KEYS[meant].kinds
             # Skip a key that is probably the user's own. That takes two of three signs: it has no domain prefix, it is
             # a label, or vipring does not read the similar key on this kind of object.
             if sum(("/" not in key, place == "label", kind not in kinds)) > 1:

@@ -129,7 +129,8 @@ class OwnSlices:
         """
         names = _names(self._services)
         self._selected = names if len(names) <= MAX_NAMES else None
-        waiting, self._unselected = self._unselected, set()
+        waiting = self._unselected
+        self._unselected = set()
         for key in waiting:
             self.outdate(key)
         if full_list:

@@ -54,7 +54,8 @@ class SliceWatch:
         self._own = OwnSlices(nodes)
         self._on_trouble = on_trouble
         self._backoff = Backoff(rng)
-        self._watching = self._failed = False
+        self._watching = False
+        self._failed = False
         self._busy: set[str] = set()
         self._news = anyio.Event()
         self._reflector = Reflector(

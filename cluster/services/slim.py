@@ -93,14 +93,17 @@ def slim_service(service: Service, *, allocating: bool = True) -> Service:
     Speakers assign no addresses and pass `allocating=False`. That also drops spec.externalIPs, the creation time and a
     terminating Service's finalizers.
     """
-    meta, spec, ingress = service.metadata, service.spec, service.status.load_balancer.ingress
+    meta = service.metadata
+    spec = service.spec
+    ingress = service.status.load_balancer.ingress
     annotations = _annotations(meta.annotations)
     if spec.type != "LoadBalancer" and not ingress and not spec.external_ips:
         return Service(
             replace(meta, labels={}, annotations=annotations, creation_timestamp=None, finalizers=()),
             ServiceSpec(type=spec.type, load_balancer_class=spec.load_balancer_class),
         )
-    labels, many_ports = meta.labels, len(spec.ports) > MAX_PORTS
+    labels = meta.labels
+    many_ports = len(spec.ports) > MAX_PORTS
     past = {
         Limit.LABELS: len(labels) > MAX_LABELS or sum(map(len, chain(*labels.items()))) > MAX_LABEL_TEXT,
         # Too many ports are reported only for a Service with the allow-shared-ip annotation, because only address

@@ -35,7 +35,8 @@ def displaced(service: Service, ingress: Sequence[LoadBalancerIngress]) -> tuple
 
     Entries with only a hostname survive the write if `ingress` keeps at least one of the status's current IPs.
     """
-    wanted, stays = {each.ip for each in ingress}, _keeps_address(service, ingress)
+    wanted = {each.ip for each in ingress}
+    stays = _keeps_address(service, ingress)
     return tuple(
         each.ip or each.hostname
         for each in service.status.load_balancer.ingress

@@ -70,7 +70,8 @@ class Circle:
         """Return the `count` names after `name`. The result is cached, because every received ping needs it."""
         known = self._neighbours.get((name, count))
         if known is None:
-            known = self._neighbours[name, count] = frozenset(islice(self.after(name), count))
+            known = frozenset(islice(self.after(name), count))
+            self._neighbours[name, count] = known
         return known
 
     def before(self, name: str) -> Iterator[str]:

@@ -78,15 +78,18 @@ class Echoes:
 
     def send(self, nonce: bytes, now: float) -> bool:
         """Record a new echo and return True, or return False while echoes are paused because of a filter."""
-        self.pending, self.answered = nonce if now >= self._paused_until else b"", False
+        self.pending = nonce if now >= self._paused_until else b""
+        self.answered = False
         return bool(self.pending)
 
     def receive(self, nonce: bytes) -> bool:
         """Record an echo reply, and return whether it matches the latest echo."""
         if not self.pending or nonce != self.pending:
             return False
-        self.pending, self.misses = b"", 0
-        self.answered = self.works = True
+        self.pending = b""
+        self.misses = 0
+        self.answered = True
+        self.works = True
         self._score = max(0, self._score - 1)
         self.filtered &= bool(self._score)
         return True
@@ -98,7 +101,8 @@ class Echoes:
         lost echo is scored as a sign of a filter, because an ICMP filter would let the pings through.
         """
         # While echoes are reliable, most intervals have no signed ping, so a missing ack is no sign of loss.
-        was_in_gap, self._in_gap = self._in_gap, not (signed_answered or self.reliable)
+        was_in_gap = self._in_gap
+        self._in_gap = not (signed_answered or self.reliable)
         change = _GAP_WEIGHT if self._in_gap and not was_in_gap else -1
         self._gap_score = min(max(0, self._gap_score + change), _MOST_GAP_SCORE)
         if self.pending:
@@ -110,5 +114,8 @@ class Echoes:
         if self.misses == 1 or signed_answered:
             self._score += _LOSS_WEIGHT
         if self._score >= _FILTERED_SCORE:
-            self._paused_until, self._score, self.misses = now + _PAUSE_S, _LOSS_WEIGHT, 0
-            self.works, self.filtered = False, True
+            self._paused_until = now + _PAUSE_S
+            self._score = _LOSS_WEIGHT
+            self.misses = 0
+            self.works = False
+            self.filtered = True

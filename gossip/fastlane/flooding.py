@@ -59,12 +59,10 @@ class Flooding:
     def __init__(
         self, context: Context, transmitter: Transmitter, membership: Membership, direct: Direct
     ) -> None:
-        self._context, self._transmitter, self._membership, self._direct = (
-            context,
-            transmitter,
-            membership,
-            direct,
-        )
+        self._context = context
+        self._transmitter = transmitter
+        self._membership = membership
+        self._direct = direct
         self._declared: dict[str, _Declared] = {}
         self._queued: list[bytes] = []
         self._next_round = -math.inf
@@ -95,7 +93,8 @@ class Flooding:
         """
         if message.node in self._declared:
             self._declared[message.node].missing.discard(source.host)
-        members, partners = self._membership.members, self._membership.partners
+        members = self._membership.members
+        partners = self._membership.partners
         member, accuser = members.get(message.node), members.get(message.accuser)
         if not partners.in_use or member is None or member is self._membership.me:
             return
@@ -132,7 +131,9 @@ class Flooding:
 
     def _forward(self, now: float) -> None:
         if self._queued and now >= self._next_round:
-            queued, self._queued, self._next_round = self._queued, [], now + _GAP_S
+            queued = self._queued
+            self._queued = []
+            self._next_round = now + _GAP_S
             self._direct.forward(self._partners(), queued, now)
 
     def _set_timer(self) -> None:

@@ -80,7 +80,8 @@ class PacketLoss:
         lost: list[bool] = []
         prompt: list[bool] = []
         for at, each in reversed(self._sent):
-            period, acked_at = int((now - _SETTLE_S - at) // _PERIOD_S), self._acked_at[each]
+            period = int((now - _SETTLE_S - at) // _PERIOD_S)
+            acked_at = self._acked_at[each]
             if period < 0:
                 continue
             if period < _PERIODS:

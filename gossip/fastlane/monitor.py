@@ -150,7 +150,8 @@ class Monitor:
         """End a heartbeat interval: count the missed heartbeats, and send the next ones."""
         if self._membership.leaving:
             return
-        interval, skipped = self._config.pace_s, self.schedule.rhythm.skipped
+        interval = self._config.pace_s
+        skipped = self.schedule.rhythm.skipped
         late = self._timeouts.lateness.tick(now - due, skipped)
         self._choose(now)
         if self._entropy is not None:
@@ -326,7 +327,8 @@ class Monitor:
         """Return a member's monitoring state, and start monitoring it if necessary. None if too many are monitored."""
         watch = self._watches.get(name)
         if watch is None and len(self._watches) < WATCHERS + _EXTRA_MAX:
-            watch = self._watches[name] = Watch(name, self._losses.get(name))
+            watch = Watch(name, self._losses.get(name))
+            self._watches[name] = watch
             self._send_heartbeat(watch, now)
         return watch
 

@@ -64,7 +64,8 @@ class Pinger:
 
     def through(self, relay: Member, member: Member, now: float) -> None:
         """Ask `relay` to ping `member`."""
-        me, sequence = self._me, self._probes.ask(member.name, Way.BY_RELAY, now)
+        me = self._me
+        sequence = self._probes.ask(member.name, Way.BY_RELAY, now)
         request = IndirectPing(
             sequence, member.addr, member.port, member.name, False, me.addr, me.port, me.name
         )

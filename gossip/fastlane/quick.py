@@ -42,4 +42,5 @@ class QuickRetries:
 
     def reached(self) -> None:
         """Reset the miss counts, because the member's kernel has answered or another kind of probe has reached it."""
-        self.misses = self.with_link = 0
+        self.misses = 0
+        self.with_link = 0

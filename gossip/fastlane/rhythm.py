@@ -50,7 +50,8 @@ class Rhythm:
 
     def begin(self, now: float) -> float:
         """Start the heartbeat timer at a random time within one interval, and return that deadline."""
-        self._due, self.skipped = now + self._rng.random() * self._interval_s, 0
+        self._due = now + self._rng.random() * self._interval_s
+        self.skipped = 0
         return self._due
 
     def rest(self, ticks: int) -> float:
@@ -70,9 +71,11 @@ class Rhythm:
         That is about one interval after the previous deadline, so that delays do not accumulate, but at least half an
         interval after `now`.
         """
-        interval, most = self._interval_s, _MOST_SHIFT * self._interval_s
+        interval = self._interval_s
+        most = _MOST_SHIFT * self._interval_s
         shift = self._shift_s + interval * _JITTER * (2 * self._rng.random() - 1)
-        self._shift_s, self.skipped = 0.0, 0
+        self._shift_s = 0.0
+        self.skipped = 0
         self._ticked_at = now
         self._due = max(self._due + interval + min(most, max(-most, shift)), now + interval / 2)
         return self._due
@@ -99,7 +102,8 @@ class Rhythm:
 
         Return the next heartbeat's deadline if it is close enough to send that heartbeat now, else None.
         """
-        since, until = now - self._ticked_at, self._due - now
+        since = now - self._ticked_at
+        until = self._due - now
         if until <= 0.0:
             return None
         distance = since if since < until else -until

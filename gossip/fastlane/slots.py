@@ -73,7 +73,9 @@ class HeartbeatSlots:
         """The heartbeat intervals since the latest signed ping."""
         self._covered = 0
         """How many heartbeats this node may skip after its signed ping, because its neighbours send theirs then."""
-        self._ticked_at = self._pinged_at = self._moved_at = 0.0
+        self._ticked_at = 0.0
+        self._pinged_at = 0.0
+        self._moved_at = 0.0
 
     def tick(self, now: float, skipped: int, *, monitors: int) -> bool:
         """Record that the heartbeat timer has fired. Return whether a signed ping is due in addition to the ICMP echoes.
@@ -111,7 +113,8 @@ class HeartbeatSlots:
         if follow and round((now - self._pinged_at) / self._interval_s) == self._intervals:
             place = (round((self._ticked_at - now) / self._interval_s) - 1) % self._intervals
             if place != self._place:
-                self._place, self._moved_at = place, now
+                self._place = place
+                self._moved_at = now
         self._pinged_at = now
 
     def missed_at(self) -> float | None:

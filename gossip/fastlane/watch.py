@@ -39,17 +39,22 @@ class Watch:
     def _end_silence(self) -> None:
         self._clear_skipped()
         self._first_miss_at: float | None = None
-        self._misses = self._silent_intervals = 0
+        self._misses = 0
+        self._silent_intervals = 0
         self._misses_with_link = 0
         self._wire = WireAnswer.NO_WIRE
-        self._stalled = self._port_closed = self._accused = self._held_back = False
+        self._stalled = False
+        self._port_closed = False
+        self._accused = False
+        self._held_back = False
         self._accusers: dict[str, float] = {}
         """The other monitors that accuse the member, each with the time of its latest accusation."""
         self._quick = QuickRetries()
 
     def asked(self, now: float, *, signed: bool) -> None:
         """Record that a heartbeat was sent. Unless it is `signed`, it is only an ICMP echo."""
-        self._sent_at, self._echo_only = now, not signed
+        self._sent_at = now
+        self._echo_only = not signed
 
     def interval_ended(self, now: float) -> None:
         """Update the ICMP echo statistics at the end of a heartbeat interval."""
@@ -91,7 +96,8 @@ class Watch:
         """Mark the member as silent. Return False if it already was."""
         if self._first_miss_at is not None:
             return False
-        self._first_miss_at, self._silent_since = now, self._missed_elsewhere_at or self._sent_at
+        self._first_miss_at = now
+        self._silent_since = self._missed_elsewhere_at or self._sent_at
         return True
 
     def missed(self, now: float, *, proven: bool, skipped: bool = False) -> None:
@@ -121,14 +127,16 @@ class Watch:
 
     def reached_indirectly(self) -> None:
         """Reset the missed heartbeats after a reply to an indirect, TCP, ARP or NDP probe. `silent` stays true."""
-        self._misses = self._misses_with_link = 0
+        self._misses = 0
+        self._misses_with_link = 0
         self._clear_skipped()
         self._accused = False
         self._quick.reached()
 
     def accuse(self) -> bool:
         """Mark the member as accused by this node. Return False if it already was."""
-        first, self._accused = not self._accused, True
+        first = not self._accused
+        self._accused = True
         return first
 
     def hold_back(self) -> bool:
@@ -136,7 +144,8 @@ class Watch:
 
         Return True if this is the first such delay since the member stopped answering.
         """
-        first, self._held_back = not self._held_back, True
+        first = not self._held_back
+        self._held_back = True
         return first
 
     def accused_by(self, monitor: str, now: float) -> None:

@@ -103,7 +103,9 @@ class Host:
 
     def set_rate(self, rate: float, now: float) -> None:
         """Let the clock run this much faster (above 1) or slower than true time."""
-        self._local, self._since, self._rate = self._shown(now), now, rate
+        self._local = self._shown(now)
+        self._since = now
+        self._rate = rate
 
     def _shown(self, now: float) -> float:
         return self._local + (now - self._since) * self._rate

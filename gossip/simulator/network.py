@@ -25,7 +25,9 @@ class Latency(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
 
     def sampler(self, rng: random.Random) -> Callable[[], float]:
         """A function that draws one delay."""
-        least, spread, draw = self.least_s, self.spread_s, rng.random
+        least = self.least_s
+        spread = self.spread_s
+        draw = rng.random
         if not spread:
             return lambda: least
         match self.shape:

@@ -24,7 +24,8 @@ def shrink(
         tried: called with the number of runs so far.
     """
     rule = outcome.violations[0].rule
-    best, left = outcome, runs
+    best = outcome
+    left = runs
 
     def breaks(schedule: tuple[AnyFault, ...]) -> bool:
         nonlocal best, left

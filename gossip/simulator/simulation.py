@@ -279,7 +279,8 @@ class Simulation:
 
     def loses(self, near: Link, far: Link) -> bool:
         """Decide at random whether a packet from the link `near` to the link `far` is lost."""
-        network, draw = self._network, self._rng.random
+        network = self._network
+        draw = self._rng.random
         if network.loss and draw() < network.loss:
             return True
         if (near.loss_out and draw() < near.loss_out) or (far.loss_in and draw() < far.loss_in):
@@ -343,7 +344,9 @@ class Simulation:
         return [happening.line() for happening in self.happenings]
 
     def _run(self, end: float, reached: Callable[[], bool]) -> bool:
-        events, happenings, pop = self._events, self.happenings, heapq.heappop
+        events = self._events
+        happenings = self.happenings
+        pop = heapq.heappop
         while events and events[0][0] <= end:
             self.now, _, action = pop(events)
             before = len(happenings)
@@ -369,7 +372,8 @@ class Simulation:
         return Endpoint(f"198.18.{number >> 8}.{number & 255}", PORT)
 
     def _new_host(self, name: str) -> Host:
-        host = self._hosts[name] = Host(name, self._new_endpoint(), self.now)
+        host = Host(name, self._new_endpoint(), self.now)
+        self._hosts[name] = host
         self._by_endpoint[host.endpoint] = host
         return host
 
@@ -387,7 +391,7 @@ class Simulation:
         host.working = False
         host.far_ends.clear()
         rng = random.Random(self._rng.getrandbits(64))  # noqa: S311 - and repeatable
-        node = host.node = SwimNode(
+        node = SwimNode(
             name=host.name,
             advertise=host.endpoint,
             config=self.config_of(host),
@@ -398,6 +402,7 @@ class Simulation:
             now=host.clock(self.now),
             echoes=self._icmp is not None,
         )
+        host.node = node
         self._count(1)
         if self._rejoin_s:
             self.schedule(self.now + self._rejoin_s * rng.random(), partial(self._rejoin, host, host.life))
@@ -471,7 +476,8 @@ class Simulation:
     def _wake(self, host: Host, at: float) -> None:
         node = host.node
         assert node is not None
-        deadline, shown = node.next_deadline(), host.clock(self.now)
+        deadline = node.next_deadline()
+        shown = host.clock(self.now)
         if deadline is not None and deadline <= at < shown + _HAIR_S:
             # Pass at least the deadline as the time, because the clock conversion may round to slightly before it.
             node.handle_timer(max(at, shown))
@@ -522,7 +528,8 @@ class Simulation:
             self.largest_datagram = len(data)
         leaves = self.now
         if self._cpu_s:
-            leaves = host.free_at = max(host.free_at, leaves) + self._cpu_s * host.slowness
+            leaves = max(host.free_at, leaves) + self._cpu_s * host.slowness
+            host.free_at = leaves
         target = self._by_endpoint.get(output.to)
         if target is None:
             return
@@ -532,7 +539,8 @@ class Simulation:
             return
         if self.loses(host.link, target.link):
             return
-        network, draw = self._network, self._rng.random
+        network = self._network
+        draw = self._rng.random
         copies = 2 if network.duplicate and draw() < network.duplicate else 1
         for _ in range(copies):
             at = leaves + self._delay()

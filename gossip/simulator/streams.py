@@ -20,7 +20,8 @@ class Streams:
         target = simulation.host_at(output.to)
         if target is None:
             return
-        life, number = host.life, output.stream
+        life = host.life
+        number = output.stream
 
         def connected() -> None:
             if target.node is None or host.life != life or not host.link.carries_streams_to(target.link):

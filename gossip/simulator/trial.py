@@ -136,7 +136,8 @@ def formed(setting: Setting, seed: int) -> Simulation:
 
 def run(setting: Setting, seed: int, schedule: tuple[AnyFault, ...] | None = None) -> Outcome:
     """Form a ring, inject the faults, and run until all views converge. `schedule` defaults to that of the seed."""
-    plan, config = setting.plan, setting.config
+    plan = setting.plan
+    config = setting.config
     faults = setting.schedule(seed) if schedule is None else schedule
     simulation = formed(setting, seed)
     rng = random.Random(f"run {seed}")  # noqa: S311 - chance, and repeatable
@@ -145,7 +146,8 @@ def run(setting: Setting, seed: int, schedule: tuple[AnyFault, ...] | None = Non
     bounds = Bounds.of(config, setting.members, setting.rejoin_s, moves=moves)
     faulty_s = max(map(ends_s, faults), default=0.0)
     began_at = simulation.now
-    packets, octets = simulation.datagrams, simulation.datagram_bytes
+    packets = simulation.datagrams
+    octets = simulation.datagram_bytes
     member_s = simulation.member_seconds
     detection = _Detection(simulation)
     checks = Checks(simulation, bounds, began_at + faulty_s)

@@ -40,9 +40,11 @@ class Wire:
         proven = proven or self._gateway_answers(host)
         answered_s = self._answered(host, target)
         if answered_s is None:
-            answer, after_s = WireAnswer.SILENT, QUESTIONS * APART_S
+            answer = WireAnswer.SILENT
+            after_s = QUESTIONS * APART_S
         else:
-            answer, after_s = WireAnswer.ANSWERED, answered_s
+            answer = WireAnswer.ANSWERED
+            after_s = answered_s
         simulation.at(
             after_s, partial(simulation.deliver_probe_result, host, host.life, target.name, answer, proven)
         )
@@ -61,7 +63,8 @@ class Wire:
         return None
 
     def _gateway_answers(self, host: Host) -> bool:
-        simulation, gateway = self._simulation, self._gateway
+        simulation = self._simulation
+        gateway = self._gateway
         if gateway is None or gateway.side != host.link.side:
             return False
         return any(

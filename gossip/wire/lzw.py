@@ -24,7 +24,9 @@ def compress(data: bytes, *, leading_clear: bool = True) -> bytes:
     bits = _CLEAR if leading_clear else 0
     count = 9 if leading_clear else 0
     table: dict[int, int] = {}
-    high, limit, width = _END, 1 << 9, 9
+    high = _END
+    limit = 1 << 9
+    width = 9
     pending = -1
     for byte in data:
         if pending < 0:
@@ -46,7 +48,9 @@ def compress(data: bytes, *, leading_clear: bool = True) -> bytes:
             bits |= _CLEAR << count
             count += width
             table.clear()
-            high, limit, width = _END, 1 << 9, 9
+            high = _END
+            limit = 1 << 9
+            width = 9
         else:
             table[pair] = high
         whole = count >> 3
@@ -104,7 +108,8 @@ class Decoder:
         self._table = [*(bytes((value,)) for value in range(256)), b"", b""]
         self._width = 9
         self._last = b""
-        self._bits = self._count = 0
+        self._bits = 0
+        self._count = 0
         self.ended = False
         """Whether the end code was seen; what follows it is ignored."""
 
@@ -114,9 +119,14 @@ class Decoder:
         Raises:
             DecodeError: MALFORMED or TOO_LARGE.
         """
-        table, width, last = self._table, self._width, self._last
-        bits, count, size = self._bits, self._count, self._size
-        ceiling, limit = 1 << width, self._limit
+        table = self._table
+        width = self._width
+        last = self._last
+        bits = self._bits
+        count = self._count
+        size = self._size
+        ceiling = 1 << width
+        limit = self._limit
         parts: list[bytes] = []
         for byte in data:
             bits |= byte << count
@@ -128,7 +138,9 @@ class Decoder:
             count -= width
             if code == _CLEAR:
                 del table[_END + 1 :]
-                width, ceiling, last = 9, 1 << 9, b""
+                width = 9
+                ceiling = 1 << 9
+                last = b""
                 continue
             if code == _END:
                 self.ended = True
@@ -150,6 +162,9 @@ class Decoder:
             if len(table) == ceiling and width < _MAX_WIDTH:
                 width += 1
                 ceiling <<= 1
-        self._width, self._last = width, last
-        self._bits, self._count, self._size = bits, count, size
+        self._width = width
+        self._last = last
+        self._bits = bits
+        self._count = count
+        self._size = size
         return b"".join(parts)

@@ -96,7 +96,8 @@ class PeerKeys:
         key is meant only for other programs (`ForeignKey`). For any other member, the stored key may be that of an
         earlier process, so it is dropped unless the message came from the member's own host.
         """
-        ring, (told_by, key) = self._keyring, self._latest
+        ring = self._keyring
+        (told_by, key) = self._latest
         if ours:
             self._plain.discard(peer)
             if ring.incoming and self.last(peer) in (None, *ring.foreign):
@@ -125,6 +126,7 @@ class PeerKeys:
         During a secret rotation, the new secret's keys are included. A peer that holds only the new secret cannot
         decrypt this member's UDP packets, so it can be reached only by a stream.
         """
-        ring, last = self._keyring, self.last(peer)
+        ring = self._keyring
+        last = self.last(peer)
         keys = dict.fromkeys((*ring.sizes, *(key for key in ring.keys if key in ring.incoming)))
         return sorted(keys, key=lambda key: key != last)

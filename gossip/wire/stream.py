@@ -76,7 +76,8 @@ def _encoded(state: NodeState) -> bytes:
     if last is None or last[0] != state:
         if last is None and len(_last_encoded) >= STATES_KEPT:
             del _last_encoded[next(iter(_last_encoded))]
-        last = _last_encoded[state.name] = state, encode(state)
+        last = state, encode(state)
+        _last_encoded[state.name] = last
     return last[1]
 
 

@@ -162,7 +162,9 @@ class Bgp(Announcer, Advertiser):
         hops = tuple(map(self._hop, peers))
         if decider.config is self._config and (labels, hops) == (self._labels, self._hops):
             return []
-        self._config, self._labels, self._hops = decider.config, labels, hops
+        self._config = decider.config
+        self._labels = labels
+        self._hops = hops
         ended = self._routers.reconcile(peers, labels)
         return self.announced.interfaces_changed(self._routers.up(), "peerRemoved") if ended else []
 
@@ -176,7 +178,8 @@ class Bgp(Announcer, Advertiser):
             self._leaving_at.pop(address, None)
             backup = bool(self._decider.backups(address, [self._node]))
             changed |= self._routes.set_leaving(address, leaving=backup)
-            pool, local = self._decider.advertised(address, self._node), self._decider.is_local(address)
+            pool = self._decider.advertised(address, self._node)
+            local = self._decider.is_local(address)
             changed |= self._routes.set_address(address, pool, local=local)
         return changed
 

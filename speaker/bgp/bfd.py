@@ -152,7 +152,8 @@ class BfdMonitor:
         self._want()
         await anyio.sleep(SETTLE_S)
         del self._retiring[router]
-        waiting, self._starting = self._starting, []
+        waiting = self._starting
+        self._starting = []
         for successor in waiting:
             if successor in self._routers.values():
                 self.start(successor)
@@ -191,7 +192,8 @@ def _key(router: PeerSession) -> Key | None:
     if router.address is None:
         return None
     link = router.interface
-    peer, source = _scoped(router.address, link), router.local or router.config.source_address
+    peer = _scoped(router.address, link)
+    source = router.local or router.config.source_address
     local = _scoped(source, link) if source else source_towards(peer, router.config.vrf)
     return Key(peer, local, router.config.vrf) if local else None
 

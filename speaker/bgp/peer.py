@@ -184,7 +184,8 @@ class PeerSession:
 
         `bfd` is its BFD state, and `wall` turns monotonic seconds into RFC 3339.
         """
-        session, up = self._peering.session, self.state is State.ESTABLISHED
+        session = self._peering.session
+        up = self.state is State.ESTABLISHED
         return PeerStatus(
             peer=self.name,
             my_asn=self.config.shown_asn,
@@ -213,7 +214,8 @@ class PeerSession:
 
     def route_status(self, prefix: Prefix) -> PeerRoute:
         """Report whether a prefix has been advertised to the router, with the next hop or else the reason."""
-        peer, path = self.name, self.advertised.get(prefix)
+        peer = self.name
+        path = self.advertised.get(prefix)
         if path is not None:
             return PeerRoute(peer, str(prefix), str(path.next_hop))
         if not self.config.gets(prefix.version):

@@ -85,7 +85,8 @@ def planned_bgp(decider: DecisionState, down: Container[NodeSession] = ()) -> Bg
     config = decider.config
     if config is None or not config.peers:
         return BgpPlan({}, {}, set(), {})
-    planner, names = _Planner(decider, config), _names(config.peers)
+    planner = _Planner(decider, config)
+    names = _names(config.peers)
     peers = SelectorIndex((each, each.node_selectors) for each in config.peers if each.node_selectors)
     routes: dict[str, dict[str, tuple[RoutePlan, ...]]] = {}
     summaries: dict[str, _Summary] = {}
@@ -247,7 +248,8 @@ class _Planner:
         across pools, because routes depend on nothing else in a pool.
         """
         decider = self._decider
-        pool, services = decider.pool_of(address), map(decider.services.get, decider.users(address))
+        pool = decider.pool_of(address)
+        services = map(decider.services.get, decider.users(address))
         return self._pools.setdefault(tuple(each for one in services for each in matching(pool, one)), {})
 
     def sent(self, node: str, peer: Peer) -> _Sent:
@@ -273,7 +275,8 @@ class _Planner:
 
     def _plans(self, block: _Block, peer: Peer, kind: object, shared: Address | None) -> list[_Template]:
         if (found := block.plans.get((kind, shared))) is None:
-            found = block.plans[kind, shared] = []
+            found = []
+            block.plans[kind, shared] = found
             for prefix, route in block.table.all_for(peer, shared).items():
                 found.append(
                     _Template(_plan(prefix, route), family_of(prefix) if route.next_hop is None else None)

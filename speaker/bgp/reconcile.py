@@ -121,7 +121,8 @@ class PeerSessions:
     def _begin(self, name: str, peer: Peer) -> None:
         log.info("peerAdded", peer=name, localASN=peer.shown_asn, peerASN=peer.peer_asn)
         heard = partial(self._heard, name)
-        router = self.by_name[name] = PeerSession(peer, self._node, rng=self._rng, on_news=heard)
+        router = PeerSession(peer, self._node, rng=self._rng, on_news=heard)
+        self.by_name[name] = router
         router.name = name
         # After a graceful restart the router must get all routes at once, so they are computed first.
         self._renew(name, router, then=partial(self.watch.start, router))

@@ -70,7 +70,8 @@ class SessionScraper:
 
         `hosts` maps each node to its address, which is empty if unknown.
         """
-        self.silent, self._without_metrics = [], set()
+        self.silent = []
+        self._without_metrics = set()
         nodes = list(hosts)
         for first in range(0, len(nodes), AT_ONCE):
             batch = nodes[first : first + AT_ONCE]

@@ -124,7 +124,9 @@ class StartupCheck(ReadinessCheck):
         The speaker on which an earlier call found such a session or route is scraped first. If its Pod is running but
         does not respond, the result stays True.
         """
-        expected, decider, pods = self._expected(), self._state.decider, self._state.peers
+        expected = self._expected()
+        decider = self._state.decider
+        pods = self._state.peers
         nodes = expected.nodes_to_ask(filter(None, map(pods.node_at, pods.running())))
         for asked in ([node for node in nodes if node == self._node_ahead], nodes):
             hosts = {node: decider.node_object(node).host_ip for node in asked}

@@ -56,7 +56,8 @@ class OldPods:
         doubted = [each for each in before if each in listed]
         if len(doubted) < len(before):
             self._proxy_lags_until = now + PROXY_LAG_S
-        self._doubted, self.round_at = doubted[PODS_A_ROUND:] + doubted[:PODS_A_ROUND], now + ROUND_S
+        self._doubted = doubted[PODS_A_ROUND:] + doubted[:PODS_A_ROUND]
+        self.round_at = now + ROUND_S
         return [Probe(Kind.ECHO, each.address, 0, each) for pod in doubted[:PODS_A_ROUND] for each in pod]
 
     def receive_reply(self, reply: Probe) -> None:

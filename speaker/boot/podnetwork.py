@@ -110,13 +110,15 @@ class PodNetwork:
 
         Successive calls rotate through each node's endpoints, because a NetworkPolicy may block some of them.
         """
-        self._targets, self.round_at = found, now + ROUND_S
+        self._targets = found
+        self.round_at = now + ROUND_S
         self._first_sent = {key: self._first_sent.get(key, now) for key in found}
         if not found or 2 * len(self.unreached()) > len({node for node, _ in found}):
             self._half_since = None
         elif self._half_since is None:
             self._half_since = now
-        first, self._rounds = self._rounds * SYNS_A_ROUND, self._rounds + 1
+        first = self._rounds * SYNS_A_ROUND
+        self._rounds = self._rounds + 1
         chosen = (
             endpoints[(first + step) % len(endpoints)]
             for key, endpoints in found.items()

@@ -61,7 +61,8 @@ class ProxyLoss:
         unless this speaker has seen the rules on this node before.
         """
         if missing is None or not (missing.seen_here or can_probe):
-            self._since, self._answered = None, False
+            self._since = None
+            self._answered = False
         elif self._since is None:
             self._since = now
 
@@ -92,5 +93,6 @@ class ProxyLoss:
 
     def take_lines(self) -> list[Line]:
         """The lines to log."""
-        lines, self._lines = self._lines, []
+        lines = self._lines
+        self._lines = []
         return lines

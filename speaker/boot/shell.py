@@ -87,7 +87,8 @@ class BootKeeper:
         self._state = state
         self._ring = ring
         self._write = write
-        self._unmarked = booted = booted and ring is not None
+        booted = booted and ring is not None
+        self._unmarked = booted
         self._wait = BootWait(state.node, self._targets, self._listed, booted=booted)
         self._loss = ProxyLoss()
         self._proxy = ProxyProbe(os.environ)
@@ -117,7 +118,8 @@ class BootKeeper:
         Call it before each batch of decisions. `tick` is true for the main loop's periodic call, which also refreshes
         the list of nodes that can take over addresses.
         """
-        wait, loss = self._wait, self._loss
+        wait = self._wait
+        loss = self._loss
         missing = self._state.relay.missing_rules()
         if self._at_rest and missing is None:
             return
@@ -144,7 +146,8 @@ class BootKeeper:
         self._at_rest = not waits and self._state.decider.config is not None
 
     def _update_wait(self, now: float) -> None:
-        state, wait = self._state, self._wait
+        state = self._state
+        wait = self._wait
         for reply in self._socket.receive() if self._socket is not None else ():
             wait.receive_reply(reply)
         wait.update(
@@ -196,8 +199,12 @@ class BootKeeper:
         return None if self._state.decider.pending else listed_here(self._state.decider)
 
     def _apply(self) -> None:
-        state, wait, loss, decider = self._state, self._wait, self._loss, self._state.decider
-        unproven, leaves_to = wait.unproven or loss.unproven, wait.leaves_to | loss.leaves_to
+        state = self._state
+        wait = self._wait
+        loss = self._loss
+        decider = self._state.decider
+        unproven = wait.unproven or loss.unproven
+        leaves_to = wait.leaves_to | loss.leaves_to
         decider.leave_to(leaves_to)
         self._state.relay.set_wait(held=bool(wait.leaves_to), expired=wait.expired)
         inputs = unproven, wait.gave_up, loss.unproven, leaves_to, decider.batches if leaves_to else 0
@@ -232,7 +239,8 @@ class BootKeeper:
         prefixes = withheld(state.decider.election, state.node, others) if others else frozenset()
         keeps = not fits(prefixes or (), by_segment=state.mode.by_segment)
         if keeps and self._loss.unproven:
-            prefixes, keeps = None, False
+            prefixes = None
+            keeps = False
         if keeps and not self._keeps_addresses:
             text = "announcing during the wait after a boot, because the ring cannot be told which addresses to take over"
             self._write(Line("warning", "bootWaitKeepsAddresses", {"msg": text}))

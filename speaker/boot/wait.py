@@ -41,7 +41,9 @@ class BootWait:
         *,
         booted: bool,
     ) -> None:
-        self._node, self._targets, self._listed = node, targets, listed
+        self._node = node
+        self._targets = targets
+        self._listed = listed
         self._old_pods = OldPods() if booted else None
         self._pods = PodNetwork() if booted else None
         self.awaits_proxy = booted
@@ -79,7 +81,8 @@ class BootWait:
         if self._until is not None and now >= self._until and not self.expired:
             self._expire()
         if self._pods is not None and self._pods.works(now):
-            self._suspects, self._pods = self._pods.suspects(), None
+            self._suspects = self._pods.suspects()
+            self._pods = None
         lacks_pods = self._pods is not None and configured and self._check(self._pods, now)
         if self._old_pods is not None and configured:
             self._check_own(self._old_pods, now)
@@ -105,7 +108,8 @@ class BootWait:
 
     def take_outputs(self) -> list[Probe | Line]:
         """The probes to send, and the lines to log."""
-        outputs, self._outputs = self._outputs, []
+        outputs = self._outputs
+        self._outputs = []
         return outputs
 
     @property
@@ -178,5 +182,8 @@ class BootWait:
                 Line("warning", "podNetworkUnreachable", {"nodes": ", ".join(status.nodes), "msg": text})
             )
         self.gave_up = self.unproven
-        self.expired, self._pods, self._old_pods = True, None, None
-        self._lacks_kube_proxy = self.awaits_proxy = False
+        self.expired = True
+        self._pods = None
+        self._old_pods = None
+        self._lacks_kube_proxy = False
+        self.awaits_proxy = False

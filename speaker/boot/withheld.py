@@ -76,7 +76,8 @@ def cover(addresses: Iterable[Address], but: Collection[Address]) -> frozenset[N
     numbers = {version: sorted(int(each) for each in but if each.version == version) for version in (4, 6)}
     found: dict[tuple[int, int, int], Address] = {}
     for address in addresses:
-        number, avoided = int(address), numbers[address.version]
+        number = int(address)
+        avoided = numbers[address.version]
         place = bisect(avoided, number)
         nearest = avoided[max(place - 1, 0) : place + 1]
         host_bits = min(((number ^ each).bit_length() - 1 for each in nearest), default=address.max_prefixlen)

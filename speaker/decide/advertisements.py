@@ -91,9 +91,8 @@ class AdvertisementIndex:
         found = tuple(each for each in matching(pool, service) if each.protocol == protocol)
         selection = self._selections.get((found, version))
         if selection is None:
-            selection = self._selections[found, version] = self._select(
-                found, version, self._concerned(found)
-            )
+            selection = self._select(found, version, self._concerned(found))
+            self._selections[found, version] = selection
         scope, weights = selection
         return dataclasses.replace(view, scope=scope, weights=weights) if scope or weights else view
 
@@ -170,7 +169,8 @@ class AdvertisementIndex:
             # Some node is or was excluded because its BGP advertisements conflict. That can switch the selection
             # between None (all nodes) and a set of names, which cannot be updated incrementally, so recompute it.
             return self._select(advertisements, version, self._concerned(advertisements))
-        scope, weights = new.scope, dict(old.weights)
+        scope = new.scope
+        weights = dict(old.weights)
         if scope is not None and old.scope is not None:
             scope = dataclasses.replace(scope, nodes=old.scope.nodes.difference(names) | scope.nodes)
         for name in names:

@@ -371,7 +371,8 @@ class Decider(DecisionState):
             self._settle_next_hops()
         if self._steps.pending:
             self._settle_members()
-        work, most = 0, max(1, HASHES_A_BATCH // max(1, len(self.election.eligible)))
+        work = 0
+        most = max(1, HASHES_A_BATCH // max(1, len(self.election.eligible)))
         evaluated = []
         for key in list(islice(self._dirty, min(most, SERVICES_A_BATCH))):
             self._resolve(key, self._dirty.pop(key))
@@ -395,7 +396,8 @@ class Decider(DecisionState):
         If this node was relabelled, Services may be queued although their sets of selected nodes are unchanged: a
         different advertisement, with other settings, may now be the one that selects this node.
         """
-        relabelled, self._relabelled = self._relabelled, set()
+        relabelled = self._relabelled
+        self._relabelled = set()
         if self.config is not None and self.config.peers:
             self._queue_anycast(None, "nodeChanged")
         pools = self.config.pools if self.config is not None and self.node in relabelled else ()

@@ -21,7 +21,8 @@ class _Tally:
         self._slices: dict[str, EndpointSlice] = {}
 
     def add(self, piece: EndpointSlice, nodes: Container[str]) -> None:
-        short = self._slices[piece.metadata.name] = piece if piece.folded else folded(piece, nodes)
+        short = piece if piece.folded else folded(piece, nodes)
+        self._slices[piece.metadata.name] = short
         self.kinds.update(map(kind_of, short.endpoints or ()))
 
     def remove(self, name: str) -> None:

@@ -103,7 +103,8 @@ class ConfigGrace:
             if pool is not None and now < self._inferred.get(address, math.inf):
                 kept[address] = pool
         self._inferred = {address: end for address, end in self._inferred.items() if address in kept}
-        until, merged = {}, dict[tuple[int, str], Pool]()
+        until = {}
+        merged = dict[tuple[int, str], Pool]()
         for address in users.keys() - kept.keys():
             old, new = before.pool_of(address), written.pool_of(address)
             if old is None or new is None or old.protocols <= new.protocols:
@@ -111,8 +112,10 @@ class ConfigGrace:
             if now < (end := self._until.get(address, now + GRACE_S)):
                 if (id(old), new.name) not in merged:
                     merged[id(old), new.name] = _with_lost_advertisements(new, old)
-                kept[address], until[address] = merged[id(old), new.name], end
-        self.kept, self._until = kept, until
+                kept[address] = merged[id(old), new.name]
+                until[address] = end
+        self.kept = kept
+        self._until = until
         self._due = min((*until.values(), *self._inferred.values()), default=math.inf)
         if not kept:
             return written
@@ -131,7 +134,8 @@ class ConfigGrace:
         Return None if another controller assigned the address. A deleted pool's labels are unknown, so an
         advertisement that now selects no pool, or all pools, is assumed to have selected it.
         """
-        name, reserved = service.metadata.annotations.get(FROM_POOL), reserved_addresses(service)
+        name = service.metadata.annotations.get(FROM_POOL)
+        reserved = reserved_addresses(service)
         if name is None or address in self._decider.election.homes or (reserved and address not in reserved):
             return None
         found = (

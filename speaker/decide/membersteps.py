@@ -33,7 +33,8 @@ class MemberSteps:
 
     def ring_off(self, cause: str) -> None:
         """Make the election treat every node as having a live speaker, because the ring is disabled."""
-        self.counted = self._due = None
+        self.counted = None
+        self._due = None
         self._causes.clear()
         self._moved(self._election.set_members(None), cause)
 
@@ -51,7 +52,8 @@ class MemberSteps:
 
         `lost` has the prefixes that the member cannot serve, or is None to remove the member.
         """
-        due = self._due = self._due or {}
+        due = self._due or {}
+        self._due = due
         if lost == due.get(name):
             return False
         if lost is None:

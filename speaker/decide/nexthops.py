@@ -107,7 +107,9 @@ class NextHops:
             if peer.next_hops is not None:
                 given.setdefault(peer.next_hops, []).append(peer)
         self.why_not = "" if known or not given else UNKNOWN
-        self._slots, self._segments, self._views = {}, {}, []
+        self._slots = {}
+        self._segments = {}
+        self._views = []
         if not known:
             given = {}
         nodes = list(nodes) if given else ()
@@ -175,7 +177,8 @@ class RelayedRoutes:
     def set_reports(self, reports: RelayReports, changed: Iterable[str] | None = None) -> None:
         """Set the relay state that each member advertises. If `changed` is given, only those members are read."""
         for name in self._reports.keys() | reports.keys() if changed is None else changed:
-            present, report = name in reports, reports.get(name)
+            present = name in reports
+            report = reports.get(name)
             if (present, report) == (name in self._reports, self._reports.get(name)):
                 continue
             self.due |= bool(self._next_hops.addresses)

@@ -450,7 +450,8 @@ class DecisionState:
     def _services_of(self, address: Address) -> list[ServiceView]:
         """Return the views of an address's Services, with the nodes that BGP advertisements and peers select."""
         peers = self.config.peers if self.config is not None else ()
-        pool, version = self.pool_of(address), address.version
+        pool = self.pool_of(address)
+        version = address.version
         return [
             dataclasses.replace(
                 self._narrowed(self._views[key], address, BGP),

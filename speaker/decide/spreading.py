@@ -19,7 +19,8 @@ def planned_shares(
 
     It assumes that the relay reaches all eligible nodes.
     """
-    eligible, maintenance = frozenset(decider.eligible_nodes()), decider.maintenance_nodes()
+    eligible = frozenset(decider.eligible_nodes())
+    maintenance = decider.maintenance_nodes()
     cordoned = decider.cordoned_nodes()
     by_rule: dict[SpreadRule, dict[str, float]] = {}
     for address in addresses:
@@ -57,7 +58,8 @@ def _own_next_hops(decider: DecisionState, address: Address) -> Iterable[str]:
     peers = [each for each in (decider.config.peers if decider.config else ()) if each.next_hops is not None]
     if not peers or not decider.goes_everywhere(address):
         return []
-    why, nodes = decider.why_local(address), dict[str, list[str]]()
+    why = decider.why_local(address)
+    nodes = dict[str, list[str]]()
     for node, refusal in decider.everywhere(address).items():
         hops = (decider.next_hop(node, peer) for peer in peers)
         if refusal is None and any(hop and hop.version == address.version for hop in hops) and why(node):

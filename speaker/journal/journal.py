@@ -132,7 +132,8 @@ class Journal:
         `delays` are the reason codes for why this node has not yet reported the member as failed.
         """
         if name not in self._last_seen or at > self._last_seen[name]:
-            self._last_seen[name], self._delays[name] = at, set()
+            self._last_seen[name] = at
+            self._delays[name] = set()
         self._delays[name].update(delays)
 
     def missing_heartbeats(self) -> set[str]:
@@ -214,14 +215,16 @@ class Journal:
         """Remember the cause of each change of owner, until the new owner announces the address."""
         shared: dict[Arrival, Arrival] = {}
         for elected in decisions.owner_changes:
-            address, owner = elected.ip, elected.owner
+            address = elected.ip
+            owner = elected.owner
             change = self._on_wire(elected, now)
             if self._starting:
                 if owner == self._node:
                     arrival = Arrival(owner, None, Cause.SPEAKER_JOINED, now)
                     self._due[address] = shared.setdefault(arrival, arrival)
                 continue
-            previous, cause = change.previous, self._causes.of(change, self._in_maintenance)
+            previous = change.previous
+            cause = self._causes.of(change, self._in_maintenance)
             if owner is None:
                 self._vacate(address, previous, cause, now)
             elif address not in self._held or owner != self._node:
@@ -310,7 +313,8 @@ class Journal:
         An entry is delayed until this speaker knows why the address moved, or SIGHTING_WAITS_S has passed.
         """
         self._unannounced.tick(self._time(now))
-        waiting, self._unexplained = self._unexplained, {}
+        waiting = self._unexplained
+        self._unexplained = {}
         for address, sightings in waiting.items():
             for node, at in sightings:
                 ready = self._is_expected(address, node) or now - at >= SIGHTING_WAITS_S

@@ -42,7 +42,8 @@ class Log:
 
     def add(self, entry: AddressEntry | NodeEntry | UnannouncedEntry) -> None:
         """Append an entry."""
-        chunk, line = self._chunks[-1], b"\n" + _ENCODER.encode(entry)
+        chunk = self._chunks[-1]
+        line = b"\n" + _ENCODER.encode(entry)
         chunk.data += line
         chunk.latest = max(chunk.latest, entry.at)
         self._count += 1

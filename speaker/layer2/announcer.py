@@ -321,7 +321,8 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
 
         A node without an IPv6 interface still counts as usable, so that it keeps its IPv4 addresses.
         """
-        facts, whole = self.facts, ALL[self.version]
+        facts = self.facts
+        whole = ALL[self.version]
         if self.version != 4 and facts.interfaces_known and not facts.interfaces:
             return Links(usable=True, lost={whole} if self._decider.has_address_in((whole,)) else ())
         usable = bool(facts.interfaces) or self.version != 4
@@ -432,7 +433,9 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
         self._apply(event)
 
     def _apply(self, event: ResponderEvent) -> None:
-        facts, announced, emit = self.facts, self.announced, self._loop.emit
+        facts = self.facts
+        announced = self.announced
+        emit = self._loop.emit
         match event:
             case AddressAnnounced():
                 self._on_wire(event)
@@ -441,7 +444,8 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
                 if self._leaving and not announced.addresses():
                     self._handed_over.set()
             case InterfacesChanged():
-                facts.interfaces_known, facts.views = True, event.interfaces
+                facts.interfaces_known = True
+                facts.views = event.interfaces
                 self._restrictions_due = True
                 self._node_link.update(self._ring_address, event.interfaces)
                 facts.interfaces = tuple(interface.name for interface in event.interfaces)
@@ -504,7 +508,8 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
                 facts.exited = event.detail
                 self._loop.emit([Failed(event.detail)])
             case LeaseExpired():
-                facts.lease, facts.leases_expired = "expired", facts.leases_expired + 1
+                facts.lease = "expired"
+                facts.leases_expired = facts.leases_expired + 1
                 silenced = self._resumption.lease_expired(time.monotonic())
                 log.error(
                     "leaseExpired", addresses=silenced, msg="no renewal came in time; this node fell silent"

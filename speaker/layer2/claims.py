@@ -220,7 +220,8 @@ class Claims:
             if places := {name: place for name, (place, other) in self._located.items() if other is plain}:
                 responder.locate(places, plain=plain)
         responder.set_members(self._ours, alive=True)
-        ineligible, self._ineligible = self._ineligible, {}
+        ineligible = self._ineligible
+        self._ineligible = {}
         self._set_ineligible(ineligible)
 
     @property
@@ -314,7 +315,8 @@ class Claims:
 
         `ineligible` maps each such member to the affected prefixes. An empty set means all addresses.
         """
-        before, self._ineligible = self._ineligible, ineligible
+        before = self._ineligible
+        self._ineligible = ineligible
         if eligible := before.keys() - ineligible.keys():
             self._responder.set_able(eligible, able=True)
         alike: dict[frozenset[Network], list[str]] = {}
@@ -371,7 +373,8 @@ class Claims:
             return
         owned_before = {change.ip for change in decisions.owner_changes if change.owned_before}
         wanted = set(table)
-        gained, lost = wanted - self._owned, self._owned - wanted
+        gained = wanted - self._owned
+        lost = self._owned - wanted
         self._owned = wanted
         for address in gained:
             self._successors.pop(address, None)
@@ -445,7 +448,8 @@ class Claims:
     def changed(self, event: ClaimChanged, now: float) -> Line | None:
         """Record a claim's new state or reason. Return a log line if the change matters to an operator."""
         holder = self.name_of(event.holder) if event.state is not State.ANNOUNCING else ""
-        word, before = word_of(event.state), self._views.get(event.address)
+        word = word_of(event.state)
+        before = self._views.get(event.address)
         view = ClaimView(
             state=word,
             reason=word_of(event.reason),
@@ -497,7 +501,8 @@ class Claims:
 
     def foreign(self, event: ForeignAnswer) -> Line:
         """Record the start or end of a conflict with a host outside this ring. Return the log line."""
-        mac, member = event.mac.hex(":"), self.name_of(event.member)
+        mac = event.mac.hex(":")
+        member = self.name_of(event.member)
         wire = "ARP" if self._version == 4 else "NDP"
         if event.contest is Contest.OVER:
             self._contested.pop(event.address, None)

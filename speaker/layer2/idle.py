@@ -13,7 +13,16 @@ class IdleResponder:
     def _discard(self, *_args: object, **_kwargs: object) -> None:
         """Do nothing."""
 
-    introduce = set_members = set_able = locate = lose = own = hand_over = drop = ask = repeat = _discard
+    introduce = _discard
+    set_members = introduce
+    set_able = introduce
+    locate = introduce
+    lose = introduce
+    own = introduce
+    hand_over = introduce
+    drop = introduce
+    ask = introduce
+    repeat = introduce
     forget_members = _discard
 
     def name_of(self, hashed: bytes) -> str:

@@ -54,7 +54,8 @@ class InterfaceRestrictions:
 
     def stranded(self, interfaces: Collection[str]) -> set[Address]:
         """Find this node's addresses that may be announced on none of `interfaces`, and return the newly affected ones."""
-        decider, before = self._decider, self._stranded
+        decider = self._decider
+        before = self._stranded
         self._stranded = {
             address
             for address, names in self._restricted.items()

@@ -57,7 +57,8 @@ class NodeLink:
     def update(self, ring_address: str, views: Collection[InterfaceView]) -> None:
         """Update the state from `views`, the interfaces that the responder currently uses."""
         having = (view for view in views if any(str(own.ip) == ring_address for own in view.addresses))
-        self._link = link = next(having, self._link)
+        link = next(having, self._link)
+        self._link = link
         self._shared = ()
         if link is not None and all(view.index != link.index for view in views):
             left = {own.network for view in views for own in view.addresses if not own.is_link_local}

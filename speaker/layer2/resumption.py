@@ -44,7 +44,8 @@ class Resumption:
             self._interfaces.setdefault(address, set()).update(self._announced.interfaces(address))
         for notice in self._announced.lease_expired():
             self._deferred[notice.offer.ip].append(notice)
-        self._resumed, self._until = 0, now + RESUME_S
+        self._resumed = 0
+        self._until = now + RESUME_S
         return len(addresses)
 
     def is_repeat(self, address: Address, interface: str) -> bool:

@@ -99,7 +99,8 @@ class Relay(Announcer, ReadinessCheck, Listener):
         idle_clients: bool = True,
         read_version: Reader | None = None,
     ) -> None:
-        self._resets, self._ring = resets, ring
+        self._resets = resets
+        self._ring = ring
         self._api_server_dead: Callable[[], None] = lambda: None
         self._excluded = compile_exclude(excluded)
         self._child = child
@@ -109,7 +110,8 @@ class Relay(Announcer, ReadinessCheck, Listener):
         self._core = RelayCore(decider, options, grace_s=grace_s, idle_clients=idle_clients)
         self._availability = Availability(mode)
         self._draining = Draining(record)
-        self._idle_clients, self._lists = idle_clients, messages.ClientListUsage()
+        self._idle_clients = idle_clients
+        self._lists = messages.ClientListUsage()
         self._proxy = ProxyVersion(
             read_version,
             lambda: decider.node_object(decider.node).host_ip,
@@ -125,7 +127,8 @@ class Relay(Announcer, ReadinessCheck, Listener):
         self._rules_written = False
         self._proven = frozenset[bytes]()
         self._announcing = False
-        self._held = self._expired = False
+        self._held = False
+        self._expired = False
         self._addresses_changed = False
         self._wake = anyio.Event()
         self._alarm: asyncio.TimerHandle | None = None
@@ -185,7 +188,8 @@ class Relay(Announcer, ReadinessCheck, Listener):
     def set_wait(self, *, held: bool, expired: bool) -> None:
         """Tell the core whether the speaker's startup wait delays the relay's rules (see `RelayCore.set_wait`)."""
         if (held, expired) != (self._held, self._expired):
-            self._held, self._expired = held, expired
+            self._held = held
+            self._expired = expired
             self._input(partial(self._core.set_wait, held=held, expired=expired))
 
     @override
@@ -343,7 +347,8 @@ class Relay(Announcer, ReadinessCheck, Listener):
     def _segments_changed(self, found: Listing) -> None:
         self._listing = found
         self._read_filters()
-        excluded, listed = self._excluded, found.interfaces.items()
+        excluded = self._excluded
+        listed = found.interfaces.items()
         interfaces = {index: name for index, name in listed if excluded is None or not excluded.search(name)}
         unusable = [
             Link(index, version)
@@ -373,7 +378,8 @@ class Relay(Announcer, ReadinessCheck, Listener):
     def _set_alarm(self) -> None:
         if self._alarm is not None:
             self._alarm.cancel()
-        deadline, loop = self._deadline(), asyncio.get_running_loop()
+        deadline = self._deadline()
+        loop = asyncio.get_running_loop()
         self._alarm = None if deadline is None else loop.call_at(deadline, self._wake.set)
 
     def _deadline(self) -> float | None:
@@ -517,7 +523,8 @@ class Relay(Announcer, ReadinessCheck, Listener):
 
     def _proven_now(self) -> frozenset[bytes]:
         """Return the packed addresses of the verified neighbours to which this node can spread connections."""
-        links, cannot_spread = self._core.proven.items(), self._availability.cannot_spread
+        links = self._core.proven.items()
+        cannot_spread = self._availability.cannot_spread
         return frozenset[bytes]().union(
             *(nodes.values() for link, nodes in links if not cannot_spread(link.version))
         )

@@ -141,7 +141,8 @@ class Availability:
         if self._logged_for == self.needed:
             return None
         self._logged_for = self.needed
-        before, self._logged = self._logged, self._line()
+        before = self._logged
+        self._logged = self._line()
         return self._logged if self._logged != before else None
 
     def _line(self) -> Line | None:

@@ -123,10 +123,13 @@ class RelayCore:
 
         Does nothing if they are unchanged.
         """
-        found, networks = list(segments), self._planner.networks
+        found = list(segments)
+        networks = self._planner.networks
         if (found, interfaces, unusable) != (self._segments, self._interfaces, networks.unusable):
             networks.unusable = unusable
-            self._segments, self._interfaces, self._services = found, interfaces, {}
+            self._segments = found
+            self._interfaces = interfaces
+            self._services = {}
             self._node_probes.set_segments(found, now)
             self._plan_segments(now)
             self._schedule(now)
@@ -280,7 +283,8 @@ class RelayCore:
 
     def take_outputs(self) -> list[Output]:
         """The probes and commands to send, in order, and the changes to log."""
-        commands, self._commands = self._commands, []
+        commands = self._commands
+        self._commands = []
         self._node_probes.show_forwarding(self._pod_probes.forwarding)
         return [
             *self._node_probes.take_outputs(),
@@ -309,7 +313,8 @@ class RelayCore:
 
     def secondary_networks(self) -> list[SecondaryNetwork]:
         """Return the secondary networks for which at least one Service address is relayed."""
-        networks, filtering = self._planner.networks, self._planner.results.filtering
+        networks = self._planner.networks
+        filtering = self._planner.results.filtering
         return [
             SecondaryNetwork(
                 networks.names[link.interface],
@@ -431,7 +436,8 @@ class RelayCore:
         return link.version == 4 and self._planner.networks.names[link.interface] in self._strict
 
     def _prove_paths(self, now: float) -> None:
-        paths, self._clients = self._planner.networks.paths.items(), {}
+        paths = self._planner.networks.paths.items()
+        self._clients = {}
         self._node_probes.set_paths(
             {link: transit for link, transit in paths if not self._is_strict(transit)}, now
         )

@@ -37,7 +37,10 @@ class Draining:
 
     def reset(self) -> None:
         """Forget the connection count, and ignore the result of a count that is in progress."""
-        self.connections, self._count_at, self._empty_counts, self._posted = None, None, 0, ""
+        self.connections = None
+        self._count_at = None
+        self._empty_counts = 0
+        self._posted = ""
 
     def counted(self, connections: int, *, announcing: bool) -> None:
         """Record a connection count, which is negative if counting failed, and post an Event if one is due.

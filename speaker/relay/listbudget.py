@@ -62,6 +62,7 @@ class ListBudget:
         # Treat major version 0 as unknown, because a kube-proxy built without version information reports v0.0.0.
         if found is None or not int(found[1]):
             return BudgetReason.UNKNOWN_VERSION
-        minor, patch = (int(found[1]), int(found[2])), int(found[3])
+        minor = (int(found[1]), int(found[2]))
+        patch = int(found[3])
         is_corrected = patch >= CORRECTED[minor] if minor in CORRECTED else minor > max(CORRECTED)
         return None if is_corrected else BudgetReason.SLOW_VERSION

@@ -27,7 +27,8 @@ class KubeProxyWait:
         self._missing: set[int] = set()
         self._found: set[int] = set()
         self._elsewhere: set[int] = set()
-        self._booting = self._ended = False
+        self._booting = False
+        self._ended = False
 
     def set_missing(self, version: int, *, missing: bool) -> None:
         """Record whether this node lacks kube-proxy's rules for an IP version."""

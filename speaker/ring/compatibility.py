@@ -255,7 +255,9 @@ class SpeakerIndex:
         heeds_cordon: bool,
     ) -> CompatibilityMode:
         """Compute the election rules that all speakers can follow. `compatibility_mode` documents the arguments."""
-        running, silent, findings = self._running.groups, self._silent.groups, self._settings.groups
+        running = self._running.groups
+        silent = self._silent.groups
+        findings = self._settings.groups
         # Detect members that run the oldest vipring version: their ring metadata names no election algorithm.
         released = any(not meta.order for meta in findings)
         plain = any(not program.ours for program in silent) or bool(self._plain)
@@ -391,7 +393,8 @@ def program_of(pod: Pod) -> Program | None:
     ours = _is_ours(chosen)
     version = None if ours else version_of(chosen.image)
     flags = flags_of(chosen.command + chosen.args, () if ours else [_IGNORE_FLAG])
-    always, order = flags.get(_IGNORE_FLAG) == ALWAYS, flags.get("order")
+    always = flags.get(_IGNORE_FLAG) == ALWAYS
+    order = flags.get("order")
     return Program(
         image=chosen.image,
         ours=ours,

@@ -41,7 +41,9 @@ class FlapDamper:
             if self.able:
                 flapping = now < self._stable_at
                 self._again_s = min(2 * self._again_s, LONGEST_S) if flapping else self._first_s
-            changed, self.able, self.again_at = self.able, False, None
+            changed = self.able
+            self.able = False
+            self.again_at = None
             return changed
         if not self.able and self.again_at is None:
             self.again_at = now + self._again_s
@@ -58,7 +60,8 @@ class FlapDamper:
         """
         if self.again_at is None or (others and now < self.again_at):
             return False
-        self.able, self.again_at = True, None
+        self.able = True
+        self.again_at = None
         self._stable_at = now + STABLE_S
         return True
 

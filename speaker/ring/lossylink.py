@@ -100,14 +100,16 @@ class LossyLink:
 
     def stop(self, now: float) -> None:
         """Stop yielding."""
-        self.yields, self._ended_at = False, now
+        self.yields = False
+        self._ended_at = now
 
     def _name_peer(self, paths: Mapping[str, PathQuality], impaired: list[str]) -> None:
         """Update `lossy_peer`.
 
         A member is named once its loss is heavy, and for as long as only its path is impaired.
         """
-        named, self.lossy_peer = self.lossy_peer, None
+        named = self.lossy_peer
+        self.lossy_peer = None
         if len(paths) > len(impaired) == 1:
             peer = _name_hash(impaired[0])
             if peer == named or paths[impaired[0]] is PathQuality.LOSSY:

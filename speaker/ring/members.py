@@ -78,7 +78,8 @@ class SpeakerPods:
 
     def set_pod(self, pod: Pod) -> None:
         """A speaker pod appeared or changed."""
-        name, address = pod.metadata.name, pod.status.pod_ip
+        name = pod.metadata.name
+        address = pod.status.pod_ip
         self._pods[name] = pod
         self._changed.add(name)
         self._nodes.put(name, pod.spec.node_name)
@@ -96,7 +97,8 @@ class SpeakerPods:
 
     def take_changed(self) -> dict[str, Pod | None]:
         """Return and clear the changed Pods by name, with None for a deleted one. Only one consumer may call this."""
-        changed, self._changed = self._changed, set()
+        changed = self._changed
+        self._changed = set()
         return {name: self._pods.get(name) for name in changed}
 
     def nodes(self) -> AbstractSet[str]:

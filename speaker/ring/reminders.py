@@ -50,7 +50,8 @@ class Reminders:
             running -= {view.address for view in members.left.values()}
         apart = frozenset(running.difference(members.present.groups))
         if apart - self._apart:
-            self._since, self.due_at = now, now + FIRST_S
+            self._since = now
+            self.due_at = now + FIRST_S
         elif not apart:
             self.due_at = None
         self._apart = apart

@@ -191,7 +191,8 @@ class RingKeeper:
         self._relays: Collection[int] = ()
         self._unproven: Collection[int] = ()
         self._kube_proxy = frozenset[int]()
-        self._waiting = self._gave_up = False
+        self._waiting = False
+        self._gave_up = False
         self._withheld: frozenset[Network] | None = frozenset()
         self._lossy: frozenset[Network] | None = None
         self._lossy_peer: int | None = None
@@ -219,7 +220,8 @@ class RingKeeper:
 
         The result is advertised in the ring after flap damping (speaker/ring/eligibility.py).
         """
-        was_able, lost_before = self._eligibility.able, self._eligibility.lost
+        was_able = self._eligibility.able
+        lost_before = self._eligibility.lost
         if self._eligibility.update(able, lost, anyio.current_time()):
             # Advertise a link failure without delay, because other nodes take over only when they learn of it.
             urgent = self._eligibility.able < was_able or not self._eligibility.lost <= lost_before
@@ -236,7 +238,8 @@ class RingKeeper:
     def set_order(self, order: str, *, given: bool) -> None:
         """Advertise this speaker's election algorithm. `given`: it comes from `--order`, and was not auto-detected."""
         if (order, given) != (self._order, self._order_given):
-            self._order, self._order_given = order, given
+            self._order = order
+            self._order_given = given
             if self.ring is not None:
                 self.ring.set_meta(self._meta())
 
@@ -251,7 +254,8 @@ class RingKeeper:
 
         `versions` are the IP versions that it relays. `unproven` are the name hashes of members it cannot relay to.
         """
-        self._relays, self._unproven = versions, unproven
+        self._relays = versions
+        self._unproven = unproven
         if self.ring is not None:
             self.ring.set_meta(self._meta(), urgent=True)
 
@@ -260,7 +264,8 @@ class RingKeeper:
 
         Booting nodes conclude from this that the cluster uses kube-proxy, and wait until they have the rules too.
         """
-        before, self._kube_proxy = self._kube_proxy, versions
+        before = self._kube_proxy
+        self._kube_proxy = versions
         if versions != before and self.ring is not None:
             self.ring.set_meta(self._meta())
 
@@ -273,7 +278,9 @@ class RingKeeper:
         that it has stopped waiting after a boot because of a timeout.
         """
         if (waiting, withheld, gave_up) != (self._waiting, self._withheld, self._gave_up):
-            self._waiting, self._withheld, self._gave_up = waiting, withheld, gave_up
+            self._waiting = waiting
+            self._withheld = withheld
+            self._gave_up = gave_up
             self._advertise_meta(urgent=True)
 
     def set_blocked(self, segments: tuple[bytes, ...], yielded: frozenset[Network]) -> None:
@@ -285,7 +292,8 @@ class RingKeeper:
         lost = self._eligibility.lost
         yielded = frozenset(one for one in yielded if not any(one[0] in to and one[-1] in to for to in lost))
         if (segments, yielded) != (self._blocked, self._yielded):
-            self._blocked, self._yielded = segments, yielded
+            self._blocked = segments
+            self._yielded = yielded
             self._advertise_meta(urgent=True)
 
     def set_lossy(self, yielded: frozenset[Network] | None) -> None:
@@ -299,7 +307,8 @@ class RingKeeper:
 
     def set_lossy_peer(self, name_hash: int | None) -> None:
         """Advertise the name hash of the only member to which this node loses heartbeats. None withdraws it."""
-        before, self._lossy_peer = self._lossy_peer, name_hash
+        before = self._lossy_peer
+        self._lossy_peer = name_hash
         if name_hash != before and self.ring is not None:
             self.ring.set_meta(self._meta())
 
@@ -406,7 +415,8 @@ class RingKeeper:
         async with self._made(echoes) as ring, anyio.create_task_group() as tasks:
             if self._leaving:
                 return  # Shutdown began while the sockets were opening, and no peer knows this member yet.
-            self.ring, self._tasks = ring, tasks
+            self.ring = ring
+            self._tasks = tasks
             self.table.replace(ring.members().values())
             self._contact = anyio.Event()
             try:
@@ -423,7 +433,10 @@ class RingKeeper:
                 # A graceful leave has cancelled the join tasks. Keep processing membership events until cancelled.
                 await anyio.sleep_forever()
             finally:
-                self.ring, self._tasks, self._joins, self._met = None, None, None, False
+                self.ring = None
+                self._tasks = None
+                self._joins = None
+                self._met = False
                 self.table.replace(())
 
     async def _keep_joined(self, ring: Ring, joins: TaskGroup, api_synced: anyio.Event) -> None:
@@ -595,7 +608,8 @@ class RingKeeper:
 
     async def _join(self, ring: Ring, address: str) -> None:
         self._joining.add(address)
-        begun, missing = anyio.current_time(), address in self._missing()
+        begun = anyio.current_time()
+        missing = address in self._missing()
         try:
             result = await ring.join([(address, self._options.port)])
         finally:

@@ -69,7 +69,8 @@ class MemberTable:
 
         Only one consumer may call this.
         """
-        changed, self._changed = self._changed, set()
+        changed = self._changed
+        self._changed = set()
         return changed
 
     def _store(self, name: str, view: MemberView | None) -> None:
@@ -85,11 +86,13 @@ class MemberTable:
     def _store_meta(self, name: str, view: MemberView | None) -> None:
         self._changed.add(name)
         self.revision += 1
-        meta, present = None, view is not None
+        meta = None
+        present = view is not None
         if view is None:
             del self.metas[name]
         else:
-            meta = self.metas[name] = Meta.decode(view.meta)
+            meta = Meta.decode(view.meta)
+            self.metas[name] = meta
         for names, applies in (
             (self.plain, meta is None),
             (self.without_prefixes, meta is None or meta.lost is None),

@@ -59,7 +59,8 @@ class Reachability:
         elif udp:
             problem = f"TCP port {self._port} cannot be reached ({tcp}), UDP can"
         elif tcp:
-            problem, sure_s = f"neither TCP ({tcp}) nor UDP port {self._port} can be reached", SILENT_S
+            problem = f"neither TCP ({tcp}) nor UDP port {self._port} can be reached"
+            sure_s = SILENT_S
         else:
             problem = f"UDP port {self._port} cannot be reached, TCP can"
         self._note(address, problem, since, now, sure_s)
@@ -100,7 +101,8 @@ class Reachability:
         addresses = frozenset(one.address for one in found)
         if addresses == self._reported:
             return None
-        self._reported, self._reported_at = addresses, now if found else float("-inf")
+        self._reported = addresses
+        self._reported_at = now if found else float("-inf")
         return found
 
 

@@ -113,7 +113,8 @@ class Yielding:
             elif pool.damper.settled(now):
                 del self._pools[key]
         if takers != self._takers:
-            self._takers, self.segments = takers, tuple(takers)
+            self._takers = takers
+            self.segments = tuple(takers)
             elected = election.owners()
             left = {
                 address

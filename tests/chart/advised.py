@@ -71,7 +71,8 @@ class Advised(Applications):
         self.deploy(only(examples(page("docs/recommended.md")), "Deployment"))
 
     def _run_part(self, part: str, made: dict) -> None:
-        nodes, template = PARTS[part], made["spec"]["template"]
+        nodes = PARTS[part]
+        template = made["spec"]["template"]
         count = len(nodes)
         status = {"replicas": count, "desiredNumberScheduled": count, "currentNumberScheduled": count}
         self.apply(made | {"status": status | {"updatedNumberScheduled": count}})

@@ -38,8 +38,10 @@ def flux(found: dict[str, dict]) -> Wanted:
 
 
 def argocd(found: dict[str, dict]) -> Wanted:
-    spec, repository = found["Application/metallb"]["spec"], found["Secret/vipring-charts"]["stringData"]
-    source, helm = spec["source"], spec["source"]["helm"]
+    spec = found["Application/metallb"]["spec"]
+    repository = found["Secret/vipring-charts"]["stringData"]
+    source = spec["source"]
+    helm = spec["source"]["helm"]
     assert (repository["url"], repository["enableOCI"]) == (source["repoURL"], "true")
     address = f"oci://{source['repoURL']}/{source['chart']}"
     namespace = spec["destination"]["namespace"]

@@ -39,7 +39,8 @@ DROP = {"action": "drop", "sourceLabels": ["__name__"], "regex": "python_.*"}
 
 def job_of(monitor: dict, found: dict[str, dict]) -> str:
     """The job's name by the rules of the Prometheus Operator. Asserts that the monitor reaches the Pods' metrics."""
-    spec, part = monitor["spec"], monitor["metadata"]["labels"]["app.kubernetes.io/component"]
+    spec = monitor["spec"]
+    part = monitor["metadata"]["labels"]["app.kubernetes.io/component"]
     labels = workload(found, part)["spec"]["template"]["metadata"]["labels"]
     port = container(found, part)["ports"][0]
     (endpoint,) = spec.get("endpoints") or spec["podMetricsEndpoints"]

@@ -49,7 +49,8 @@ def test_only_its_value_gives_the_service_a_class_and_the_users_class_wins(each_
 
 
 def test_the_controllers_need_a_control_plane_node_beside_the_users_own_terms(helm):
-    zone, required = {"key": "zone", "operator": "Exists"}, "requiredDuringSchedulingIgnoredDuringExecution"
+    zone = {"key": "zone", "operator": "Exists"}
+    required = "requiredDuringSchedulingIgnoredDuringExecution"
     affinity = {"nodeAffinity": {required: {"nodeSelectorTerms": [{"matchExpressions": [zone]}] * 2}}}
     found = helm.render(ON | {"controller": {"affinity": affinity}, "speaker": {"tolerateMaster": False}})
     role = {"key": "node-role.kubernetes.io/control-plane", "operator": "Exists"}

@@ -51,7 +51,8 @@ def test_port_0_turns_the_metrics_off_and_keeps_the_probes(helm, metallb, more):
         "prometheus": {"metricsPort": 0, "scrapeAnnotations": True, **more},
         "reporter": {"enabled": True},
     }
-    found, port = helm.render(values, chart=metallb), more.get("secureMetricsPort")
+    found = helm.render(values, chart=metallb)
+    port = more.get("secureMetricsPort")
     for part in PARTS:
         expected = flags.ProcessOptions(secure=port and SecureOptions(port=port), plain_metrics=False)
         assert served(found, part) == expected
@@ -65,7 +66,8 @@ def test_the_values_of_an_earlier_release_open_it_with_flags_that_its_image_know
     shutil.unpack_archive(metallb, tmp_path)
     before = released.sources(BEFORE) / "manifests/chart"
     shutil.copy(before / "values.yaml", tmp_path / "metallb")
-    new, old = helm.render(chart=tmp_path / "metallb"), helm.render(chart=before)
+    new = helm.render(chart=tmp_path / "metallb")
+    old = helm.render(chart=before)
     assert served(new, "speaker").secure.port == 9120
     assert container(new, "controller")["args"] == container(old, "controller")["args"]
 

@@ -159,7 +159,8 @@ def test_the_values_reach_its_pods(helm):
         "controller": {"securityContext": None},
     }
     found = helm.render(values | others)
-    spec, own = workload(found, "reporter")["spec"], container(found, "reporter")
+    spec = workload(found, "reporter")["spec"]
+    own = container(found, "reporter")
     assert (spec["replicas"], spec["strategy"]["rollingUpdate"]["maxUnavailable"]) == (3, 1)
     assert spec["template"]["metadata"]["labels"].items() >= {"team": "net", LABEL: "false"}.items()
     assert {key: pod(found, "reporter")[key] for key in same} == same

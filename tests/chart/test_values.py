@@ -122,7 +122,8 @@ def test_metallbs_defaults_in_place_of_ours_only_keep_its_https_port(each_helm: 
     assert each_helm("template", "metallb", chart) == each_helm(
         "template", "metallb", CHART, values=ignored | https
     )
-    reused, own = each_helm.render(chart=chart), each_helm.render(https)
+    reused = each_helm.render(chart=chart)
+    own = each_helm.render(https)
     for part in PARTS:
         assert pod(reused, part) == pod(own, part)
 
@@ -160,7 +161,8 @@ def test_the_settings_of_a_pod_are_carried_over(helm: Helm) -> None:
     found = helm.render(values | dict.fromkeys(PARTS, own) | {"crds": {"enabled": False}})
     assert found.keys() == {"DaemonSet/metallb-speaker", "Deployment/metallb-controller"}
     for part in PARTS:
-        spec, metadata = pod(found, part), workload(found, part)["spec"]["template"]["metadata"]
+        spec = pod(found, part)
+        metadata = workload(found, part)["spec"]["template"]["metadata"]
         for key in ("tolerations", "priorityClassName", "runtimeClassName"):
             assert spec[key] == own[key]
         assert spec["nodeSelector"] == {"kubernetes.io/os": "linux", "edge": "true"}
@@ -277,7 +279,8 @@ def test_a_value_reaches_the_speaker(helm: Helm, values: dict, option: str, expe
     [key for key, each in VALUES["speaker"].items() if isinstance(each, bool) and key not in NOT_OPTIONS],
 )
 def test_a_switch_sets_the_speakers_option_of_its_name(helm: Helm, default: dict, key: str) -> None:
-    option, usual = re.sub("[A-Z]+", r"_\g<0>", key).lower(), VALUES["speaker"][key]
+    option = re.sub("[A-Z]+", r"_\g<0>", key).lower()
+    usual = VALUES["speaker"][key]
     assert getattr(speaker_options(default), option) is usual
     assert getattr(speaker_options(helm.render({"speaker": {key: not usual}})), option) is not usual
 
@@ -317,7 +320,8 @@ def test_the_speaker_can_do_without_net_admin_and_without_excluded_interfaces(he
     found = helm.render({"speaker": {"netAdmin": False, "excludeInterfaces": {"enabled": False}}})
     speaker = container(found, "speaker")
     assert speaker["securityContext"]["capabilities"]["add"] == ["NET_RAW"]
-    mount, volume = speaker["volumeMounts"][-1], pod(found, "speaker")["volumes"][-1]
+    mount = speaker["volumeMounts"][-1]
+    volume = pod(found, "speaker")["volumes"][-1]
     assert (mount["name"], mount["mountPath"]) == (volume["name"], excluded.FILE)
     text = found[f"ConfigMap/{volume['configMap']['name']}"]["data"][mount["subPath"]]
     assert yaml.safe_load(text) == {excluded.KEY: []}

@@ -7,7 +7,8 @@ from cluster.api.client import ApiClient
 
 def noted_namespaces(monkeypatch) -> set[str]:
     """A set that gains the namespace in the path of each request from now on."""
-    found, request = set(), ApiClient._body
+    found = set()
+    request = ApiClient._body
 
     async def noting(client, method, path, *more, **params):
         found.update(re.findall("/namespaces/([^/]+)", path))

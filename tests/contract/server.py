@@ -44,7 +44,8 @@ def embedded(directory: Path, *options: str) -> Iterator[Endpoint]:
             line = _read_line(process, time.monotonic() + _START_S)
             assert line.startswith("ready "), f"the API server said {line!r} and not that it is ready"
             config = yaml.safe_load(kubeconfig.read_text())
-            cluster, user = config["clusters"][0]["cluster"], config["users"][0]["user"]
+            cluster = config["clusters"][0]["cluster"]
+            user = config["users"][0]["user"]
             ca = base64.b64decode(cluster["certificate-authority-data"]).decode()
             yield Endpoint(cluster["server"], user["token"], ca, kubeconfig)
         finally:

@@ -12,7 +12,10 @@ from tests.contract.client import Api, Obj, service
 pytestmark = pytest.mark.slow(seconds=1)
 
 SINGLE, PREFER, REQUIRE = "SingleStack", "PreferDualStack", "RequireDualStack"
-FOUR, SIX, BOTH, SIX_FIRST = ["IPv4"], ["IPv6"], ["IPv4", "IPv6"], ["IPv6", "IPv4"]
+FOUR = ["IPv4"]
+SIX = ["IPv6"]
+BOTH = ["IPv4", "IPv6"]
+SIX_FIRST = ["IPv6", "IPv4"]
 HEADLESS = {"clusterIP": "None"}
 BY_HAND = {"clusterIP": "None", "selector": {}}
 NAME_ONLY = {"type": "ExternalName", "externalName": "example.test"}

@@ -70,12 +70,14 @@ class Witness:
 
     def answers(self, ping: Ping | IndirectPing) -> None:
         """A member is about to answer, or a relay in its name."""
-        node, now = self._bench.node, self._bench.now
+        node = self._bench.node
+        now = self._bench.now
         if isinstance(ping, IndirectPing):
             self._proved = now
             return
         assert node._lane is not None
-        question, probe = node._lane._probes._open.get(ping.seq), node._prober._current
+        question = node._lane._probes._open.get(ping.seq)
+        probe = node._prober._current
         probed = probe is not None and probe.direct and probe.seq == ping.seq
         if probed or (question is not None and question.way is Way.DIRECT):
             self._lives(ping.node)
@@ -102,7 +104,8 @@ class Witness:
             if isinstance(output, MemberDead | MemberLeft | MemberUpdated):
                 self._jurors.pop(output.view.name, None)
         verdicts = self._bench.node.counters.verdicts
-        found, self.verdicts = verdicts - self.verdicts, verdicts
+        found = verdicts - self.verdicts
+        self.verdicts = verdicts
         if found:
             # Others may have said so in the same packet; of them nothing is known.
             faults = [self._fault(death.view.name) for death in of(MemberDead, outputs) if death.by == "me"]
@@ -201,7 +204,8 @@ class FastMember(LivingNode):
             case 4:
                 outputs = self._pass(bench, WAITS_S[first % len(WAITS_S)], 0)
             case 7:
-                name, answer = NAMES[first & 3], _ANSWERS[(first >> 2 & 15) % len(_ANSWERS)]
+                name = NAMES[first & 3]
+                answer = _ANSWERS[(first >> 2 & 15) % len(_ANSWERS)]
                 proven = bool(first & 64)
                 self.witness.told(name, answer, own_link_proven=proven)
                 bench.node.wire_evidence(name, answer, own_link_proven=proven, now=bench.now)
@@ -249,7 +253,8 @@ class FastMember(LivingNode):
     @override
     def _check(self, bench: Bench, outputs: Sequence[Output], incarnation: int) -> None:
         super()._check(bench, outputs, incarnation)
-        lane, members = bench.node._lane, bench.node.members()
+        lane = bench.node._lane
+        members = bench.node.members()
         assert lane is not None
         present = {name for name, view in members.items() if view.state.present and is_ours(view.meta)}
         assert set(lane._circle) == present | {"me"}, "it watches who is not there"

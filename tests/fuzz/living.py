@@ -94,7 +94,9 @@ class LivingNode(Target):
         return " ".join(f"{what}{count.bit_length()}" for what, count in sorted(told.items()))
 
     def _do(self, bench: Bench, opened: list[int], kind: bytes, data: bytes) -> list[Output]:
-        node, now, first = bench.node, bench.now, (data or b"\x00")[0]
+        node = bench.node
+        now = bench.now
+        first = (data or b"\x00")[0]
         match kind[0] % 7:
             case 0:
                 return bench.hear_bytes(data)

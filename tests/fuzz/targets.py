@@ -105,7 +105,8 @@ class Streams(Target):
 
     @override
     def run(self, script: Script) -> str:
-        size, data = (script[0][:1] or b"\x01")[0] + 1, script[0][1:]
+        size = (script[0][:1] or b"\x01")[0] + 1
+        data = script[0][1:]
         if self.keyring is not None:
             data = corpus.framed(data, self.config)
         reader = StreamReader(self.config, self.keyring)
@@ -147,7 +148,8 @@ class Lzw(Target):
 
     @staticmethod
     def _taken(data: bytes, size: int) -> bytes | str:
-        decoder, plain = lzw.Decoder(_LZW_LIMIT), b""
+        decoder = lzw.Decoder(_LZW_LIMIT)
+        plain = b""
         try:
             for start in range(0, len(data), size):
                 if not decoder.ended:

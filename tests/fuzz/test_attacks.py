@@ -180,7 +180,8 @@ async def test_a_flood_under_a_wrong_key_leaves_acks_to_real_members_in_time() -
                 await flooded.stdin.send(b"\n")
                 told = json.loads(await line_of(flooded))
             took = [seconds for lane in lanes for seconds in lane.took]
-            late, usual = sum(lane.late for lane in lanes), statistics.median(took)
+            late = sum(lane.late for lane in lanes)
+            usual = statistics.median(took)
             what = f"{len(took)} acks, half within {usual:.4f} s, all within {max(took):.4f} s, {late} late, {lost} lost"
             print(f"{told} of {sent} packets; {what}")
             assert sent >= 4750 * FLOOD_S
@@ -206,7 +207,8 @@ def test_a_million_invented_members_fill_no_memory() -> None:
     assert template.count(digits) == 1
     for first in range(0, 1_000_000, 100):
         bench.hear_bytes(compound([template.replace(digits, b"%07d" % (first + one)) for one in range(100)]))
-    node, most = bench.node, FAST.max_members
+    node = bench.node
+    most = FAST.max_members
     assert len(node.members()) == most
     # This node has a place in the table too.
     assert node.counters.rejected[RejectReason.TABLE_FULL] == 1_000_000 - (most - 1)

@@ -21,7 +21,9 @@ class Session:
     """`wanted` gives the addresses to announce."""
 
     def __init__(self, spec, wanted):
-        self.router, self.asn, self.wanted = spec["peerAddress"], spec["myASN"], wanted
+        self.router = spec["peerAddress"]
+        self.asn = spec["myASN"]
+        self.wanted = wanted
         self.up = False
 
     async def run(self):

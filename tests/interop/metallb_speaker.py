@@ -111,7 +111,8 @@ class Speaker:
             await asyncio.sleep(ROUND_S)
 
     def decide(self):
-        wanted, self.served = set(), {}
+        wanted = set()
+        self.served = {}
         excluded = {node.metadata.name for node in self.nodes.values() if EXCLUDE in node.metadata.labels}
         for key, service in self.services.items():
             shown = service.status.load_balancer.ingress

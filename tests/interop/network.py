@@ -24,7 +24,8 @@ class Network:
         self.hosts: dict[str, Namespace] = {}
         self.addresses: dict[str, str] = {}
         for number, name in enumerate(hosts, 1):
-            host = self.hosts[name] = Namespace(self.switch, stack)
+            host = Namespace(self.switch, stack)
+            self.hosts[name] = host
             self.addresses[name] = f"2001:2::{number}" if ipv6 else f"198.18.0.{number}"
             port = f"to-{name}"
             pid = str(host.holder.pid)

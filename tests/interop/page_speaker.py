@@ -15,7 +15,8 @@ from tests.resources import config as config_of
 
 async def speak(text):
     """The sessions of a speaker with this configuration, which announces the pool's first address."""
-    config, routes = config_of(*yaml.safe_load_all(text)), Routes()
+    config = config_of(*yaml.safe_load_all(text))
+    routes = Routes()
     routes.set_address(config.pools[0].networks[0][0], config.pools[0])
     routers = {
         key_of(peer): PeerSession(peer, "node", rng=Random(1), on_news=lambda news: None)

@@ -13,7 +13,8 @@ from chaos.lab.waiting import wait
 from tests.interop.network import network
 
 pytestmark = [pytest.mark.interop, pytest.mark.anyio]
-ROUTER, NODES = "router", ["n1", "n2"]
+ROUTER = "router"
+NODES = ["n1", "n2"]
 SERVICE = "198.51.100.0/32"
 SOON_S = 20.0
 

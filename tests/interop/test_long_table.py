@@ -50,7 +50,8 @@ async def answers(lines: TextReceiveStream) -> AsyncIterator[dict[str, object]]:
 
 
 async def test_who_joins_with_a_long_table_is_answered() -> None:
-    port, vsn = free_port(HOST), CONFIG.versions.encode()
+    port = free_port(HOST)
+    vsn = CONFIG.versions.encode()
     states = [
         NodeState(f"n{n}", bytes((127, 1, n >> 8, n & 255)), 9, b"%d" % n * 20, 1, 0, vsn)
         for n in range(OTHERS)

@@ -130,7 +130,8 @@ async def run_all(logs: Path, rng: random.Random) -> dict[str, dict[str, int]]:
 
     async def short(kind: Kind) -> None:
         total: Counter[str] = Counter()
-        rings, end = 0, time.monotonic() + LOSS_S
+        rings = 0
+        end = time.monotonic() + LOSS_S
         while time.monotonic() < end:
             ring_logs = logs / f"{kind}-{rings}".replace(" ", "-")
             ring_logs.mkdir()

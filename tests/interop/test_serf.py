@@ -72,7 +72,8 @@ async def serf(tmp_path: Path, key: bytes = KEY) -> AsyncIterator[Serf]:
     if shutil.which("serf") is None:
         pytest.fail("serf is missing; install it with: sudo apt-get install serf")
     host = "127.0.0.2"
-    endpoint, rpc = Endpoint(host, free_port(host)), f"{host}:{free_port(host)}"
+    endpoint = Endpoint(host, free_port(host))
+    rpc = f"{host}:{free_port(host)}"
     log = tmp_path / "serf.log"
     command = [
         "serf",

@@ -70,7 +70,8 @@ WITHOUT_DUP = "-nodup"
 
 class Guest:
     def __init__(self, qemu: subprocess.Popen[str], console: Path) -> None:
-        self._qemu, self._console = qemu, console
+        self._qemu = qemu
+        self._console = console
         self._waiting = False
         self.release = self._answer()
 
@@ -100,7 +101,8 @@ def booted(kind: str) -> Iterator[Guest]:
     # The kernel passes an option that it does not know to process 1, as a variable.
     more = f" module_blacklist=nft_dup_ipv4,nft_dup_ipv6 {TEE}=kernel" if kind != version else ""
     assert platform.machine() == "x86_64", "the guests run this machine's programs, so it must be an amd64"
-    emulator, kernel = tool("qemu-system-x86_64"), unpacked(version)
+    emulator = tool("qemu-system-x86_64")
+    kernel = unpacked(version)
     # A guest would compile the source far more slowly, and at each boot.
     compile_packages()
     for folder in ("lab", "kernels"):

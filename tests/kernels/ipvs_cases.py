@@ -59,7 +59,8 @@ class Site:
     """Two nodes with an echo Pod each, and the SERVICES."""
 
     def __init__(self, lab: Lab) -> None:
-        self.lab, self.stage = lab, Stage(lab, family=Family.DUAL)
+        self.lab = lab
+        self.stage = Stage(lab, family=Family.DUAL)
         self.services: dict[str, Service] = {}
         """By address."""
 
@@ -127,9 +128,11 @@ class Site:
     def connect(self, owners: dict[str, str], first_port: int) -> Connections:
         """Open connections to these addresses. Under Local only the owner's Pod may answer, since nothing is spread."""
         # IPVS confuses connections from one port to two addresses if they get the same Pod.
-        opened, ports = {}, itertools.count(first_port)
+        opened = {}
+        ports = itertools.count(first_port)
         for address, owner in owners.items():
-            service, pods = self.services[address], set()
+            service = self.services[address]
+            pods = set()
             opened[address] = [self.client_socket(address, next(ports)) for _ in range(service.connections)]
             for each in opened[address]:
                 each.connect((address, install.ECHO_PORT))

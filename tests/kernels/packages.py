@@ -44,7 +44,8 @@ def _download(suite: str, work: Path) -> None:
 
 
 def _unpack(work: Path) -> Path:
-    files, result = work / "files", work / "result"
+    files = work / "files"
+    result = work / "result"
     files.mkdir()
     (result / "lib").mkdir(parents=True)
     unused = [f"--exclude=*/kernel/{each}" for each in _UNUSED]

@@ -122,12 +122,14 @@ async def play(lab: Lab) -> tuple[str, str]:
 async def play_on_vlan(lab: Lab) -> None:
     """The clients' frames are tagged on the nodes' cables. Neither the VLAN nor its trunk has an address."""
     for node in lab.plan.nodes:
-        port, vlan = node.data_port, "type vlan id 10"
+        port = node.data_port
+        vlan = "type vlan id 10"
         await run(lab, SWITCH, f"ip link set {port} nomaster".split())
         await run(lab, SWITCH, f"ip link add {port}.10 link {port} up master br-data {vlan}".split())
         await run(lab, node.name, f"ip link add eth0.10 link eth0 up {vlan}".split())
     address, owner = await play(lab)
-    attempts, pulled = client_sockets(lab), time.monotonic()
+    attempts = client_sockets(lab)
+    pulled = time.monotonic()
     await set_carrier(lab, lab.plan.node(owner).data_port, up=False)
     assert await anyio.to_thread.run_sync(any, (connects(each, address) for each in attempts))
     print(f"a new connection works {time.monotonic() - pulled:.2f} s after the loss of the carrier")

@@ -38,7 +38,9 @@ IDLE = Program(("/bin/sh", "-c", "exec sleep 3600", "idle"))
 
 class User:
     def __init__(self, lab, metallb):
-        self.lab, self.metallb, self.stage = lab, metallb, Stage(lab)
+        self.lab = lab
+        self.metallb = metallb
+        self.stage = Stage(lab)
         first = install.POOL.partition("-")[0].partition("/")[0]
         network, _, host = first.rpartition(".")
         self.addresses = {f"echo-{number}": f"{network}.{int(host) + number}" for number in range(8)}
@@ -90,7 +92,8 @@ class User:
         await self.kubectl("rollout status --timeout=90s daemonset", self.metallb.name("speaker"))
 
     async def install_metallb(self, *more):
-        metallb, api = self.metallb, self.lab.api
+        metallb = self.metallb
+        api = self.lab.api
         await self.apply([thing("Namespace", "", metallb.namespace), *metallb.crds()])
         await self.kubectl("wait --for=condition=Established crd --all")
         await self.kubectl(f"label node n2 {EXCLUDE}=")

@@ -35,7 +35,8 @@ async def registry(
     enter: Sequence[str] = (),
 ) -> AsyncIterator[Registry]:
     """With `secure`, it has TLS and asks for a login. `enter` leads into the network namespace that has `address`."""
-    password, authorities = secrets.token_hex(8), directory / "authorities"
+    password = secrets.token_hex(8)
+    authorities = directory / "authorities"
     authorities.mkdir(parents=True)
     config = {
         "version": "0.1",

@@ -140,7 +140,8 @@ def test_migrate_and_its_dry_run_refuse_alike(plane, limited, capfd):
 def test_helm_leaves_metallb_running_until_the_documented_values_fit(limited):
     old = limited("helm3", "frr-k8s").install(without=["BGPPeer"])
     old.rolls_out(8)
-    before, small = old.state(), yaml.safe_load(SMALL)
+    before = old.state()
+    small = yaml.safe_load(SMALL)
     said = old.refused(REPORTER)
     assert re.findall(r"rejects the container (\w+)", said) == ["controller", "reporter"]
     old.quota({"limits.memory": "2Gi"})
@@ -154,7 +155,8 @@ def test_helm_leaves_metallb_running_until_the_documented_values_fit(limited):
 
 
 def test_a_refused_installation_can_be_repeated(limited, jobs):
-    new, small = limited("helm4"), yaml.safe_load(SMALL)
+    new = limited("helm4")
+    small = yaml.safe_load(SMALL)
     bounds = {"type": "Container", "max": {"memory": "256Mi"}, "min": {"cpu": "60m"}}
     new.apply("LimitRange", limits=[bounds])
     assert "requests.cpu=50m, and the minimum is 60m" in new.helm("install", "metallb", CHART, fails=True)
@@ -205,7 +207,8 @@ def test_an_upgrade_needs_room_for_one_more_pod_and_only_if_it_replaces_any(limi
 
 
 def test_without_lookup_the_hook_reads_the_limits_on_request(limited, jobs, tmp_path):
-    new, values = limited("helm3"), tmp_path / "values.yaml"
+    new = limited("helm3")
+    values = tmp_path / "values.yaml"
     usual = new.helm("template", "metallb", CHART)
     assert "resourcequotas" not in usual, "the hook gains no right unasked"
     assert '"limits":{"memory":"1Gi"}' in usual

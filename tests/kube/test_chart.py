@@ -96,7 +96,8 @@ def test_install_upgrade_rollback_and_uninstall(cluster, version):
     assert "create an IPAddressPool" in notes
     assert "Job/metallb-hook" in objects(new.helm("get", "hooks", "metallb"))
     new.create(POOL)
-    first, lasting = new.released(), new.lasting()
+    first = new.released()
+    lasting = new.lasting()
     assert {"pool", "metallb-memberlist", "ipaddresspools.metallb.io"} <= lasting.keys()
     assert first.keys() | {f"CustomResourceDefinition/{name}" for name in lasting if "." in name} == set(
         new.helm.render()
@@ -123,7 +124,8 @@ def test_the_same_as_template_server_side_apply_and_prune(cluster, version):
     )
     assert sync(new, CHART)
     new.create(POOL)
-    first, lasting = new.released(), new.lasting()
+    first = new.released()
+    lasting = new.lasting()
     assert {"pool", "metallb-memberlist", "ipaddresspools.metallb.io"} <= lasting.keys()
 
     assert sync(new, CHART, *changes)

@@ -52,7 +52,8 @@ class Namespace:
         self.helm = Helm(version, plane.directory, plane.kubeconfig, name)
         self.kubectl = Kubectl(plane.kubeconfig, plane.directory, name)
         self.kubectl("create", "namespace", name)
-        self._http, self._path = http, f"/api/v1/namespaces/{name}/pods"
+        self._http = http
+        self._path = f"/api/v1/namespaces/{name}/pods"
 
     def pods(self, **params):
         return self._http.get(self._path, params=params).json()["items"]
@@ -169,7 +170,8 @@ def test_helm_upgrades_and_rolls_back(namespace, old, version, replicas, noticed
 
 @pytest.mark.parametrize("flags", [(), pytest.param(("--server-side",), marks=SLOW)], ids=str)
 def test_kubectl_applies_the_manifest_and_the_older_one(namespace, old, flags):
-    here, before = namespace(), (old / "vipring.yaml").read_text()
+    here = namespace()
+    before = (old / "vipring.yaml").read_text()
     here.apply(before, *flags)
     first = here.spec()
     here.lose_a_node(2, noticed=True)
@@ -276,9 +278,11 @@ def test_the_api_servers_address_outlasts_updates_and_gives_a_right_to_one_slice
     plane, namespace, version, tmp_path
 ):
     here = namespace(version)
-    kubectl, name = here.kubectl, here.helm.namespace
+    kubectl = here.kubectl
+    name = here.helm.namespace
     plain = ("vipring", CHART, *QUICK, f"--set=fullnameOverride={name}")
-    wanted, own = (*plain, "--set=apiServer.address=198.18.1.1"), f"endpointslice/{name}-api"
+    wanted = (*plain, "--set=apiServer.address=198.18.1.1")
+    own = f"endpointslice/{name}-api"
     account = f"system:serviceaccount:{name}:{name}-controller"
 
     def lists(*nodes):

@@ -117,7 +117,8 @@ def test_a_server_that_throttles(
 ) -> None:
     kubectl("apply", "-f", "-", stdin=ONE_SEAT)
     kubectl("wait", "--for=condition=Dangling=False", "flowschema/narrow")
-    since, count = plane.audit.mark(), 30
+    since = plane.audit.mark()
+    count = 30
     with frozen(controller):
         services.create(*(f"throttled-{number}" for number in range(count)))
     services.serve()
@@ -128,7 +129,8 @@ def test_a_server_that_throttles(
 
 
 def test_a_token_that_is_rotated(plane: ControlPlane, api: Api, kubectl: Kubectl, services: Services) -> None:
-    file, fresh = plane.directory / "controller.token", plane.directory / "fresh.token"
+    file = plane.directory / "controller.token"
+    fresh = plane.directory / "fresh.token"
     old = {"authorization": f"Bearer {file.read_text()}"}
     assert api.http.get("/api", headers=old).is_success
     fresh.write_text(plane.token_of(NAMESPACE, "controller"))

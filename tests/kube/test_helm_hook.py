@@ -147,7 +147,8 @@ def test_frr_k8s_without_peers_goes_with_the_release(release):
 @pytest.mark.slow(seconds=40)
 def test_a_corrected_file_leaves_helm_no_pod_template_to_change(plane, release, tmp_path):
     old = release("helm4", 16, "frr-k8s").install(without=["BGPPeer"])
-    before, right = old.state(), old.helm("get", "manifest", "metallb")
+    before = old.state()
+    right = old.helm("get", "manifest", "metallb")
     old.upgrade()
 
     def back_to(text):

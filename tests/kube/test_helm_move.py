@@ -37,7 +37,8 @@ class HelmUser(User):
         return await anyio.to_thread.run_sync(partial(self._helm, *arguments, **how))
 
     async def install_metallb(self):
-        metallb, lab = self.metallb, self.lab
+        metallb = self.metallb
+        lab = self.lab
         await self.kubectl(f"label node n2 {EXCLUDE}=")
         objects = metallb.configuration(lab.nodes, install.POOL)
         if lab.routers:

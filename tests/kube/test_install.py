@@ -210,7 +210,8 @@ async def restart_a_speaker_under_a_foreign_status(lab: Lab, kubectl: Kubectl) -
 
 
 async def test_no_call_is_refused_and_no_right_is_without_use(lab: Lab, kubectl: Kubectl) -> None:
-    audit, granted = AuditLog(lab.run_dir), rights()
+    audit = AuditLog(lab.run_dir)
+    granted = rights()
     kept = set().union(*KEPT.values())
     assert kept <= set(map(str, granted))
     await configure_every_kind(lab, kubectl)

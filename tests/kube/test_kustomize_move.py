@@ -38,7 +38,8 @@ def test_the_kustomization_follows_a_migration_and_its_revert_a_rollback(tmp_pat
         sync(stream(thing("Namespace", "", NAMESPACE), *metallb.crds()))
         kubectl("wait", "--for=condition=Established", "crd", "--all")
         sync(stream(*metallb.configuration(()), *metallb.objects()))
-        before, old = kept(), kubectl.json("daemonset/speaker")
+        before = kept()
+        old = kubectl.json("daemonset/speaker")
 
         migrate(plane, NAMESPACE)
         sync(kustomized(tmp_path))

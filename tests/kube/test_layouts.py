@@ -58,7 +58,8 @@ async def test_the_latest_release_agrees_on_the_node_that_takes_over():
         await CARRIER_LOST.act(site)
 
         async def agreed():
-            views, address = await site.stage.statuses(site.up), site.addresses[CLUSTER]
+            views = await site.stage.statuses(site.up)
+            address = site.addresses[CLUSTER]
             announcing = {
                 n
                 for n, view in views.items()

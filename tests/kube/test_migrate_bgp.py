@@ -13,7 +13,8 @@ from tests.kube.migration import IDLE, User
 from tests.unit.vipring.migrate.installations import Installation, thing
 
 METALLB = Installation(15, flags=("--ignore-exclude-lb",))
-ROUTER, ABSENT = str(ROUTERS["frr"].address), "198.18.9.9"
+ROUTER = str(ROUTERS["frr"].address)
+ABSENT = "198.18.9.9"
 REFUSE = """nft add table inet test && nft 'add chain inet test in { type filter hook input priority 0; }' &&
 nft 'add rule inet test in tcp dport 179 tcp flags & (syn|ack) == syn reject with tcp reset'"""
 
@@ -27,7 +28,8 @@ def peer(name, address):
 async def test_a_router_that_refuses_the_new_speakers_stops_the_move_after_one_node(tmp_path):
     programs = images("0.15.2") | {METALLB.image("controller"): IDLE}
     async with Lab(settings=LabSettings(kubernetes="real", images=programs, routers=("frr",))) as lab:
-        user, counts = User(lab, METALLB), []
+        user = User(lab, METALLB)
+        counts = []
         by_bgp = thing("BGPAdvertisement", METALLB.namespace, "all")
         await user.install(by_bgp, peer("frr", ROUTER), peer("absent", ABSENT))
 

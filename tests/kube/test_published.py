@@ -241,7 +241,8 @@ def archived_config(architecture: str) -> dict:
 @pytest.mark.parametrize("architecture", [OWN, FOREIGN])
 async def test_the_registry_has_the_layers_of_the_tested_archive(releaser: User, architecture: str) -> None:
     inspect = f"--override-arch={architecture} inspect --config docker://{releaser.image}"
-    pushed, tested = json.loads(await releaser.skopeo(inspect)), archived_config(architecture)
+    pushed = json.loads(await releaser.skopeo(inspect))
+    tested = archived_config(architecture)
     assert pushed["rootfs"] == tested["rootfs"]
     for key in ("Entrypoint", "Env", "Labels"):
         assert pushed["config"][key] == tested["config"][key]
@@ -502,7 +503,8 @@ async def test_the_foreign_controller_gives_out_an_address(emulated: Program) ->
     objects = [one for one in yaml.safe_load_all(install.vipring()) if one["kind"] != "DaemonSet"]
     (controller,) = (one["spec"] for one in objects if one["kind"] == "Deployment")
     (container,) = controller["template"]["spec"]["containers"]
-    controller["replicas"], container["image"] = 1, "emulated"
+    controller["replicas"] = 1
+    container["image"] = "emulated"
     # Emulation on a busy machine is slower than the probes allow.
     del container["startupProbe"], container["livenessProbe"]
     program = msgspec.structs.replace(emulated, command=(*emulated.command, "/venv/bin/vipring"))

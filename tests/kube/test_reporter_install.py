@@ -103,7 +103,8 @@ def left(kubectl):
 
 
 def keeps_the_publication(api, namespace, upgrade):
-    path, data = config_map_path(namespace), {"n1": "published"}
+    path = config_map_path(namespace)
+    data = {"n1": "published"}
     api.patch(path, {"data": data})
     upgrade()
     return api.get(path).get("data") == data
@@ -237,7 +238,8 @@ async def test_without_a_speaker_it_becomes_ready_unless_it_would_replace_a_repo
     monkeypatch.setattr(obstacles, "GRACE_S", 0.0)
     monkeypatch.setattr(main, "ROLLOUT_S", 0.05)
     monkeypatch.setattr(network, "fetch_status", mock.AsyncMock(return_value="no answer"))
-    kubectl, pods = Kubectl(plane.kubeconfig, plane.directory, "blocked"), f"{CORE}/namespaces/blocked/pods"
+    kubectl = Kubectl(plane.kubeconfig, plane.directory, "blocked")
+    pods = f"{CORE}/namespaces/blocked/pods"
     kubectl("create", "namespace", "blocked")
     text = (MANIFESTS / "reporter.yaml").read_text().replace(NAMESPACE, "blocked")
     kubectl("create", "-f", "-", stdin=text)
@@ -273,7 +275,9 @@ class Nodes:
     """
 
     def __init__(self, api):
-        self.api, self.all, self.down = api, [], set()
+        self.api = api
+        self.all = []
+        self.down = set()
 
     def add(self, name, cpus):
         resources = {"cpu": str(cpus), "memory": f"{cpus}Gi", "pods": "110"}

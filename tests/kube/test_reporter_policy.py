@@ -54,7 +54,8 @@ class Account:
     """
 
     def __init__(self, admin, own):
-        self.admin, self.own = admin, own
+        self.admin = admin
+        self.own = own
 
     def write(self, method, path, body=None, media="application/json", **params):
         answer = self.own.call(method, path, body, media=media, expect=(200, 201, 403, 409, 422), **params)
@@ -176,7 +177,8 @@ def account(plane, api, kubectl):
     own = Api(Endpoint(plane.url, plane.token_of(NAMESPACE, "reporter"), plane.ca_pem, plane.kubeconfig))
     with own.http:
         found = Account(api, own)
-        pod, foreign = found.pod(), found.slice(labels={})
+        pod = found.pod()
+        foreign = found.slice(labels={})
 
         def in_force():
             answers = (
@@ -202,7 +204,9 @@ def test_a_pod_is_marked_unmarked_and_marked_again(account, api):
 
 
 def test_the_second_replicas_write_is_a_conflict_and_no_refusal(account):
-    pod, marked, tree = account.pod(), account.pod(MARK), account.slice()
+    pod = account.pod()
+    marked = account.pod(MARK)
+    tree = account.slice()
     for wanted in ("allowed", "conflict"):
         assert {account.mark(pod), account.unmark(marked), account.set_ready(tree, [0], False)} == {wanted}
 
@@ -514,8 +518,10 @@ def test_the_account_has_no_other_right(account):
 
 
 def test_other_verbs_and_resources_are_refused(account):
-    pod, tree = account.pod(), account.slice()
-    pod_path, slice_path = f"{PODS}/{pod['metadata']['name']}", f"{SLICES}/{tree['metadata']['name']}"
+    pod = account.pod()
+    tree = account.slice()
+    pod_path = f"{PODS}/{pod['metadata']['name']}"
+    slice_path = f"{SLICES}/{tree['metadata']['name']}"
     new = {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4"}
     answers = {
         account.write("PATCH", pod_path, {}, MERGE),

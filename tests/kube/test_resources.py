@@ -17,7 +17,8 @@ from tests.resources import NAMESPACE, RACK, bgp, config_map, l2, peer, pool
 
 async def test_from_a_config_map_to_resources_and_through_their_changes():
     async with Lab(3, settings=LabSettings(kubernetes="real")) as lab:
-        stage, cluster = Stage(lab), Cluster(lab)
+        stage = Stage(lab)
+        cluster = Cluster(lab)
         for name in ("namespace.yaml", "crds.yaml", "vipring.yaml"):
             await lab.apply(install.manifest(name))
         await lab.apply([install.secret(install.random_key()), config_map("198.18.1.0/28")])
@@ -73,7 +74,8 @@ async def test_from_a_config_map_to_resources_and_through_their_changes():
 @pytest.mark.slow(seconds=55)
 async def test_objects_arrive_one_by_one_while_processes_restart():
     async with Lab(2, settings=LabSettings(kubernetes="real")) as lab:
-        stage, cluster = Stage(lab), Cluster(lab)
+        stage = Stage(lab)
+        cluster = Cluster(lab)
         for name in ("namespace.yaml", "crds.yaml", "vipring.yaml"):
             await lab.apply(install.manifest(name))
         await lab.apply([install.secret(install.random_key())])

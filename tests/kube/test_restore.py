@@ -78,7 +78,8 @@ async def test_a_restart_fails_no_request_and_moves_no_address(site):
     await until("the speakers do not know a new Service", all_know_of_it, WITHIN_S)
     for client in clients:
         await client.stop()
-    requests, connections = clients[0].record().requests, clients[1].record().connections
+    requests = clients[0].record().requests
+    connections = clients[1].record().connections
     print(f"{len(requests)} requests, {len(connections)} connections")
     assert connections
     assert [each for each in (*requests, *connections) if each.error] == []

@@ -53,7 +53,8 @@ def follow_the_manual(kubectl):
 
 def install_chart(lab):
     """Returns the tokens of the scrape jobs."""
-    helm, kubectl = Helm("helm4", lab.run_dir), Kubectl(lab.kubeconfig, lab.run_dir, NAMESPACE)
+    helm = Helm("helm4", lab.run_dir)
+    kubectl = Kubectl(lab.kubeconfig, lab.run_dir, NAMESPACE)
     reader = [each for name, each in helm.render(OWN_MONITOR).items() if "metallb-metrics-" in name]
     release = helm.render(
         {"speaker": {"secretName": "memberlist"}}, chart=helm.package("metallb", lab.run_dir)

@@ -19,7 +19,8 @@ from chaos.stage import Stage, until
 from tests.lab.support.services import events, shell
 
 SOON_S = 90
-NET_ADMIN, NET_RAW = 1 << 12, 1 << 13
+NET_ADMIN = 1 << 12
+NET_RAW = 1 << 13
 CLIENT = """
 import socket, sys
 with socket.create_connection((sys.argv[1], 80), timeout=30) as connection:

@@ -15,7 +15,8 @@ CORE = f"/api/v1/namespaces/{NAMESPACE}"
 
 async def test_an_address_answers_after_all_processes_started_beside_an_invalid_pool():
     async with Lab(2, settings=LabSettings(kubernetes="real")) as lab:
-        stage, cluster = Stage(lab), Cluster(lab)
+        stage = Stage(lab)
+        cluster = Cluster(lab)
         for name in ("namespace.yaml", "crds.yaml", "vipring.yaml"):
             await lab.apply(install.manifest(name))
         await lab.apply([install.secret(install.random_key()), l2()])

@@ -93,7 +93,8 @@ def peak(found):
 )
 async def test_a_tenants_largest_objects_harm_only_themselves(annotated, slices):
     async with Lab(2, settings=LabSettings(kubernetes="real", ipv6=False)) as lab:
-        stage, cluster = Stage(lab), Cluster(lab)
+        stage = Stage(lab)
+        cluster = Cluster(lab)
         for name in ("namespace.yaml", "vipring.yaml"):
             await lab.apply(install.manifest(name))
         await lab.apply(install.secret(install.random_key()))

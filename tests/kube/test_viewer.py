@@ -23,7 +23,8 @@ def test_a_viewer_is_refused_nothing_that_the_commands_read_and_changes_nothing(
     kubectl("create", "serviceaccount", "viewer")
     # No controller of DaemonSets runs here.
     template = kubectl.json("daemonset/speaker")["spec"]["template"]
-    template["metadata"]["name"], template["spec"]["nodeName"] = "speaker-a", "n1"
+    template["metadata"]["name"] = "speaker-a"
+    template["spec"]["nodeName"] = "n1"
     kubectl("create", "-f", "-", stdin=json.dumps({"apiVersion": "v1", "kind": "Pod", **template}))
     kubectl("create", "ingress", "shop", "--rule=shop.example.com/=shop:80")
     page = (ROOT / "docs/commands.md").read_text()

@@ -10,7 +10,8 @@ async def broken_in(variant, cases, names):
 
     A slow recovery is repeated in new labs, and its median is judged.
     """
-    results, broken = [], []
+    results = []
+    broken = []
     while names and not broken:
         async with running_site(variant) as site:
             for name in names:

@@ -46,7 +46,8 @@ class Target:
 def abandon(host: str, port: int, path: str) -> float:
     """Send the requests, with its number for `{}` in each path. Returns their rate per second."""
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+    tls.check_hostname = False
+    tls.verify_mode = ssl.CERT_NONE
     began = time.monotonic()
 
     def send(number: int) -> None:
@@ -85,9 +86,11 @@ async def probe(target: Target, path: str) -> float:
 
 async def withstands(target: Target, routes: list[tuple[int, str]]) -> None:
     """The growth counts from before the first route."""
-    before_mb, failed = target.process.rss_mb(), []
+    before_mb = target.process.rss_mb()
+    failed = []
     for port, path in routes:
-        peak_mb, slowest_s = before_mb, 0.0
+        peak_mb = before_mb
+        slowest_s = 0.0
 
         async def observe() -> None:
             nonlocal peak_mb, slowest_s
@@ -146,7 +149,8 @@ async def inside_controller_and_reporter(tmp_path: Path) -> None:
     network(4)
     async with Stage(tmp_path) as stage:
         await stage.cluster(1)
-        controller, reporter = stage.controller(), stage.reporter()
+        controller = stage.controller()
+        reporter = stage.reporter()
         await stage.service("web")
         await stage.until("an address", lambda: stage.ip("web"))
         await stage.until("the reporter's start", reporter.lines)

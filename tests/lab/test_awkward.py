@@ -75,7 +75,8 @@ async def test_nodes_are_known_by_their_management_addresses(lab: Lab) -> None:
 
 @both_families
 async def test_a_suppressing_switch_answers_for_the_dead_but_not_the_observer(lab: Lab, version: int) -> None:
-    plan, mac = lab.plan.node("n1"), lab.node_mac("n1")
+    plan = lab.plan.node("n1")
+    mac = lab.node_mac("n1")
     n1 = str(plan.address if version == 4 else plan.address6)
     program = await awkward.suppress(lab)
     try:

@@ -16,7 +16,8 @@ REJECT_BGP = "table inet cut { chain out { type filter hook output priority 0; t
 @pytest.mark.timeout(240)
 async def test_a_cordoned_node_serves_only_when_no_other_does():
     async with bgp_cluster() as lab:
-        stage, (first, *others) = Stage(lab), lab.nodes
+        stage = Stage(lab)
+        (first, *others) = lab.nodes
         await lab.apply(nginx("web", "server { listen 80; return 200 served; }"))
         await lab.apply(service("web", 80, type="LoadBalancer"))
         vip = await address(lab, "web")

@@ -72,7 +72,8 @@ async def planned(lab):
 
 async def test_the_router_has_the_routes_of_the_plan():
     async with Lab(3, settings=msgspec.structs.replace(SETTINGS, routers=("frr",))) as lab:
-        router, password = lab.routers["frr"], secrets.token_hex(8)
+        router = lab.routers["frr"]
+        password = secrets.token_hex(8)
         (nodes,) = router.config.neighbours
         await router.reconfigure(replace(router.config, neighbours=(replace(nodes, password=password),)))
         await lab.apply(install.manifest("namespace.yaml"))

@@ -37,11 +37,9 @@ def test_each_ending_names_what_happened_and_who_said_so(family):
     at = form.format
     with contextlib.ExitStack() as stack:
         network = Network(["client", "router"], stack, ipv6=family == "ipv6")
-        client, router, gateway = (
-            network.hosts["client"],
-            network.hosts["router"],
-            network.addresses["router"],
-        )
+        client = network.hosts["client"]
+        router = network.hosts["router"]
+        gateway = network.addresses["router"]
         for host in (client, router):
             host.run("sysctl", "-qw", f"net.{family}.neigh.eth0.retrans_time_ms=200")
         settings = ("conf.all.forwarding=1", "icmp_ratemask=0" if family == "ipv4" else "icmp.ratelimit=0")

@@ -94,7 +94,8 @@ async def contradictions(lab, kind):
     fault = next((each for each in status["findings"] if each["id"] == kind), None)
     if fault is None:
         return [] if kind in ONLY_DOCTOR else [f"status lacks {kind}"]
-    subject, service = CATALOG[kind].subject, next(iter(fault["services"]), "default/web")
+    subject = CATALOG[kind].subject
+    service = next(iter(fault["services"]), "default/web")
     commands = {
         ("members",): Subject.RING in subject,
         ("peers",): Subject.BGP in subject,
@@ -222,7 +223,8 @@ async def test_a_bundle_has_no_secret_and_gives_the_same_findings(lab, tmp_path)
 
 async def test_a_rolling_update_raises_no_error(lab):
     await healthy(lab)
-    stage, seen = Stage(lab), []
+    stage = Stage(lab)
+    seen = []
     old = {pod.metadata.name for pod in (await stage.speaker_pods()).values()}
     template = {"metadata": {"annotations": {"restarted": "now"}}}
     strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 1}}

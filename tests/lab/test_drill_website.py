@@ -21,7 +21,9 @@ async def test_a_drill_watches_for_as_long_as_a_third_of_the_requests_fail():
         stage = Stage(lab)
         owner = next(each.owner for each in (await stage.status("n1")).vips if each.address == vip)
         # Requests to the dead Pod never end, so each drill would wait another minute.
-        by_hand, watching, times = ["--yes", "--json", "--by-hand", "--hang-timeout=0"], anyio.Event(), {}
+        by_hand = ["--yes", "--json", "--by-hand", "--hang-timeout=0"]
+        watching = anyio.Event()
+        times = {}
 
         code, _, told = await drill(lab, ["--yes", "--url", "http://shop.test/missing"])
         assert code == 1

@@ -41,7 +41,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
 @pytest.fixture
 def server():
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as found:
-        found.accepted, found.kept = 0, {}
+        found.accepted = 0
+        found.kept = {}
         threading.Thread(target=found.serve_forever, daemon=True).start()
         yield found
         found.shutdown()

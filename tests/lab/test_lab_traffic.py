@@ -145,7 +145,8 @@ def test_the_counter_sees_a_packet_to_an_address_of_the_lab(machine: Machine) ->
 
 
 def test_the_readmes_files_apply_and_a_pool_of_any_range_is_reached_inside_the_lab(machine: Machine) -> None:
-    before, address = machine.packets_left(), "198.19.250.240"
+    before = machine.packets_left()
+    address = "198.19.250.240"
     resources = install.manifest("example-resources.yaml").read_text()
     edited = re.sub(r"[0-9.]+-[0-9.]+", f"{address}/32", resources)
     nginx = install.manifest("example-nginx.yaml").read_text()

@@ -46,9 +46,12 @@ def large(*dead, later_s=0):
 
 def failover(before, after) -> Timeline:
     """Four minutes in which the owners of `before` gave way to those of `after`."""
-    began, cut, back = NOW - 240, NOW - 40.5, NOW - 40
+    began = NOW - 240
+    cut = NOW - 40.5
+    back = NOW - 40
     phases = (Phase("lastHeard", cut), Phase("declaredDead", back - 0.06), Phase("announced", back))
-    lanes, moves = [], []
+    lanes = []
+    moves = []
     for old, new in zip(before.addresses, after.addresses, strict=True):
         periods = [Period(NOW - 3600, began, None), Period(began, NOW, (old.owner,))]
         if old.owner != new.owner:
@@ -190,7 +193,8 @@ async def test_the_keyboard_opens_an_address_and_its_owner_and_users_text_stays_
     timeline = failover(overview(clusters.snapshot(4, 8, routed=4)), after)
     async with showing(browser, after, timeline) as (page, board):
         board.inspector = Inspector(saved, replace(after, findings=(quoting,)))
-        dialog, opener = page.get_by_role("dialog"), page.locator("#addresses").get_by_text(row.address)
+        dialog = page.get_by_role("dialog")
+        opener = page.locator("#addresses").get_by_text(row.address)
         await opener.locator("..").press("Enter")
         await expect(dialog.locator("tbody tr").first).to_have_text(f"1{row.owner}owner: ranks first")
         await expect(dialog.locator(".finding")).to_contain_text(MARKUP)

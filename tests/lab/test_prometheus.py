@@ -27,7 +27,8 @@ from tests.lab.support.services import SETTINGS, SOON_S, resource, wait
 from tests.monitoring.files import ALERTS, BOARD, PANELS, RULES, program
 
 pytestmark = pytest.mark.timeout(300)
-LAN, UNADVERTISED = IPv4Network("198.18.1.0/24"), "198.18.2.0"
+LAN = IPv4Network("198.18.1.0/24")
+UNADVERTISED = "198.18.2.0"
 LEASE = f"/apis/coordination.k8s.io/v1/namespaces/{install.NAMESPACE}/leases/vipring-controller"
 VARIABLES = {"$namespace": ".*", "$service": ".*", "$__rate_interval": "10s", "$__range": "5m"}
 METALLB = (

@@ -87,7 +87,8 @@ async def node_assigned(stage: Stage, node: str) -> bool:
 
 async def footprint(stage: Stage, speaker: Process) -> None:
     responder = (await stage.status(2))["responder"]["pid"]
-    mine, childs = speaker.rss_mb(), speaker.rss_mb(responder)
+    mine = speaker.rss_mb()
+    childs = speaker.rss_mb(responder)
     print(f"RSS at rest: speaker {mine:.1f} MB, responder {childs:.1f} MB")
     assert mine < RSS_SPEAKER_MB
     assert childs < RSS_RESPONDER_MB
@@ -209,7 +210,8 @@ async def inside_an_api_server_away_at_the_start_is_waited_for(tmp_path: Path) -
     async with Stage(tmp_path) as stage:
         await stage.cluster(1)
         await stage.server.pause()
-        speaker, controller = stage.speaker(1), stage.controller()
+        speaker = stage.speaker(1)
+        controller = stage.controller()
 
         async def waits() -> bool:
             code, body = await stage.page(1, "readyz")

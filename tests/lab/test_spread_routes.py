@@ -45,7 +45,8 @@ async def annotate(lab: Lab, value: str) -> None:
 
 
 async def test_the_next_hop_follows_the_annotation_a_death_and_the_relay(lab: Lab) -> None:
-    stage, (hop,) = Stage(lab), Way(lab, Routing()).next_hops
+    stage = Stage(lab)
+    (hop,) = Way(lab, Routing()).next_hops
     first, second, last = sorted(lab.nodes, key=lambda node: digest(node, hop))
     web = nginx("web", "server { listen 80; return 200 $remote_addr; }")
     web["spec"]["template"]["spec"]["nodeName"] = last

@@ -52,7 +52,8 @@ def lab_with_wrong_clocks():
 
 async def settled(stage, usual=None, *, off=None, idle=None):
     """Wait until the speakers agree on the owners and these announce, and then for APART_S. Returns the owners."""
-    nodes, owners = [node for node in stage.nodes if node != off], {}
+    nodes = [node for node in stage.nodes if node != off]
+    owners = {}
 
     async def agreed():
         views = await stage.statuses(nodes)
@@ -111,9 +112,11 @@ async def test_no_move_is_missing_or_invented():
         await lab.power_on(dead)
         await settled(stage, owners)
 
-        told, text = json.loads(await timeline(lab, "--json")), await timeline(lab)
+        told = json.loads(await timeline(lab, "--json"))
+        text = await timeline(lab)
         events = (await lab.api.get("/api/v1/namespaces/default/events", dict))["items"]
-        record, nodes = recorder.record(), stage.macs()
+        record = recorder.record()
+        nodes = stage.macs()
     print(text)
     assert not record.lost
     announcements = (each for each in record.frames if each.kind == "announcement")

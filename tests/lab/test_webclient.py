@@ -91,7 +91,8 @@ def test_a_patient_client_repeats_a_request_on_a_lost_connection_and_waits_for_a
         def do_GET(self):
             if self.headers["Host"] == "late.test":
                 released.wait()
-            self.close_connection, self.served = self.served, True
+            self.close_connection = self.served
+            self.served = True
             if not self.close_connection:
                 super().do_GET()
 

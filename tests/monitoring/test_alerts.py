@@ -103,7 +103,8 @@ def test_the_podmonitor_finds_the_port_of_both_workloads():
     pods = [each["spec"]["template"] for each in documents if each["kind"] in ("DaemonSet", "Deployment")]
     assert len(pods) == 2
     for pod in pods:
-        labels, ports = pod["metadata"]["labels"], pod["spec"]["containers"][0]["ports"]
+        labels = pod["metadata"]["labels"]
+        ports = pod["spec"]["containers"][0]["ports"]
         assert monitor["selector"]["matchLabels"].items() <= labels.items()
         assert labels[monitor["jobLabel"]] == "metallb"
         assert {"name": monitor["podMetricsEndpoints"][0]["port"], "containerPort": 7472} in ports

@@ -85,12 +85,16 @@ class Results:
     """Prints each survivor, the progress and the totals, and appends every result to a file."""
 
     def __init__(self, cores, total, out):
-        self._cores, self._total, self._out = cores, total, out
-        self._tried, self._survived = Counter(), Counter()
+        self._cores = cores
+        self._total = total
+        self._out = out
+        self._tried = Counter()
+        self._survived = Counter()
         out.parent.mkdir(parents=True, exist_ok=True)
 
     def add(self, mutant, killer):
-        path, line = mutant.function.path, mutant.old.lineno
+        path = mutant.function.path
+        line = mutant.old.lineno
         core = self._cores[path]
         row = {
             "id": mutant.id,

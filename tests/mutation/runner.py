@@ -85,7 +85,8 @@ class Runner:
 
     def _ranked(self, ids):
         """The tests of one function. Quick ones come first, unless they repeat another's path through it."""
-        paths, costs = Counter(), {}
+        paths = Counter()
+        costs = {}
         for test in sorted(self._seconds, key=self._seconds.get):
             if path := frozenset(ids & self._hits[test]):
                 paths[path] += 1
@@ -97,7 +98,8 @@ class Runner:
         likely = sorted(
             (test for test in tests if kills[test]), key=lambda test: self._seconds[test] / kills[test]
         )
-        chosen, left_s = [], self._budget_s
+        chosen = []
+        left_s = self._budget_s
         for test in dict.fromkeys([*tests[:3], *likely, *tests]):
             if self._seconds[test] <= left_s or not chosen:
                 chosen.append(test)
@@ -147,7 +149,8 @@ class Runner:
                 cached.cache_clear()
             # These signals end an endless loop, and an endless wait.
             signal.setitimer(signal.ITIMER_PROF, 2 + 5 * self._seconds.get(test, 60))
-            item, began = self._items[test], time.process_time()
+            item = self._items[test]
+            began = time.process_time()
             signal.alarm(BLOCKED_ON_LOOP_S if _on_loop(item) else BLOCKED_S)
             item.ihook.pytest_runtest_protocol(item=item, nextitem=self._items[following])
             writer.send((test, time.process_time() - began, hits))

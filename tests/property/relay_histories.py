@@ -12,7 +12,8 @@ VIPS = [ip_address(each) for each in ("198.18.1.1", "198.18.1.2", "2001:2::1:1",
 
 def change(cluster, rng):
     name = rng.choice(sorted(cluster.machines))
-    machine, key = cluster[name], rng.choice("abcd")
+    machine = cluster[name]
+    key = rng.choice("abcd")
     match rng.randrange(10):
         case 0 | 1 | 2:
             on = [endpoint(each, ready=rng.random() < 0.7) for each in cluster.machines if rng.random() < 0.6]

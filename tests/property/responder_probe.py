@@ -19,7 +19,8 @@ def observe(history, links, address, named):
 
     `history` has the successive interfaces.
     """
-    wire, now = arp if address.version == 4 else ndp, 100.0
+    wire = arp if address.version == 4 else ndp
+    now = 100.0
     core = ResponderCore(entropy=bytes, now=now, wire=wire)
     core.receive_command(Introduce(0, now, "n1", (b"key",)), now=now)
     for views in history:

@@ -35,7 +35,9 @@ class History:
     """`held` and `shown` map a Service's addresses to its terms, and `used` to the way in which it uses them."""
 
     def __init__(self, rng):
-        self.rng, self.allocator, self.spared = rng, Allocator(), []
+        self.rng = rng
+        self.allocator = Allocator()
+        self.spared = []
         self.held, self.shown, self.used = ({name: {} for name in NAMES} for _ in range(3))
         self.set_pools()
 
@@ -81,7 +83,9 @@ class History:
             held.pop(address, None)
 
     def choose(self, name, terms):
-        home, version, got = self.rng.choice("pq"), self.rng.choice([4, 6]), []
+        home = self.rng.choice("pq")
+        version = self.rng.choice([4, 6])
+        got = []
         self.held[name] = {}
         offers = [at for at in self.offers(name, home, terms) if at.version == version]
         with contextlib.suppress(AllocationError):
@@ -115,7 +119,9 @@ class History:
         self.allocator.spare(self.spared)
 
     def remove(self, name, _=None):
-        self.held[name], self.shown[name], self.used[name] = {}, {}, {}
+        self.held[name] = {}
+        self.shown[name] = {}
+        self.used[name] = {}
         self.allocator.hold(name, (), Terms())
         self.allocator.stop_keeping(name)
         self.allocator.show(name, (), Terms())
@@ -145,7 +151,8 @@ def test_assignments_and_counts_agree_with_a_scan():
     for history in histories(History, 10):
         for _ in range(150):
             history.step()
-            allocator, taken = history.allocator, history.taken()
+            allocator = history.allocator
+            taken = history.taken()
             assert [*map(allocator.addresses_of, NAMES)] == [*map(tuple, history.held.values())]
             for usage, inside in zip(allocator.usage(), map(set, history.pools.values()), strict=True):
                 assert usage.addresses == len(taken & inside)

@@ -34,7 +34,8 @@ def works(node, view):
 
     A port's routes say where its clients are.
     """
-    value, addressed = node.filters[view.name], len(view.addresses) > 1
+    value = node.filters[view.name]
+    addressed = len(view.addresses) > 1
     unfiltered = value == 0 or (value == 2 and addressed)
     own = [each for each in node.routes if view.index in each.interfaces]
     found = [ways(node, each.table, ip_network(each.destination)[99]) for each in own] or [{0}]

@@ -44,7 +44,9 @@ class Incremental(RuleBasedStateMachine):
     @initialize(order=st.sampled_from(Order))
     def begin(self, order: Order) -> None:
         self.order = order
-        self.alike, self.maintenance, self.by_segment = False, True, True
+        self.alike = False
+        self.maintenance = True
+        self.by_segment = True
         self.lost: dict[str, frozenset[Network]] = {}
         self.election = Election(order)
         self.services: dict[str, ServiceView] = {}
@@ -99,7 +101,10 @@ class Incremental(RuleBasedStateMachine):
     def set_dialect(
         self, order: Order, alike: bool, maintenance: bool, by_segment: bool, keys: list[str]
     ) -> None:
-        self.order, self.alike, self.maintenance, self.by_segment = order, alike, maintenance, by_segment
+        self.order = order
+        self.alike = alike
+        self.maintenance = maintenance
+        self.by_segment = by_segment
         self.check(self.speak(self.election))
         for key in keys:
             self.check(self.election.renew(key))

@@ -11,7 +11,8 @@ from election.model import EndpointView, NodeView, Reason, Scope, ServiceView
 from election.order import Order, digest
 from tests.seed import chosen_seed
 
-NODES, KEYS = list("abcde"), ["a/1", "a/2", "b/1", "b/2"]
+NODES = list("abcde")
+KEYS = ["a/1", "a/2", "b/1", "b/2"]
 ADDRESSES = [ip_address("198.18.1.0") + number for number in range(4)]
 PREFIXES = list(map(ip_network, ["198.18.1.0/32", "198.18.1.0/31", "198.18.1.2/31", "::/0"]))
 
@@ -20,8 +21,13 @@ class History:
     """An election and its inputs. Most nodes are healthy, so that they compete."""
 
     def __init__(self, rng, order):
-        self.rng, self.order, self.election = rng, order, Election(order)
-        self.services, self.nodes, self.lost, self.members = {}, {}, {}, None
+        self.rng = rng
+        self.order = order
+        self.election = Election(order)
+        self.services = {}
+        self.nodes = {}
+        self.lost = {}
+        self.members = None
         self.dialect = {"serving_alike": False, "maintenance": True, "by_segment": True}
 
     def chance(self, share):
@@ -31,7 +37,9 @@ class History:
         return [each for each in items if self.chance(share)]
 
     def change_service(self):
-        key, rng, chance = self.rng.choice(KEYS), self.rng, self.chance
+        key = self.rng.choice(KEYS)
+        rng = self.rng
+        chance = self.chance
         if chance(0.1):
             self.services.pop(key, None)
             yield self.election.remove_service(key)
@@ -50,12 +58,14 @@ class History:
         yield self.election.set_service(self.services[key])
 
     def change_node(self):
-        name, chance = self.rng.choice(NODES), self.chance
+        name = self.rng.choice(NODES)
+        chance = self.chance
         if chance(0.2):
             self.nodes.pop(name, None)
             yield self.election.remove_node(name)
             return
-        spared, own = chance(0.4), frozenset(self.some(ADDRESSES, 0.04))
+        spared = chance(0.4)
+        own = frozenset(self.some(ADDRESSES, 0.04))
         self.nodes[name] = NodeView(name, chance(0.05), chance(0.05), spared, own, spared and chance(0.5))
         yield self.election.set_node(self.nodes[name])
 
@@ -64,7 +74,9 @@ class History:
             self.members = self.rng.choice([None, set(self.some(NODES, 0.8))])
             yield self.election.set_members(self.members)
             return
-        name, alive, before = self.rng.choice(NODES), self.chance(0.5), self.members or set()
+        name = self.rng.choice(NODES)
+        alive = self.chance(0.5)
+        before = self.members or set()
         self.members = before | {name} if alive else before - {name}
         yield self.election.set_member(name, alive=alive)
 
@@ -97,7 +109,8 @@ class History:
     def ranks(self, address):
         """The sort key of each node that an address's Services allow. It begins with: has no ready endpoint."""
         views = [view for _, view in sorted(self.services.items()) if address in view.addresses]
-        current, first = self.order is Order.CURRENT, views[0]
+        current = self.order is Order.CURRENT
+        first = views[0]
         text, weights = (str(first.addresses[0]), first.weights) if current else (first.key, {})
         for name in [name for name, node in self.nodes.items() if address in node.addresses] or NODES:
             if ready := [
@@ -111,9 +124,11 @@ class History:
                 yield name, (not any(ready), self.penalty(name), -weights.get(name, 0), digest(name, text))
 
     def check(self, address):
-        election, ranks = self.election, dict(self.ranks(address))
+        election = self.election
+        ranks = dict(self.ranks(address))
         able = sorted((name for name in ranks if self.works(name, address)), key=ranks.get)
-        ranking, owner = election.ranking(address), next(iter(able), None)
+        ranking = election.ranking(address)
+        owner = next(iter(able), None)
         assert election.owner(address) == ranking.owner == owner
         assert list(ranking.nodes) == [
             name for name in able if self.penalty(name)[0] <= self.penalty(owner)[0]
@@ -139,7 +154,8 @@ class History:
 def test_the_answers_follow_from_the_present_inputs(order, keeps_rankings):
     rng = Random(f"{chosen_seed()}/{order}/{keeps_rankings}")
     for _ in range(8):
-        history, before = History(rng, order), {}
+        history = History(rng, order)
+        before = {}
         history.election.keeps_rankings = keeps_rankings
         changes = [
             getattr(history, f"change_{each}") for each in ("service", "node", "links", "members", "dialect")

@@ -18,7 +18,8 @@ class Schedule(RuleBasedStateMachine):
 
     def __init__(self) -> None:
         super().__init__()
-        self.began = self.now = 1_000.0
+        self.began = 1_000.0
+        self.now = 1_000.0
         self.core = GratuitousSchedule(frames_per_s=FRAMES_PER_S, burst=AT_ONCE, now=self.now)
         self.started: dict[tuple[bytes, int], float] = {}
         self.last_form: dict[tuple[bytes, int], int] = {}

@@ -53,7 +53,8 @@ class World:
     """`objects` is what the server has, and `late` what the watch has yet to show. `told` are the losses in the log."""
 
     def __init__(self, rng: random.Random) -> None:
-        self.rng, self.version = rng, 0
+        self.rng = rng
+        self.version = 0
         self.objects: dict[str, Service] = {}
         self.teams = {"x": "red", "y": "blue"}
         self.config = resources()
@@ -62,7 +63,10 @@ class World:
 
     def restart(self) -> None:
         self.core = Reconciler()
-        self.late, self.dirty, self.sent, self.told = deque(), set(), {}, set()
+        self.late = deque()
+        self.dirty = set()
+        self.sent = {}
+        self.told = set()
         for each in self.objects.values():
             self.core.set_service(each)
         for labelled in self.teams.items():
@@ -71,7 +75,8 @@ class World:
         self.core.set_synced()
 
     def configure(self) -> None:
-        pick, pools = self.rng.choice, []
+        pick = self.rng.choice
+        pools = []
         for name, networks in zip(self.rng.sample("pqrs", 3), NETWORKS, strict=True):
             plain = pool(name, *networks, auto=self.rng.random() < 0.9, avoid_buggy=pick([True, False]))
             reserved = kept(

@@ -120,7 +120,8 @@ def searched(cluster, start):
 
 def cluster_of(count, spec, settle_s=0.0):
     cluster = Cluster(count)
-    cluster.config, cluster.settle_s = CONFIG, settle_s
+    cluster.config = CONFIG
+    cluster.settle_s = settle_s
     for number, name in enumerate(cluster.machines):
         cluster.set_node(name, {"rack": "ab"[number % 2]})
     apply(cluster, spec)
@@ -130,13 +131,15 @@ def cluster_of(count, spec, settle_s=0.0):
 @pytest.mark.parametrize("count", [3, 4, 7, pytest.param(13, marks=pytest.mark.heavy)])
 def test_after_any_edit_a_search_finds_the_nodes_that_have_lost_the_address(count):
     print(f"VIPRING_SEED={SEED}")
-    rng, moves = random.Random(f"{SEED}/{count}"), 0
+    rng = random.Random(f"{SEED}/{count}")
+    moves = 0
     for _ in range(3):
         spec = Spec(["n1", "n2"])
         cluster = cluster_of(count, spec, DATA_PATH_S)
         former = set()
         for _ in range(30):
-            before, was = serving(cluster), repr(spec)
+            before = serving(cluster)
+            was = repr(spec)
             if rng.random() < 0.5:
                 edit(spec, list(cluster.machines), rng)
                 apply(cluster, spec)
@@ -164,7 +167,8 @@ def test_a_move_that_waits_for_new_endpoints_leaves_a_former_owner_too(steps):
     order = cluster_of(7, Spec(["n1"]))["n1"].decider.ranking(VIP).nodes
     cluster = cluster_of(7, spec := Spec([order[-1]], "Local"), DATA_PATH_S)
     for count in steps:
-        owner, spec.hosts = cluster.owner(VIP), [order[-1], *order[:count]]
+        owner = cluster.owner(VIP)
+        spec.hosts = [order[-1], *order[:count]]
         apply(cluster, spec)
         assert cluster.owner(VIP) == owner
         wait(cluster, DATA_PATH_S)

@@ -21,7 +21,8 @@ def naive_group(text, size, nodes, uncounted=(), weights=None, candidates=None, 
     def digest(node):
         return hashlib.sha256(f"{node}#{text}".encode()).digest()
 
-    group, others = [], set() if candidates is None else nodes - candidates
+    group = []
+    others = set() if candidates is None else nodes - candidates
     ranked = sorted(nodes, key=lambda node: (node in others, -(weights or {}).get(node, 0), digest(node)))
     for node in ranked:
         if len(group) < LARGE and sum(each not in uncounted for each in group) < size:
@@ -34,7 +35,8 @@ def naive_group(text, size, nodes, uncounted=(), weights=None, candidates=None, 
 
 
 def test_a_shortlist_always_has_the_group():
-    rng, names = random.Random(SEED), [f"n{number}" for number in range(40)]
+    rng = random.Random(SEED)
+    names = [f"n{number}" for number in range(40)]
 
     def some(most):
         return frozenset(rng.sample(names, rng.randint(0, most)))
@@ -44,9 +46,12 @@ def test_a_shortlist_always_has_the_group():
         rule = GroupRule(str(case), rng.choice([SMALL, LARGE]), rng.choice([None, some(40)]), weights)
         rule = replace(rule, candidates=rng.choice([None, some(5), some(40)]))
         former = tuple(sorted(some(rng.choice([0, 16]))))
-        shortlist, nodes, uncounted = Shortlist(rule, former), frozenset(), frozenset()
+        shortlist = Shortlist(rule, former)
+        nodes = frozenset()
+        uncounted = frozenset()
         for _ in range(30):
-            before, nodes = nodes, nodes ^ some(rng.choice([1, 3, 40]))
+            before = nodes
+            nodes = nodes ^ some(rng.choice([1, 3, 40]))
             assert shortlist.leaving(nodes) == rule.candidates_among(before - nodes), SEED
             uncounted = rng.choice([uncounted, uncounted, frozenset(), some(40)])
             if rng.random() < 0.5 or not shortlist.loses_only_others(nodes, uncounted):
@@ -62,10 +67,13 @@ def test_a_shortlist_always_has_the_group():
 
 @pytest.mark.parametrize("limited", [False, True])
 def test_a_shortlist_foresees_whom_it_lists_and_loses_the_others_cheaply(limited):
-    names, nobody = [f"n{number}" for number in range(20)], frozenset()
+    names = [f"n{number}" for number in range(20)]
+    nobody = frozenset()
     for case in range(10):
         rule = GroupRule(f"{SEED}/{case}", SMALL, frozenset(names[3:]) if limited else None)
-        shortlist, nodes, surprises = Shortlist(rule), nobody, []
+        shortlist = Shortlist(rule)
+        nodes = nobody
+        surprises = []
         for node in names:
             foreseen = shortlist.would_list(node)
             shortlist.update(nodes := nodes | {node}, nobody)
@@ -76,11 +84,15 @@ def test_a_shortlist_foresees_whom_it_lists_and_loses_the_others_cheaply(limited
 
 
 def test_an_update_returns_about_how_many_hashes_it_has_computed(monkeypatch):
-    hashed, digests, digest = set(), relay.digests, relay.digest
+    hashed = set()
+    digests = relay.digests
+    digest = relay.digest
     monkeypatch.setattr(relay, "digests", lambda nodes, text: hashed.update(nodes) or digests(nodes, text))
     monkeypatch.setattr(relay, "digest", lambda node, text: hashed.add(node) or digest(node, text))
-    rng, names = random.Random(SEED), [f"n{number}" for number in range(40)]
-    shortlist, nodes = Shortlist(GroupRule(str(SEED), SMALL)), frozenset()
+    rng = random.Random(SEED)
+    names = [f"n{number}" for number in range(40)]
+    shortlist = Shortlist(GroupRule(str(SEED), SMALL))
+    nodes = frozenset()
     for _ in range(200):
         hashed.clear()
         nodes ^= frozenset(rng.sample(names, rng.choice([1, 20])))
@@ -99,7 +111,9 @@ def test_a_node_that_returns_to_a_small_cluster_costs_no_hash():
 
 def test_a_spare_that_returns_does_not_overtake_a_node_that_came_meanwhile():
     ranked = naive_group(str(SEED), LARGE, {f"n{number}" for number in range(LARGE)})
-    shortlist, nodes, newcomer = Shortlist(GroupRule(str(SEED), SMALL)), frozenset(), {ranked[SMALL]}
+    shortlist = Shortlist(GroupRule(str(SEED), SMALL))
+    nodes = frozenset()
+    newcomer = {ranked[SMALL]}
     for toggled in (set(ranked) - newcomer, ranked[SMALL + 1 :], newcomer, [ranked[SMALL + 1]], ranked[:1]):
         shortlist.update(nodes := nodes.symmetric_difference(toggled), frozenset())
     assert shortlist.group() == ranked[1 : SMALL + 1], SEED
@@ -107,7 +121,8 @@ def test_a_spare_that_returns_does_not_overtake_a_node_that_came_meanwhile():
 
 def check(cluster, machine):
     """Compare one kernel with what follows from Kubernetes' objects and the state of the machines."""
-    decider, kernel = machine.decider, machine.kernel
+    decider = machine.decider
+    kernel = machine.kernel
     relaying = {
         name
         for name in cluster.nodes
@@ -117,7 +132,9 @@ def check(cluster, machine):
     off = {name for name, each in cluster.machines.items() if not each.powered}
     # A speaker that started after a Node's deletion knows nothing of it.
     off &= cluster.nodes.keys() | {each.node for each in machine.core.neighbours() if each.avoided}
-    hops, avoided, may_drop = {}, set(), set()
+    hops = {}
+    avoided = set()
+    may_drop = set()
     for address in decider.in_use():
         keys = [key.removeprefix("default/") for key in decider.users(address)]
         nodes = set()
@@ -165,11 +182,14 @@ def test_the_rules_follow_from_the_state_of_the_cluster(history, monkeypatch):
 
 
 def test_a_verdict_costs_few_hashes_and_one_commit(monkeypatch):
-    cluster, count = Cluster(60, simulated=["n1"]), 250
+    cluster = Cluster(60, simulated=["n1"])
+    count = 250
     for number in range(count):
         cluster.set_service(f"s{number}", VIPS[0] + number, on=["n2", "n3"])
     kernel = cluster.start_all()["n1"].kernel
-    hashed, digests, digest = [], relay.digests, relay.digest
+    hashed = []
+    digests = relay.digests
+    digest = relay.digest
     monkeypatch.setattr(relay, "digests", lambda nodes, text: hashed.extend(nodes) or digests(nodes, text))
     monkeypatch.setattr(relay, "digest", lambda node, text: hashed.append(node) or digest(node, text))
     before = kernel.commits
@@ -185,12 +205,15 @@ def test_a_verdict_costs_few_hashes_and_one_commit(monkeypatch):
 
 def test_a_large_verdict_changes_all_groups_at_once_and_needs_few_frames(monkeypatch):
     monkeypatch.setattr(planner, "WORK_PER_SLICE", 300)
-    cluster, count = Cluster(4, simulated=["n1"]), 200
+    cluster = Cluster(4, simulated=["n1"])
+    count = 200
     for number in range(count):
         on = [endpoint("n2", pod_ip("n9") + number), "n3"]
         cluster.set_service(f"s{number}", VIPS[0] + number, on=on)
     kernel = cluster.start_all()["n1"].kernel
-    sent, hops, apply = [], [], kernel.apply
+    sent = []
+    hops = []
+    apply = kernel.apply
     kernel.apply = lambda command: sent.append(command) or apply(command)
     cluster.after_commit = lambda: hops.append(kernel.of(NextHop))
     cluster.power_off("n2")

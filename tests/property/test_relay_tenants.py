@@ -25,10 +25,13 @@ class Story(Cluster):
     """n1 has the only simulated speaker. A SYN is answered by where its Pod really is, whatever a slice says."""
 
     def __init__(self, seed):
-        rng = self.story = random.Random(seed)
+        rng = random.Random(seed)
+        self.story = rng
         super().__init__(rng.randint(3, 6), simulated=["n1"])
         self.others = list(self.machines)[1:]
-        self.pods, self.firewalled, self.deletions = {}, set(), []
+        self.pods = {}
+        self.firewalled = set()
+        self.deletions = []
         self.answering = {ALWAYS_ANSWERS.packed: "n1"}
         for number, addresses in enumerate([OWN[:2], OWN[2:3], OWN[3:]]):
             self.pods[number] = [self.new_pod() for _ in range(rng.randint(1, 6))]
@@ -47,7 +50,8 @@ class Story(Cluster):
 
     def new_pod(self):
         """Some are behind a NetworkPolicy."""
-        node, address = self.story.choice(list(self.machines)), FIRST_POD + self.story.randrange(4000)
+        node = self.story.choice(list(self.machines))
+        address = FIRST_POD + self.story.randrange(4000)
         if self.story.random() < 0.8:
             self.answering[address.packed] = node
         return endpoint(node, address)
@@ -61,10 +65,8 @@ class Story(Cluster):
             super()._probe(sender, probe)
 
     def fault(self):
-        node, kind = (
-            self.story.choice(self.others),
-            self.story.choice(["off", "off", "firewall", "mend", "ring"]),
-        )
+        node = self.story.choice(self.others)
+        kind = self.story.choice(["off", "off", "firewall", "mend", "ring"])
         if kind == "off":
             self[node].powered = False
         elif kind == "firewall":
@@ -102,8 +104,10 @@ class Story(Cluster):
         return getattr(command, "address", b"") not in {(VIP + 10 + each).packed for each in range(4)}
 
     def seen(self):
-        kernel, core = self["n1"].kernel, self["n1"].core
-        deletions, self.deletions = self.deletions, []
+        kernel = self["n1"].kernel
+        core = self["n1"].core
+        deletions = self.deletions
+        self.deletions = []
         return {
             "entries": {
                 (type(each).__name__, each) for each in kernel.entries.values() if self.concerns_us(each)
@@ -115,7 +119,8 @@ class Story(Cluster):
 
 
 def played(seed, *, intruder):
-    story, rng = Story(seed), random.Random(f"intruder {seed}")
+    story = Story(seed)
+    rng = random.Random(f"intruder {seed}")
     for _ in range(rng.randrange(4) if intruder else 0):
         story.intrude(rng)
     story.start_all()
@@ -130,7 +135,8 @@ def played(seed, *, intruder):
 
 @pytest.mark.heavy
 def test_another_namespaces_objects_change_nothing():
-    seed, kinds = chosen_seed(), set()
+    seed = chosen_seed()
+    kinds = set()
     for number in range(STORIES):
         story = f"{seed} {number}"
         for (now, alone), (_, beside) in zip(

@@ -30,7 +30,8 @@ def path(
         if node not in next_hops or left <= band.floor:
             return
         # `dup` lowers the TTL, but never drops a packet.
-        node, left = next_hops[node], (min(left, band.top) - 1) % 256
+        node = next_hops[node]
+        left = (min(left, band.top) - 1) % 256
 
 
 def test_bands_descend_and_do_not_overlap():
@@ -83,7 +84,8 @@ def cut(cluster, rng, *, endpoints):
 @pytest.mark.parametrize("history", range(2))
 def test_in_any_history_of_five_nodes_packets_end_and_find_the_node_that_took_the_syn(history):
     print(f"VIPRING_SEED={SEED}")
-    rng, cluster = random.Random(f"{SEED}/{history}"), Cluster(1 + ttl.SMALL_GROUP)
+    rng = random.Random(f"{SEED}/{history}")
+    cluster = Cluster(1 + ttl.SMALL_GROUP)
     hosts = {one.address.ip.packed: each.name for each in cluster.machines.values() for one in each.segments}
     lengths = set()
 
@@ -113,7 +115,8 @@ def test_in_any_history_of_five_nodes_packets_end_and_find_the_node_that_took_th
 
 def test_no_cut_of_ring_and_ping_avoids_an_endpoint_that_is_reachable():
     print(f"VIPRING_SEED={SEED}")
-    rng, cluster = random.Random(SEED), Cluster(4)
+    rng = random.Random(SEED)
+    cluster = Cluster(4)
     cluster.set_service("a", VIPS[0], on=cluster.machines)
     cluster.start_all()
     for _ in range(15):

@@ -23,7 +23,8 @@ FRAMES = st.builds(
     st.sampled_from(ADDRESSES),
 )
 SIGNERS = (None, Signer("n2", (b"key",)), Signer("n2", (b"another",)))
-STEPS, STEP_S = 100, 0.1
+STEPS = 100
+STEP_S = 0.1
 
 
 @settings(max_examples=60, deadline=None)

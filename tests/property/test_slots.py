@@ -24,7 +24,8 @@ def test_every_slot_has_at_least_two_nodes_and_all_are_alike(nodes, hops):
 
 
 def test_a_node_that_goes_moves_few_others():
-    nodes, hops = [f"node-{number}" for number in range(200)], [IPv4Address(number) for number in range(8)]
+    nodes = [f"node-{number}" for number in range(200)]
+    hops = [IPv4Address(number) for number in range(8)]
     before = slots(nodes, hops)
     moved = [
         sum(before[node] != hop for node, hop in slots([*nodes[:gone], *nodes[gone + 1 :]], hops).items())

@@ -112,7 +112,8 @@ def searches(owner, view_of, part, left=64):
             yield node
             target, first, following = hops(seen_by(node)[index], node)
             if left > ttl.SPREADING.floor and target:
-                node, left = target, ttl.SPREADING.top - 1
+                node = target
+                left = ttl.SPREADING.top - 1
                 continue
             left = min(left, ttl.BUCKET_SEARCH.top)
             node = (first if left == ttl.BUCKET_SEARCH.top else None) or following

@@ -33,7 +33,10 @@ class Node:
     """A planner, and what its commands leave in the kernel."""
 
     def __init__(self):
-        self.planner, self.entries, self.maps, self.via = spreading.SpreadPlanner("n1"), {}, {}, {}
+        self.planner = spreading.SpreadPlanner("n1")
+        self.entries = {}
+        self.maps = {}
+        self.via = {}
         self.planner.set_proven({LINK: {node: bytes([198, 18, 0, int(node[1])]) for node in NODES[1:]}})
         self.planner.set_nodes(frozenset(NODES), frozenset())
 
@@ -82,9 +85,12 @@ def disturb(node, rng, known):
 
 @pytest.mark.parametrize("run", range(5))
 def test_addresses_within_their_share_are_spread_as_without_the_other_namespace(run):
-    rng, alone, beside = random.Random(f"{SEED} {run}"), Node(), Node()
+    rng = random.Random(f"{SEED} {run}")
+    alone = Node()
+    beside = Node()
     places = [(namespace, number) for namespace in "ab" for number in range(SHARE)]
-    rules, contested = [any_rule(rng)], 0
+    rules = [any_rule(rng)]
+    contested = 0
     for _ in range(40):
         before = [beside.of(*place) for place in places]
         for _ in range(3):
@@ -92,7 +98,8 @@ def test_addresses_within_their_share_are_spread_as_without_the_other_namespace(
             beside.step(rng.choice([1, 2000]))
             assert [beside.of(*place) for place in places] == before, "not even for a moment"
         rules.append(rng.choice([rules[-1], any_rule(rng), any_rule(rng)]))
-        place, deleted = rng.choice(places), rng.random() < 0.2
+        place = rng.choice(places)
+        deleted = rng.random() < 0.2
         for node in (alone, beside):
             node.set(*place, None if deleted else rules[-1], deleted=deleted)
             node.settle()
@@ -116,7 +123,8 @@ def test_a_namespace_may_use_the_maps_that_no_other_wants_and_gives_back_only_th
 
 @pytest.mark.parametrize("change", ["Pods", "maintenance"])
 def test_a_namespace_whose_pods_never_rest_delays_a_map_by_one_of_its_own(change):
-    rng, node = random.Random(SEED), Node()
+    rng = random.Random(SEED)
+    node = Node()
     node.set("a", 0, SpreadRule())
     node.settle()
     for turn in range(20):

@@ -39,7 +39,9 @@ class Cluster:
     """The objects, a controller and the speaker of n1. They read the objects as their watches do."""
 
     def __init__(self):
-        self.services, self.slices, self.members = {}, {}, NODES
+        self.services = {}
+        self.slices = {}
+        self.members = NODES
         self.restart()
 
     def restart(self):
@@ -54,7 +56,8 @@ class Cluster:
         self.core.set_synced()
 
     def put(self, each):
-        key, read = each.metadata.key, read_service(raw(each))
+        key = each.metadata.key
+        read = read_service(raw(each))
         self.services[key] = each
         self.core.set_service(read)
         if is_announceable(read, ""):
@@ -96,7 +99,8 @@ class Cluster:
             self.decider.take(0.0)
 
     def decisions(self, key):
-        decider, stored = self.decider, self.services[key]
+        decider = self.decider
+        stored = self.services[key]
         (address,) = (ip_address(each.ip) for each in stored.status.load_balancer.ingress)
         return {
             "stored": stored,
@@ -185,7 +189,10 @@ def tenant_acts(rng, cluster):
 
 def walk(seed):
     """Returns how often the tenant had an announced address."""
-    rng, alone, shared, announced = random.Random(seed), Cluster(), Cluster(), 0
+    rng = random.Random(seed)
+    alone = Cluster()
+    shared = Cluster()
+    announced = 0
     for port, name in enumerate(NAMES, 1):
         annotations = {SHARE: "x" * 2000 + "secret", SPREAD: rng.choice(("true", "false"))}
         own = service(name, namespace="shop", annotations=annotations, ports=[f"TCP/{port}"], **a_policy(rng))
@@ -194,7 +201,8 @@ def walk(seed):
             cluster.settle()
     for _ in range(25):
         piece = a_slice(rng, "shop", rng.choice(NAMES), rng.randint(1, 2))
-        members, restarts = rng.sample(NODES, rng.randint(2, 3)), rng.random() < 0.1
+        members = rng.sample(NODES, rng.randint(2, 3))
+        restarts = rng.random() < 0.1
         for _ in range(rng.randint(1, 3)):
             tenant_acts(rng, shared)
         new = service(rng.choice(NAMES), namespace="bank", uid=str(rng.random()))

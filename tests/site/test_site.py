@@ -67,7 +67,8 @@ def test_every_page_has_the_blocks_and_anchors_that_it_has_on_github(site: Path)
     def blocks(html: str) -> Counter:
         return Counter(re.findall(r"<(h[1-6]|li|ol|ul|tr|t[hd]|pre)\b", html))
 
-    github, differing = MarkdownIt().enable("table"), {}
+    github = MarkdownIt().enable("table")
+    differing = {}
     for page in PAGES:
         html = (
             (site / address(page) / "index.html")

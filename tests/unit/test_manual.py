@@ -89,7 +89,8 @@ def metrics(registry: CollectorRegistry) -> Iterator[str]:
 
 
 def compare(page: str, name: str, source: Iterable[str]) -> None:
-    told, there = names(page, name), set(source)
+    told = names(page, name)
+    there = set(source)
     assert there, "nothing was found in the source"
     missing, gone = sorted(there - set(told)), sorted(set(told) - there)
     assert not missing, f"the table `{name}` of docs/{page} lacks {', '.join(missing)}"

@@ -44,9 +44,12 @@ def test_why_a_speaker_is_not_ready(code):
 def test_reasons_are_shown_in_the_order_of_their_codes():
     made = state()
     made.awaited, made.joined, made.wait = frozenset({"nodes"}), False, WaitStatus(POD_NETWORK)
-    made.partial_config, made.ring_selector = True, "app=typo"
+    made.partial_config = True
+    made.ring_selector = "app=typo"
     facts = layer2(made).facts
-    facts.exited, facts.interfaces, facts.lost_links = "gone", (), {"eth0": ()}
+    facts.exited = "gone"
+    facts.interfaces = ()
+    facts.lost_links = {"eth0": ()}
     startup = SimpleNamespace(why_not_ready=lambda: NotReady(Unready.NO_SESSION))
     own = SimpleNamespace(leaving=True, held_back=True, startup=startup)
     shown = []
@@ -135,7 +138,8 @@ def status_of(core):
 
 @pytest.mark.parametrize(("written", "missing"), CONFIGS)
 def test_a_missing_configuration(written, missing):
-    core, speaker = running(ONE), state()
+    core = running(ONE)
+    speaker = state()
     core.set_config(written)
     speaker.take_config(read_config(written))
     for config in (status_of(core).config, speaker.config_status()):

@@ -18,7 +18,8 @@ def generated(root: Path) -> dict[str, str]:
     def read(name: str) -> str:
         return (root / name).read_text(encoding="utf-8")
 
-    values, definitions = read(chart.VALUES), crds.text()
+    values = read(chart.VALUES)
+    definitions = crds.text()
     return {
         "docs/cli.md": cli_page.text(),
         remedies.PAGE: remedies.filled(read(remedies.PAGE)),

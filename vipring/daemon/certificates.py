@@ -76,7 +76,8 @@ def self_signed() -> bytes:
     from cryptography.hazmat.primitives import hashes, serialization
     from cryptography.hazmat.primitives.asymmetric import ec
 
-    key, now = ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC)
+    key = ec.generate_private_key(ec.SECP256R1())
+    now = datetime.now(UTC)
     name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "vipring")])
     certificate = (
         x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number())
@@ -109,7 +110,8 @@ class Certificates:
         return self._context
 
     def _renewed(self) -> ssl.SSLContext | None:
-        before, self._seen = self._seen, [_version(file) for file in self._files]
+        before = self._seen
+        self._seen = [_version(file) for file in self._files]
         if self._seen == before:
             return None
         context = new_context(self._options)

@@ -117,7 +117,8 @@ class Connection(H11Protocol):
         # Keep a reference to the socket, because a TLS transport drops its own before `connection_lost` is called.
         self._socket = transport.get_extra_info("socket")
         self._next_check: asyncio.TimerHandle | None = None
-        client, server = (self.client or ("", 0))[0], (self.server or ("", 0))[0]
+        client = (self.client or ("", 0))[0]
+        server = (self.server or ("", 0))[0]
         self._client, self._own = str(address(client) or client), is_own(client, server)
         self.logger = cast("logging.Logger", _ClientLogger(self.logger, {"client": self._client}))
         self._check()
@@ -198,15 +199,18 @@ class Connection(H11Protocol):
         self.transport.abort()
 
     def _check(self) -> None:
-        closing, now = self.transport.is_closing(), self.loop.time()
-        before, self._unsent = self._unsent, self.transport.get_write_buffer_size()
+        closing = self.transport.is_closing()
+        now = self.loop.time()
+        before = self._unsent
+        self._unsent = self.transport.get_write_buffer_size()
         if closing and not self._unsent:
             return
         # A connection that is responding or closing is exempt from the idle timeout, unless its write buffer is stuck
         # at the same nonzero size. Then the client has stopped reading, and could block the close for ever.
         moves = (self.busy or closing) and not 0 < self._unsent == before
         if moves or self.cycle is not self._seen:
-            self._seen, self._used = self.cycle, now
+            self._seen = self.cycle
+            self._used = now
         elif now - self._used >= IDLE_S:
             self.give_up()
             return

@@ -299,7 +299,8 @@ def _run(
         wanted.append(
             ("--health-probe-port", "127.0.0.1" if program == "speaker" else "", process.probe_port)
         )
-    opened, listeners = ExitStack(), []
+    opened = ExitStack()
+    listeners = []
     for flag, at, number in wanted:
         try:
             listeners.append(opened.enter_context(listen(at, number)))

@@ -139,7 +139,8 @@ class SecureMetrics(Collector):
         # other.
         client = ApiClient(process_access(self._options.kubeconfig, os.environ), kept_idle=1)
         async with client, anyio.create_task_group() as tasks:
-            reviewer, state = Reviewer(client, tasks), ServerState()
+            reviewer = Reviewer(client, tasks)
+            state = ServerState()
             protocol = partial(
                 _TlsConnection, server_config(self._application(registry, reviewer)), state, {}
             )
@@ -159,7 +160,9 @@ class SecureMetrics(Collector):
             log.warning("secureMetricsUnavailable", port=self._options.port, error=text)
 
     async def _listener(self) -> socket.socket:
-        host, port, logged = self._options.host, self._options.port, False
+        host = self._options.host
+        port = self._options.port
+        logged = False
         while True:
             try:
                 listener = listen(host, port)
@@ -223,7 +226,8 @@ class SecureMetrics(Collector):
                 # Pause before retrying `accept`, so that the loop does not spin if file descriptors have run out.
                 await anyio.sleep(1 / HANDSHAKES.per_s)
                 continue
-            client, now = _name(peer[0]), time.monotonic()
+            client = _name(peer[0])
+            now = time.monotonic()
             known = reviewer.knows(client)
             if not limit.admit(client, now, known=known):
                 connection.close()

@@ -45,7 +45,8 @@ class ProbeListener(socket.socket):
         Raises BlockingIOError after such a probe, and after ACCEPTS_PER_ITERATION connections in a row. The event loop calls
         again if more connections are waiting.
         """
-        accepted, self._accepted = self._accepted, 0
+        accepted = self._accepted
+        self._accepted = 0
         if accepted == ACCEPTS_PER_ITERATION:
             raise BlockingIOError
         # Reaching the limit of accepts per loop iteration indicates a backlog. To shrink it, the final accept skips

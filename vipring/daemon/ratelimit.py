@@ -14,7 +14,8 @@ class RateLimit:
     """
 
     def __init__(self, *, each: Rate, total: Rate) -> None:
-        self._each, self._total = each, total
+        self._each = each
+        self._total = total
         self._clients: dict[str, float] = {}
         self._full_at = -math.inf
 

@@ -77,7 +77,8 @@ class Reviewer:
     """
 
     def __init__(self, client: ApiClient, tasks: anyio.abc.TaskGroup) -> None:
-        self._client, self._tasks = client, tasks
+        self._client = client
+        self._tasks = tasks
         self._authorizer = Authorizer()
         self._flights: dict[bytes, _Flight] = {}
         self._failures = ErrorLogFilter()
@@ -103,7 +104,8 @@ class Reviewer:
         return flight.result
 
     async def _review(self, digest: bytes, token: str) -> None:
-        result, failure = AuthResult.UNAVAILABLE, f"no answer from the API server within {REVIEW_S:g} s"
+        result = AuthResult.UNAVAILABLE
+        failure = f"no answer from the API server within {REVIEW_S:g} s"
         try:
             with anyio.move_on_after(REVIEW_S):
                 result = await review(self._client, token)

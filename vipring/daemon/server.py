@@ -119,7 +119,8 @@ def application(pages: Pages) -> Starlette:
     """The ASGI application."""
 
     # Give /metrics its own cache: a cache builds one page at a time, and a scrape must not queue behind other pages.
-    kept, scrapes = PageCache(), PageCache()
+    kept = PageCache()
+    scrapes = PageCache()
 
     async def metrics(request: Request) -> Response:
         if not pages.plain_metrics:
@@ -139,7 +140,8 @@ def application(pages: Pages) -> Starlette:
             if (refusal := _not_shown(request, STATUS, pages.status_from)) is not None:
                 return refusal
             params = {name: value for name, value in request.query_params.items() if name in STATUS_PARAMS}
-            cache, name = briefs if params.get("view") == BRIEF else kept, f"status?{urlencode(params)}"
+            cache = briefs if params.get("view") == BRIEF else kept
+            name = f"status?{urlencode(params)}"
             if (body := cache.fresh(name)) is None:
                 prepare = pages.prepare_status
                 body = await cache.get(name, await prepare(params) if prepare else partial(build, params))
@@ -212,7 +214,8 @@ class _Page(Response):
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         # Detach the body: this response object may live until the next garbage collection, and must not keep it in
         # memory.
-        body, self.body = memoryview(self.body), b""
+        body = memoryview(self.body)
+        self.body = b""
         await send({"type": "http.response.start", "status": self.status_code, "headers": self.raw_headers})
         for start in range(0, len(body), PIECE_BYTES):
             piece = bytes(body[start : start + PIECE_BYTES])

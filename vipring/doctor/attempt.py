@@ -36,7 +36,8 @@ _RECVERR: Final = {socket.AF_INET: (socket.IPPROTO_IP, 11), socket.AF_INET6: (so
 _EXTENDED_ERROR: Final = struct.Struct("=4xBBB9x")
 """Origin, type and code in struct sock_extended_err (linux/errqueue.h). The sender's sockaddr follows."""
 _SENDER: Final = {socket.AF_INET: slice(4, 8), socket.AF_INET6: slice(8, 24)}
-_ICMP, _ICMP6 = 2, 3
+_ICMP = 2
+_ICMP6 = 3
 _REASONS: Final[dict[tuple[int, int, int], Reason]] = {
     # The keys are (origin, type, code) of ICMP Destination Unreachable: RFC 792, RFC 1812 5.2.7.1 and RFC 4443 3.1.
     (_ICMP, 3, 1): "hostUnreachable",

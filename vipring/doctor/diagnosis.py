@@ -26,7 +26,8 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
 
 def diagnosis(snapshot: Snapshot) -> Diagnosis:
     """Run the checks on a snapshot, and return the overall health with the findings."""
-    known, seen = overview(snapshot), snapshot.inspection or Inspection()
+    known = overview(snapshot)
+    seen = snapshot.inspection or Inspection()
     verdict, summary = _judged(known, seen, services_listed="services" not in snapshot.unread)
     return Diagnosis(
         verdict=verdict,

@@ -69,7 +69,8 @@ def from_cluster(where: Where, namespace: str | None, wanted: Wanted, *, as_json
         with progress_line() as progress:
             snapshot, report = anyio.run(examine, where, wanted, progress)
     except SourceError as error:
-        snapshot, report = failed(str(error)), None
+        snapshot = failed(str(error))
+        report = None
     exit_status = _print(diagnosis(snapshot), where, as_json=as_json)
     if not as_json and (hint := ping_hint(snapshot)):
         tell(shown(where.advice(hint), _HINT))
@@ -103,7 +104,8 @@ async def examine(where: Where, wanted: Wanted, progress: Progress) -> tuple[Sna
 
 async def _journals(where: Where, opened: Collector, snapshot: Snapshot, progress: Progress) -> Journals:
     """Fetch the event journals, skipping speakers and reporters that did not respond for the snapshot."""
-    reader, heard = timeline.Collector(where), snapshot.heard()
+    reader = timeline.Collector(where)
+    heard = snapshot.heard()
     answering = {each.pod.name for each in snapshot.reporters if each.status is not None}
     await reader.poll(
         opened.client,

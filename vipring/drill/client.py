@@ -203,7 +203,8 @@ class Client:
         if number in self._followed:
             self._end(number, ANSWER, now)
             return
-        self.response, self.answers.answered[number] = response, now
+        self.response = response
+        self.answers.answered[number] = now
         self._end(number, ANSWER, now)
         # Delete the ARP/NDP entry, so that the next request must resolve the address as a new client would. Do so right
         # after a reply: outages are measured from the last reply, and other programs on this machine may lose the
@@ -213,14 +214,16 @@ class Client:
 
     def _fail(self, number: int, failure: Failure) -> None:
         if number not in self._followed:
-            self.failure, self.answers.reasons[number] = failure, failure.code
+            self.failure = failure
+            self.answers.reasons[number] = failure.code
         self._end(number, failure.code, time.monotonic())
 
     def _give_up(self, now: float) -> None:
         for number in _overdue(self._followed, now):
             self._end(number, TIMEOUT, now)
         for number in _overdue(self._open, now):
-            self.failure, self.answers.reasons[number] = Failure(TIMEOUT), TIMEOUT
+            self.failure = Failure(TIMEOUT)
+            self.answers.reasons[number] = TIMEOUT
             if self._follow_s <= 0:
                 self._end(number, TIMEOUT, now)
             elif len(self._followed) >= self._most_followed:

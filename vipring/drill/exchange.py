@@ -51,7 +51,8 @@ class Exchange:
             ("Connection", "close"),
         ]
         self._request = self._http.send(h11.Request(method="GET", target=site.path, headers=headers))
-        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._incoming = ssl.MemoryBIO()
+        self._outgoing = ssl.MemoryBIO()
         self._tls = (
             site.tls.wrap_bio(self._incoming, self._outgoing, server_hostname=site.host) if site.tls else None
         )

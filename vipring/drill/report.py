@@ -83,7 +83,8 @@ def document(
     aim: Target, played: Played, max_outage_s: float | None = None, max_wait_s: float | None = None
 ) -> DrillDocument:
     """Build the drill's report. An outage over `max_outage_s` or a request over `max_wait_s` sets its `problem`."""
-    heir, notes = played.takeover, list(played.notes)
+    heir = played.takeover
+    notes = list(played.notes)
     noticed, announced, served = _phases(played)
     if heir is not None and announced is None:
         notes.append("the clocks differ too much, or no log says when it began: the phases are not known")
@@ -266,7 +267,8 @@ def _phases(played: Played) -> tuple[float | None, float | None, float | None]:
 
     A value is None if it is unknown, or if the machines' clocks contradict each other.
     """
-    gap, heir = played.gap, played.takeover
+    gap = played.gap
+    heir = played.takeover
     if gap is not None and gap.seconds <= played.answers.noise_s:
         gap = None
     began = played.died

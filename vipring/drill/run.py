@@ -130,10 +130,12 @@ async def play(cluster: Cluster, aim: Target, how: DrillOptions, tell: Tell) -> 
                 await _pulled(cluster, aim, tell)
             else:
                 problem = await _crashed(cluster, aim, value, tell)
-            moved, judged = time.monotonic(), anyio.current_time() + STEADY_S
+            moved = time.monotonic()
+            judged = anyio.current_time() + STEADY_S
             recovered = await recovery(client, how.served_within_s, tell)
             await anyio.sleep_until(judged)
-        until, connections = client.settled, held.outcome()
+        until = client.settled
+        connections = held.outcome()
         # Stop sending requests: the measurement ends here, even if pending requests finish much later.
         client.stop_asking()
         answers = client.snapshot()
@@ -146,7 +148,8 @@ async def play(cluster: Cluster, aim: Target, how: DrillOptions, tell: Tell) -> 
             tell(f"requests failed for {sum(each.seconds for each in failing):.2f} s")
         tcp = aim.drill_port.protocol == "TCP"
         waits = await patience(client, since, until, how.hang_timeout_s, tell) if tcp else ()
-    gap, wall_s = answers.longest_gap(since), time.time() - time.monotonic()
+    gap = answers.longest_gap(since)
+    wall_s = time.time() - time.monotonic()
     began = (since if gap is None else onset(gap, failing)) + wall_s
     seconds = time.monotonic() - since
     died, heir, notes = await _logged(cluster, aim, "" if how.by_hand else value, began, seconds)

@@ -102,7 +102,8 @@ def target(
     Raises DrillError if the owner does not announce the address, if no other node could take it over, or if the
     speaker could not resume after a restart.
     """
-    key, node = service.metadata.key, own.node
+    key = service.metadata.key
+    node = own.node
     vip = next((vip for vip in own.vips if vip.address == address and vip.owner == node), None)
     if vip is None or not announcement(vip, own).announcing:
         raise DrillError(f"{node} owns {address}, but does not announce it: `vipring explain {key}` says why")

@@ -58,11 +58,13 @@ async def baseline(client: Client, aim: Target) -> tuple[str, ...]:
 
     Raises DrillError if the address does not work.
     """
-    site, began = aim.drill_port.website, time.monotonic()
+    site = aim.drill_port.website
+    began = time.monotonic()
     seconds = BASELINE_REQUESTS * client.answers.interval_s
     if not await _steady(client, seconds, BASELINE_WITHIN_S):
         what = f"{aim.address} port {aim.drill_port.port} ({site.url if site else aim.drill_port.protocol})"
-        answers, until = client.snapshot(), client.settled
+        answers = client.snapshot()
+        until = client.settled
         failure = client.failure or Failure(TIMEOUT)
         why = f"{failure.code}: {shown(failure.detail, 200)}" if failure.detail else failure.code
         advice = f"; {_ADVICE[failure.code]}" if site and failure.code in _ADVICE else ""
@@ -114,7 +116,8 @@ async def _steady(client: Client, seconds: float, within_s: float) -> bool:
     """Wait for `seconds` without a failed request. Return False if no such period begins within `within_s`."""
     began = time.monotonic()
     while True:
-        until, answers = client.settled, client.snapshot()
+        until = client.settled
+        answers = client.snapshot()
         if until - seconds >= began and answers.steady(until - seconds, until):
             return True
         if answers.lost(began + within_s, until):
@@ -127,10 +130,12 @@ async def progress(client: Client, tell: Tell) -> AsyncIterator[None]:
     """Report failed requests to the user every few seconds while the block runs."""
 
     async def run() -> None:
-        began = reported = client.settled
+        began = client.settled
+        reported = began
         while True:
             await anyio.sleep(PROGRESS_S)
-            until, answers = client.settled, client.snapshot()
+            until = client.settled
+            answers = client.snapshot()
             if reasons := answers.failures(reported, until):
                 period = answers.failing(began, until, steady_s(answers.interval_s))[-1]
                 tell(

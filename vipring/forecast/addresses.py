@@ -35,8 +35,11 @@ class Addresses:
     def __init__(
         self, snapshot: Snapshot, topology: Topology, installation: Installation, steps: Steps
     ) -> None:
-        self._routers, self._installation, self._steps = topology.routers, installation, steps
-        self._heard, self._configured = snapshot.heard(), topology.announcements
+        self._routers = topology.routers
+        self._installation = installation
+        self._steps = steps
+        self._heard = snapshot.heard()
+        self._configured = topology.announcements
         self._cached_routes = cache(self._routes)
         live = installation.kind == "vipring"
         self.announced = dict(self._observed(snapshot, topology)) if live else topology.announcements
@@ -137,7 +140,8 @@ class Addresses:
                     yield _Session(name, each.hold_time_s, each.bfd, each.floating_next_hops)
 
     def _stale_route(self, session: _Session, nodes: AbstractSet[str]) -> Risk:
-        name, router = session.router.removesuffix(":179"), self._routers.get(session.router)
+        name = session.router.removesuffix(":179")
+        router = self._routers.get(session.router)
         if is_on_the_node(name):
             return unknown(nodes, "a BGP daemon on the node passes its route on")
         if session.bfd == "up" and router and router.bfd_s:

@@ -132,7 +132,8 @@ def _gain(paths: Paths, step: Step, nodes: AbstractSet[str]) -> int:
 
 
 def _counts(rows: Mapping[Key, Sequence[Risk]], nodes: AbstractSet[str]) -> dict[str, Count]:
-    down, unknown = Counter[str](), Counter[str]()
+    down = Counter[str]()
+    unknown = Counter[str]()
     for risks in rows.values():
         down.update(_down(risks))
         unknown.update(_unknown(risks).keys())

@@ -93,7 +93,8 @@ def forecast(snapshot: Snapshot, node: str | None = None, flags: Sequence[str] =
     if node is not None and node not in today.nodes:
         raise ForecastError(f"--node: {quoted(node)} is no living node; allowed: {few(sorted(today.nodes))}")
     vipring = planned(today, topology) if today.kind == "metallb" else today
-    steps, dying = Steps(snapshot, topology, vipring, flags), today.nodes if node is None else {node}
+    steps = Steps(snapshot, topology, vipring, flags)
+    dying = today.nodes if node is None else {node}
     paths = Paths(snapshot, topology, today, steps)
     later = paths if vipring is today else Paths(snapshot, topology, vipring, steps)
     ranked = ranked_steps(paths, later, dying)
@@ -194,7 +195,8 @@ def _worst_first(risks: Iterable[Risk], node: str | None) -> list[Risk]:
 
 
 def _case(risks: Sequence[Risk]) -> Case:
-    worst, known = risks[0], max((each.known for each in risks), key=RANK.__getitem__)
+    worst = risks[0]
+    known = max((each.known for each in risks), key=RANK.__getitem__)
     nodes = sorted(worst.nodes)
     return Case(worst.outage, known, nodes, worst.cause, worst.because, worst.through, worst.volume)
 

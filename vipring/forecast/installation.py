@@ -86,7 +86,9 @@ def _is_missing(relay: RelayStatus) -> bool:
 
 def planned(today: Installation, topology: Topology) -> Installation:
     """Describe the vipring that would replace MetalLB, if it were installed with the reporter as the manual recommends."""
-    relay, minor, speakers = topology.netfilter_proxy, topology.kubernetes_minor, today.speakers
+    relay = topology.netfilter_proxy
+    minor = topology.kubernetes_minor
+    speakers = today.speakers
     has_reporter = (minor or 0) >= REPORTER_SINCE
     return Installation(
         kind="planned",

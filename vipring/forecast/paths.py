@@ -30,7 +30,9 @@ class Paths:
     def __init__(
         self, snapshot: Snapshot, topology: Topology, installation: Installation, steps: Steps
     ) -> None:
-        self._topology, self._installation, self._steps = topology, installation, steps
+        self._topology = topology
+        self._installation = installation
+        self._steps = steps
         self._addresses = Addresses(snapshot, topology, installation, steps)
         self._exposed = exposed_services(snapshot)
         self._services: dict[str, ServiceFacts] = {}
@@ -61,7 +63,8 @@ class Paths:
 
     def after(self, step: Step) -> dict[Key, list[Risk]]:
         """Return the risks that would remain after a step, for the rows that it can change."""
-        topology, have = self._topology, self._installation
+        topology = self._topology
+        have = self._installation
         if step.workload or step.service:
             keys = self._services_of.get(step.workload, ()) if step.workload else [step.service]
             changed = {key: _changed(topology.backends[key], step) for key in keys}
@@ -119,7 +122,8 @@ class Paths:
         return self._topology.backends.get(key, Backend()).configured_by
 
     def _service(self, service: ServiceFacts, backend: Backend | None, pods: Pods) -> Iterator[Risk]:
-        key, avoiding = service.key, self._installation.avoiding
+        key = service.key
+        avoiding = self._installation.avoiding
         found = [self._addresses.announced.get(each, Announcement()) for each in service.addresses]
         last = pods.last_pods(key) if service.local else None
         endpoints = backend.endpoints if backend else ()

@@ -37,7 +37,9 @@ class Pods:
     """Finds the risks that come from the placement of a Service's Pods."""
 
     def __init__(self, topology: Topology, installation: Installation, steps: Steps) -> None:
-        self._topology, self._installation, self._steps = topology, installation, steps
+        self._topology = topology
+        self._installation = installation
+        self._steps = steps
         self._vital = vital_nodes(topology)
 
     def risks(
@@ -85,7 +87,8 @@ class Pods:
                 nodes, "all its Pods run there, so it fails for a minute or more", within(_NOTICED_S)
             )
         there = "its only Pod runs there" if len(backend.endpoints) == 1 else "all its Pods run there"
-        kind, step = self._topology.owners[pod.owner].kind, self._steps.single_node(pod)
+        kind = self._topology.owners[pod.owner].kind
+        step = self._steps.single_node(pod)
         if pod.volume:
             why = "a volume may keep it there"
         elif kind not in {"Deployment", "ReplicaSet"}:
@@ -115,7 +118,8 @@ class Pods:
         return None
 
     def _detour(self, node: str) -> Risk | None:
-        have, because = self._installation, "the relay avoids its dead Pod"
+        have = self._installation
+        because = "the relay avoids its dead Pod"
         if node in have.speakers and have.detection is not Outage.UNKNOWN:
             return Risk(have.detection, {node}, "relay", because)
         if node in have.watched:
@@ -125,7 +129,9 @@ class Pods:
 
     def _removal(self, backend: Backend, pod: Endpoint, *, inside: bool) -> Risk:
         """The risk of a dead Pod that gets requests until the reporter or Kubernetes removes it."""
-        have, nodes, slow = self._installation, {pod.node}, within(_NOTICED_S)
+        have = self._installation
+        nodes = {pod.node}
+        slow = within(_NOTICED_S)
         if lasting := self._never_removed(backend, pod):
             return lasting
         if not pod.owner or not self._topology.api_servers or have.reported is None:
@@ -149,7 +155,8 @@ class Pods:
         return self._marked(pod, inside=inside)
 
     def _marked(self, pod: Endpoint, *, inside: bool) -> Risk:
-        have, nodes = self._installation, {pod.node}
+        have = self._installation
+        nodes = {pod.node}
         if not have.resets and (inside or pod.node in self._topology.api_servers):
             return Risk(
                 within(_NOTICED_S), nodes, "noResets", "connections to that node hang without the resets"

@@ -83,7 +83,8 @@ def _summary(found: Forecast, nodes: int | None, steps: int | None, causes: int 
 
 
 def _deaths(found: Forecast, most: int | None) -> Iterator[_Line]:
-    beside, first = found.load_balancer == "metallb", found.deaths[0]
+    beside = found.load_balancer == "metallb"
+    first = found.deaths[0]
     headers = ["TODAY", *["WITH VIPRING"] * beside]
     if first.after_step:
         headers.append("AND STEP 1" if beside else "AFTER STEP 1")

@@ -63,8 +63,10 @@ class Steps:
     def __init__(
         self, snapshot: Snapshot, topology: Topology, installation: Installation, flags: Sequence[str]
     ) -> None:
-        self._snapshot, self._topology = snapshot, topology
-        self._installation, self._flags = installation, flags
+        self._snapshot = snapshot
+        self._topology = topology
+        self._installation = installation
+        self._flags = flags
         self._vital = vital_nodes(topology)
         # Count a Service as an ingress controller only if it is a site's sole entrance. Others may just share the
         # address.
@@ -178,7 +180,8 @@ class Steps:
         return self._patch("toleration", pod.owner, text, what, "--type=json", "-p", _json(patch))
 
     def _replicas(self, owner: Owner, name: str, nodes: tuple[str, ...]) -> Step:
-        count, command = len(nodes), ""
+        count = len(nodes)
+        command = ""
         if owner.ingress:
             page = f" (docs/{_PAGES[owner.ingress]}.md)" if owner.ingress in _PAGES else ""
             text = f"Run the ingress controller {owner.namespace}/{owner.name} on {count} nodes{page}."

@@ -53,7 +53,9 @@ def routing(route: RouteStatus, heard: Mapping[str, SpeakerStatus]) -> Routing:
 
     `heard` has the speakers' statuses by node. Each node's status is needed, as only it knows its sessions.
     """
-    announcing, failing, unknown = [], {}, []
+    announcing = []
+    failing = {}
+    unknown = []
     peers: dict[str, list[str]] = {}
     for node in route.nodes:
         if node not in heard:

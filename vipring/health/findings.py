@@ -143,7 +143,8 @@ def findings(snapshot: Snapshot) -> list[Finding]:
         if place is None:
             kept.append(found)
         else:
-            cause, mention = kept[place], CATALOG[found.id].mention
+            cause = kept[place]
+            mention = CATALOG[found.id].mention
             kept[place] = replace(
                 cause,
                 cause=cause.cause if cause.cause.endswith(mention) else f"{cause.cause}; {mention}",

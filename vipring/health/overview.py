@@ -140,7 +140,8 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
 
 def overview(snapshot: Snapshot) -> Overview:
     """Evaluate a snapshot into overall health, findings and the tables of `vipring status`."""
-    found, leader = findings(snapshot), snapshot.leader()
+    found = findings(snapshot)
+    leader = snapshot.leader()
     speakers, addresses = tuple(_speakers(snapshot)), tuple(address_rows(snapshot))
     return Overview(
         verdict=verdict(found),
@@ -199,7 +200,8 @@ def _summary(
     served = f"{announced} of {counted(len(addresses), 'address')} announced"
     unknown = sum(each.state == "unknown" for each in addresses)
     if addresses and unknown == len(addresses):
-        served, unknown = f"{counted(unknown, 'address')} not confirmed", 0
+        served = f"{counted(unknown, 'address')} not confirmed"
+        unknown = 0
     elif not addresses and any(CATALOG[each.id].blind for each in found):
         served = "addresses unknown"
     elif not addresses and uninformed:
@@ -224,10 +226,13 @@ def _summary(
 
 
 def _speakers(snapshot: Snapshot) -> Iterator[SpeakerRow]:
-    heard, missed, known = snapshot.heard(), snapshot.missed(), conditions(snapshot)
+    heard = snapshot.heard()
+    missed = snapshot.missed()
+    known = conditions(snapshot)
     members = {each.name: each for each in snapshot.table.ring.members} if snapshot.table is not None else {}
     for speaker in snapshot.speakers:
-        status, pod = heard.get(speaker.node), speaker.pod
+        status = heard.get(speaker.node)
+        pod = speaker.pod
         member = members.get(speaker.node) or MemberStatus(speaker.node, "", 0, "", 0, "", "")
         in_ring = missed.get(speaker.node, "alive" if member.state or status is not None else "")
         yield SpeakerRow(

@@ -94,7 +94,8 @@ class Collector:
     async def _read_reports(self, fanout: Fanout, pod: RunningPod) -> None:
         name = pod.metadata.name
         before = self._replicas.get(name) or Replica(pod=name, node=pod.spec.node_name)
-        sent, wait_s = time.monotonic(), self._patience_s(was_silent=bool(before.problem))
+        sent = time.monotonic()
+        wait_s = self._patience_s(was_silent=bool(before.problem))
         status = await fanout.get(proxied(self._where, name, pod.http_port), ReporterStatus, wait_s)
         if isinstance(status, RequestFailure):
             self._keep(replace(before, problem=f"it does not answer: {status.why}"))
@@ -102,7 +103,8 @@ class Collector:
             self._keep(answered(before, status, sent, time.monotonic()))
 
     def _keep(self, replica: Replica) -> None:
-        before, self._replicas[replica.pod] = self._replicas.get(replica.pod), replica
+        before = self._replicas.get(replica.pod)
+        self._replicas[replica.pod] = replica
         self.revision += (before and (before.reports, before.problem)) != (replica.reports, replica.problem)
 
     def _patience_s(self, *, was_silent: bool) -> float:

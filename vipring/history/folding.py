@@ -47,7 +47,8 @@ class Consequences(NamedTuple):
 
 def consequences(interruption: Interruption, timeline: Timeline) -> Consequences:
     """Return the events and moves that an interruption caused, excluding real deaths and restarts during recovery."""
-    start, end = interruption.at - EDGE_S, interruption.ended_at or inf
+    start = interruption.at - EDGE_S
+    end = interruption.ended_at or inf
     following = (each.at - EDGE_S for each in timeline.interruptions if each.at > end)
     recovered = min([end + RECOVERY_S, *following])
     later = [each for each in timeline.members if each.at >= start]

@@ -204,7 +204,8 @@ def _combined(routine: Iterable[Incident]) -> Iterator[Incident]:
         if len(series) <= FEW:
             yield from series
             continue
-        first, nodes = series[0], tuple(node for each in series for node in each.nodes)
+        first = series[0]
+        nodes = tuple(node for each in series for node in each.nodes)
         text = (
             f"{_nodes(nodes)}: {first.routine} ({len(nodes)} times in {_seconds(series[-1].at - first.at)})"
         )
@@ -219,14 +220,16 @@ def _alike(events: Iterable[Event], key: Callable[[Event], tuple[object, ...]]) 
     for event in events:
         group = last.get(key(event))
         if group is None or event.at - group[0].at > 1.0 or any(each.node == event.node for each in group):
-            group = last[key(event)] = []
+            group = []
+            last[key(event)] = group
             found.append(group)
         group.append(event)
     return found
 
 
 def _of_interruption(interruption: Interruption, moves: Sequence[Move], speakers: int) -> Incident:
-    at, nodes = interruption.at, interruption.nodes
+    at = interruption.at
+    nodes = interruption.nodes
     words = {"its": "their", "s": "s"} if len(nodes) > 1 else {"its": "its", "s": ""}
     what, why = (each.format_map(words) for each in _SILENCES[interruption.kind])
     subject = f"{_nodes(nodes)}: {what}"
@@ -285,7 +288,8 @@ def _of_members(
     `unrecovered` has the events from which a node has not recovered, and `died` the nodes that were declared dead. A
     line that involves either is not marked as routine, so that it is not hidden in a summary line.
     """
-    first, nodes = events[0], tuple(each.node for each in events)
+    first = events[0]
+    nodes = tuple(each.node for each in events)
     if first in unrecovered:
         return Incident(first.at, "member", f"{_nodes(nodes)}: {_UNRECOVERED[first.event]}", nodes=nodes)
     detail = f" ({first.detail})" if first.detail and len(events) == 1 else ""
@@ -302,7 +306,8 @@ def _of_sessions(events: Sequence[SessionEvent], failed: Container[tuple[str, st
     """
     first = events[0]
     why = f": {first.detail}" if first.detail else ""
-    what, nodes = f"BGP session with {first.peer} {first.event}{why}", tuple(each.node for each in events)
+    what = f"BGP session with {first.peer} {first.event}{why}"
+    nodes = tuple(each.node for each in events)
     routine = "" if any((node, first.peer) in failed for node in nodes) else what
     return Incident(first.at, "session", f"{_nodes(nodes)}: {what}", nodes=nodes, routine=routine)
 
@@ -465,7 +470,8 @@ def show(
     everything: bool = False,
 ) -> None:
     """Print the timeline, grouped by date, in `zone` or local time. `past` means that its period ends before now."""
-    day, lines = "", incidents(timeline, everything=everything)
+    day = ""
+    lines = incidents(timeline, everything=everything)
     if is_large(len(timeline.speakers)) and (faults := "; ".join(_faults(timeline))):
         say(console, f"In this period: {faults}.", "bold red")
     for incident in lines:

@@ -95,7 +95,8 @@ class _Record:
             times.sort()
 
     def _add(self, source: Source) -> None:
-        run, started = source.run, source.started
+        run = source.run
+        started = source.started
         self._runs[run.node].append(source)
         heard = [(each.at, each.node) for each in run.sightings.entries if each.event == "announced"]
         for entry in (each for each in news(run) if each.name != run.node):
@@ -117,7 +118,8 @@ class _Record:
         unplugged = [each.start for _, own in signs for each in own if each.kind is Silence.NO_CARRIER]
         found = []
         for source, own in signs:
-            node, reached = source.run.node, -inf
+            node = source.run.node
+            reached = -inf
             # A node that owns no address logs a link loss only as a "limited" event, which can have other causes. So
             # collect the times that corroborate a link loss: when any node lost its carrier, and when `node` became
             # unreachable.
@@ -241,7 +243,8 @@ class _Record:
 
 def _deafness(source: Source) -> list[_Absence]:
     """Return the periods in which a node's ARP/NDP responder was paused, or got no reply from any host."""
-    run, stalled = source.run, [each.start for each in stalls(source)]
+    run = source.run
+    stalled = [each.start for each in stalls(source)]
     written = [source.started + each.at for log in (run.members, run.claims) for each in log.entries]
     found: list[_Absence] = []
     for start, heard in deaf(source):

@@ -127,7 +127,8 @@ def extended(run: Run, page: JournalPage, sent: float, received: float) -> Run:
     if earliest > latest:
         # The old and new bounds on the speaker's start time do not overlap, so a clock has stopped, as on a suspended
         # laptop. Keep only the bounds from this response.
-        earliest, latest = sent - page.now, received - page.now
+        earliest = sent - page.now
+        latest = received - page.now
     return replace(
         run,
         earliest=earliest,

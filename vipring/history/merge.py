@@ -46,7 +46,8 @@ def merge(journals: Journals, since: float) -> Timeline:
     moves: list[Move] = []
     addresses = []
     unannounced: list[Unannounced] = []
-    recorded, lapsed = evidence(sources), lapses(sources, members, missing, period.end)
+    recorded = evidence(sources)
+    lapsed = lapses(sources, members, missing, period.end)
     for address in sorted(recorded | lapsed, key=_order):
         known = recorded.get(address) or Evidence()
         history = History(address, known, tenures(known, covered, gone, blind), gone, covered, blind)
@@ -59,7 +60,8 @@ def merge(journals: Journals, since: float) -> Timeline:
         if whole.periods or recent:
             services = known.services.union(*(each.services for each in whole.lapses))
             addresses.append(AddressHistory(address, tuple(sorted(services)), whole.periods))
-    grouped, speakers = _grouped(sorted(moves, key=lambda move: move.at)), journal_sources(journals, sources)
+    grouped = _grouped(sorted(moves, key=lambda move: move.at))
+    speakers = journal_sources(journals, sources)
     reporters = reporter_sources(journals, speakers)
     return Timeline(
         since=round(period.start, 3),
@@ -125,7 +127,8 @@ def _grouped(moves: Iterable[Move]) -> tuple[Move, ...]:
         number, last, addresses = groups.get(key, (0, -inf, set()))
         if move.at - last > GROUP_S or move.address in addresses:
             count += 1
-            number, addresses = count, set()
+            number = count
+            addresses = set()
         addresses.add(move.address)
         groups[key] = number, move.at, addresses
         found.append(replace(move, group=number))

@@ -147,12 +147,17 @@ class History:
                 yield loss
 
     def _arrival(self, index: int, report: TimedEntry) -> Move:
-        entry, at = report.entry, self._tenures[index].start
-        previous, ownerless, phases = None, None, []
+        entry = report.entry
+        at = self._tenures[index].start
+        previous = None
+        ownerless = None
+        phases = []
         uncertainty = report.source.uncertainty_s
         if index and self._release(self._tenures[index - 1].start, at) is None:
-            before, end = self._tenures[index - 1], self._ends[index - 1]
-            previous, phases = before.node, _phases(before, end)
+            before = self._tenures[index - 1]
+            end = self._ends[index - 1]
+            previous = before.node
+            phases = _phases(before, end)
             # `unheard` means that the old owner's journal shows it still announcing after the new owner took over,
             # without a handover. It was probably disconnected, so `end.at` may not be when clients lost the address.
             unheard = end.at > at and end.silent is None and not _handed_over(before, report, end.departure)
@@ -163,9 +168,12 @@ class History:
                 if not any(max(span.start, vacant) < min(span.end, at) for span in self._blind):
                     ownerless = at - vacant
             if self._follows_unwitnessed(index, report):
-                previous, ownerless, phases = entry.previous, 0.0 if entry.reason == "toldTo" else None, []
+                previous = entry.previous
+                ownerless = 0.0 if entry.reason == "toldTo" else None
+                phases = []
             if (earliest := self._earliest(before, report)) < at:
-                uncertainty, ownerless = uncertainty + at - earliest, None
+                uncertainty = uncertainty + at - earliest
+                ownerless = None
         if entry.elected is not None:
             phases.append(Phase("elected", report.source.started + entry.elected))
         return Move(
@@ -183,7 +191,9 @@ class History:
 
     def _follows_unwitnessed(self, index: int, report: TimedEntry) -> bool:
         """Return whether the previous owner named in `report` owned the address without any journal recording it."""
-        entry, at, before = report.entry, self._tenures[index].start, self._tenures[index - 1]
+        entry = report.entry
+        at = self._tenures[index].start
+        before = self._tenures[index - 1]
         if entry.previous in (None, before.node):
             return False
         # The reason "toldTo" means that the node `entry.previous` handed the address over, which suggests that it was
@@ -205,7 +215,8 @@ class History:
 
         An observing speaker may have missed the first gratuitous ARP, and recorded a repetition.
         """
-        entry, at = report.entry, report.at
+        entry = report.entry
+        at = report.at
         if entry.reason:
             return inf
         # The move may really have happened earlier, during a gap in all speakers' records. Consider the gaps that end
@@ -240,7 +251,9 @@ class History:
 
     def _loss(self, index: int, now: float) -> Move | None:
         """Return a move with no new owner if the address was released or orphaned after ownership period `index`."""
-        tenure, end, after = self._tenures[index], self._ends[index], self._next[index]
+        tenure = self._tenures[index]
+        end = self._ends[index]
+        after = self._next[index]
         vacancy = self._vacancy(tenure.start, after.start if after is not None else inf)
         if end.at == inf or (after is not None and (vacancy is None or after.start <= end.at)):
             return None
@@ -271,7 +284,8 @@ class History:
         active: list[int] = []
         for start, end in pairwise(cuts):
             middle = (start + end) / 2
-            before, begun = begun, bisect_right(self._tenures, middle, key=lambda each: each.start)
+            before = begun
+            begun = bisect_right(self._tenures, middle, key=lambda each: each.start)
             active = [index for index in (*active, *range(before, begun)) if self._ends[index].at > middle]
             if not self._exists(begun, middle):
                 continue

@@ -68,7 +68,8 @@ def reporter_sources(journals: Journals, speakers: Iterable[JournalSource]) -> t
     for each in journals.reporters:
         source = JournalSource(node=each.node, problem=each.problem)
         if (now := _seconds(each.now)) < inf:
-            least, trip_s = now - each.received - (journals.wall - journals.now), each.received - each.sent
+            least = now - each.received - (journals.wall - journals.now)
+            trip_s = each.received - each.sent
             offset = of_speakers.get(each.node) or 0.0
             if not least - 0.01 <= offset <= least + trip_s + CACHED_S:
                 offset = least + trip_s / 2

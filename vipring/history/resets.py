@@ -47,7 +47,8 @@ def resets(
             or summary.at - death[0].at > SAME_DEATH_S
             or any(death[0].at < at <= summary.at for at in returns.get(summary.node, ()))
         ):
-            death = last[summary.node] = []
+            death = []
+            last[summary.node] = death
             deaths.append(death)
         death.append(summary)
     return [_summed(each, members, moves) for each in deaths]

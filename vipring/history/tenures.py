@@ -82,7 +82,8 @@ def evidence(sources: Iterable[Source]) -> dict[str, Evidence]:
 
 
 def _add_own(found: Mapping[str, Evidence], source: Source) -> None:
-    run, (since, until) = source.run, source.covers(source.run.claims)
+    run = source.run
+    (since, until) = source.covers(source.run.claims)
     stalled = stalls(source)
     last: dict[str, Tenure] = {}
     for entry in run.claims.entries:
@@ -98,7 +99,8 @@ def _add_own(found: Mapping[str, Evidence], source: Source) -> None:
             if entry.reason in _GAVE_WAY:
                 # Backdate the withdrawal to the start of a stall: a stalled responder logs it only after it resumes.
                 at = next((start for start, end in stalled if tenure.start < start < at < end), at)
-            tenure.confirmed, tenure.reason = max(at, tenure.start), entry.reason
+            tenure.confirmed = max(at, tenure.start)
+            tenure.reason = entry.reason
     for address, services in run.held.items():
         found[address].services.update(services)
         if address not in last:
@@ -161,7 +163,8 @@ def tenures(
         found[0].report = None
     for one, other in pairwise(found):
         if one.report is not None and other.start - one.start < CONTESTED_S:
-            one.contested = other.contested = True
+            one.contested = True
+            other.contested = True
     for tenure in found:
         # Also flag periods that begin while nodes announce the address in quick alternation (`contests`). Comparing
         # neighbouring periods can miss these, because a rival's repeated announcements start no period.
@@ -204,7 +207,8 @@ def _elected_after(sighting: TimedEntry, known: Evidence) -> float | None:
     Gratuitous ARPs are repeated, and the election is logged only with the first. The speaker's entries from the
     preceding CONTESTED_S are therefore searched too.
     """
-    node, source = sighting.entry.node, sighting.source
+    node = sighting.entry.node
+    source = sighting.source
     same = (each for each in known.sightings if each.source is source and each.entry.node == node)
     elections = (each.entry.elected for each in same if 0 <= sighting.at - each.at < CONTESTED_S)
     return min((at - sighting.entry.at for at in elections if at is not None), default=None)
@@ -216,7 +220,8 @@ def _add_reported(found: list[Tenure], tenure: Tenure) -> None:
     if last is None or last.node != tenure.node or last.reason:
         found.append(tenure)
     elif tenure.report is None:
-        last.confirmed, last.reason = tenure.confirmed, tenure.reason
+        last.confirmed = tenure.confirmed
+        last.reason = tenure.reason
     elif tenure.start - last.start < SAME_S:
         found[-1] = tenure
     else:
@@ -228,7 +233,8 @@ def _add_sighted(found: list[Tenure], report: TimedEntry, breaks: Iterable[float
 
     If the same node announced last, with no withdrawal or time in `breaks` since, its period is extended instead.
     """
-    at, node = report.at, report.entry.node
+    at = report.at
+    node = report.entry.node
     last = found[-1] if found else None
     if last is not None and last.node == node:
         if at - last.start < SAME_S:
@@ -255,5 +261,6 @@ def _reclaim(
         if node in (None, tenure.node) and tenure.confirmed > at + holds_s:
             entry = AddressEntry(0.0, "announced", "", tenure.node, cause=Cause.TWO_OWNERS)
             found.append(replace(tenure, start=at, report=TimedEntry(at, entry, source)))
-            tenure.confirmed, tenure.reason = at, "reclaimed"
+            tenure.confirmed = at
+            tenure.reason = "reclaimed"
             return

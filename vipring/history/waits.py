@@ -52,7 +52,8 @@ class Waits:
                     self._of_speakers[node].append(_Reason("cutOff", Span(each.at, each.at + each.seconds)))
 
     def _add(self, source: Source) -> None:
-        run, started = source.run, source.started
+        run = source.run
+        started = source.started
         own = self._of_speakers[run.node]
         own.append(_Reason("starting", Span(started, started + (run.joined or 0.0))))
         waiting: tuple[str, float] | None = None

@@ -93,7 +93,8 @@ def manifests(
         )
     if image is not None and not re.fullmatch(r"[A-Za-z0-9\[][-\w.:/@\]]*", image, re.ASCII):
         fail(f"--image: {quoted(image)} is no image; allowed: [HOST/]NAME[:TAG][@DIGEST]", 2)
-    home, present = namespace or NAMESPACE, _Present()
+    home = namespace or NAMESPACE
+    present = _Present()
     if not offline:
         home, present = _find_installed(Where(kubeconfig=kubeconfig, context=context), namespace)
     _check_reporter(present, wanted=reporter)

@@ -104,7 +104,8 @@ def _unpacked(path: Path) -> bytearray:
         if stream.start.startswith(_GZIP):
             stream = _Peeked(gzip.GzipFile(fileobj=stream))
         wide = stream.start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        decoder, data = codecs.getincrementaldecoder("utf-16" if wide else "utf-8-sig")(), bytearray()
+        decoder = codecs.getincrementaldecoder("utf-16" if wide else "utf-8-sig")()
+        data = bytearray()
         most = _LARGE_BYTES if os.environ.get(LARGE) else MOST_BYTES
         while chunk := stream.read(_CHUNK):
             data += decoder.decode(chunk).encode()
@@ -122,7 +123,8 @@ class _Peeked(io.BytesIO):
     """
 
     def __init__(self, rest: IO[bytes] | gzip.GzipFile) -> None:
-        self.start, self._rest = rest.read(2), rest
+        self.start = rest.read(2)
+        self._rest = rest
         super().__init__(self.start)
 
     @override

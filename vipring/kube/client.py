@@ -133,7 +133,8 @@ def survey(
     """Query the speakers on `nodes` concurrently, and return the statuses by node. Raises SourceError if all fail."""
 
     async def every(client: ApiClient) -> dict[str, SpeakerStatus]:
-        fanout, pods = Fanout(client), await speakers(client, where.namespace)
+        fanout = Fanout(client)
+        pods = await speakers(client, where.namespace)
         scheduled = by_node(pods)
 
         async def one(node: str) -> SpeakerStatus | RequestFailure:
@@ -226,7 +227,8 @@ async def ask(
     view: str = "",
 ) -> SpeakerStatus:
     """The status of the first speaker among these pods that answers in time. Raises SourceError and ClusterError."""
-    pods, refusal = _candidates(where, among), ""
+    pods = _candidates(where, among)
+    refusal = ""
     params = _params(service, view)
     for pod in pods:
         name = f"speaker {pod.metadata.name} on {pod.spec.node_name}"

@@ -39,7 +39,9 @@ async def side_by_side(
     work: Callable[[K], Awaitable[T]], keys: Iterable[K], at_once: float = math.inf
 ) -> dict[K, T]:
     """Run `work` for all keys, at most `at_once` concurrently, and return the results in the keys' order."""
-    wanted, results, slots = dict.fromkeys(keys), dict[K, T](), anyio.CapacityLimiter(at_once)
+    wanted = dict.fromkeys(keys)
+    results = dict[K, T]()
+    slots = anyio.CapacityLimiter(at_once)
 
     async def one(key: K) -> None:
         async with slots:

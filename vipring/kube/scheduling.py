@@ -83,7 +83,8 @@ class Placement(Object, frozen=True):
 
     def selects(self, node: Node) -> bool:
         """Return whether the Node matches the node selector and the required node affinity."""
-        labels, fields = node.metadata.labels, {"metadata.name": node.metadata.name}
+        labels = node.metadata.labels
+        fields = {"metadata.name": node.metadata.name}
         terms = self.affinity.node_affinity.required_during_scheduling_ignored_during_execution.node_selector_terms
         return self.node_selector.items() <= labels.items() and any(
             all(each.matches(labels) for each in term.match_expressions)

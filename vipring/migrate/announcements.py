@@ -296,7 +296,8 @@ def unplanned(
             and around.isdisjoint(kept.get(each.protocol, around))
             and around.isdisjoint(skipped_addresses)
         ):
-            how, why = "by BGP" if each.protocol == BGP else "on layer 2", allocation.problem or "no node may"
+            how = "by BGP" if each.protocol == BGP else "on layer 2"
+            why = allocation.problem or "no node may"
             yield (
                 f"Service {shown(each.service)}: {addresses[0]} is announced {how} today, and vipring would not announce it ({why}): "
                 f"see `vipring plan --live`, or say --skip-address {addresses[0]}"
@@ -378,7 +379,8 @@ def from_metrics(text: str, *, ours: bool) -> SpeakerReport | None:
     """
     if "metallb_" not in text:
         return None
-    announced, states = set(), dict[str, list[bool]]()
+    announced = set()
+    states = dict[str, list[bool]]()
     try:
         for name, inside, value in _SAMPLE.findall(text):
             labels = dict(_LABEL.findall(inside))
@@ -481,7 +483,8 @@ def _routes(planned: PlanResult) -> Iterator[tuple[Item, str]]:
     """
     for node, peers in planned.routes.items():
         for name, routes in peers.items():
-            router, any_hop = router_named(name), any(route.next_hop for route in routes)
+            router = router_named(name)
+            any_hop = any(route.next_hop for route in routes)
             yield from (
                 (Item(BGP, node, each.prefix), router) for each in routes if each.next_hop or not any_hop
             )

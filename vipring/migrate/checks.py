@@ -85,7 +85,8 @@ def of_taints(node: Tree, speaker: Workload) -> Iterator[str]:
 
     Kubernetes' own taints are ignored, because DaemonSets tolerate most of them, and the others do not last.
     """
-    placement, name = placement_of("speaker", speaker.pod), node["metadata"]["name"]
+    placement = placement_of("speaker", speaker.pod)
+    name = node["metadata"]["name"]
     for taint in placement.obstacles(msgspec.convert(node, PlacedNode)):
         if taint.effect == "NoSchedule" and not taint.key.startswith(OF_KUBERNETES):
             yield f"the taint {taint.key} would leave {name} without a speaker: tolerate it, or say --skip-node {name}"

@@ -181,7 +181,8 @@ def migrate(
         skipped, skipped_peers, skipped_addresses, skipped_architectures, admission=skip_admission
     )
     end_as_interrupted()
-    where, status = Where(kubeconfig=kubeconfig, context=context), 1
+    where = Where(kubeconfig=kubeconfig, context=context)
+    status = 1
     run = _Run(where, math.ceil(min(timeout_s, sys.maxsize)), image, back, skips, keep_helm, to=to)
     try:
         run.where = locate(run.where, namespace, assume=tell)
@@ -198,7 +199,8 @@ def migrate(
     except (MigrateError, SourceError) as error:
         run.document.problem = run.where.advice(str(error))
     except KeyboardInterrupt:
-        run.document.problem, status = "interrupted", 130
+        run.document.problem = "interrupted"
+        status = 130
     if as_json:
         print_json(run.document)
     if run.document.problem is not None:

@@ -248,7 +248,8 @@ class Draft:
         unfinished |= any(map(revision_of, self._frr_pods()))
 
         def sort_key(ref: Ref) -> tuple[bool, bool, str]:
-            pod, node = pods[ref], node_of(pods[ref])
+            pod = pods[ref]
+            node = node_of(pods[ref])
             return revision_of(pod) != wanted.revision, is_ready(pod) and node not in troubled, node
 
         for ref in sorted(pods, key=sort_key):

@@ -16,7 +16,8 @@ def defaulted(cluster: Store, pod: Tree) -> Tree:
         limits = at(container, "resources", "limits")
         requests = limits | at(container, "resources", "requests")
         for _, rule in _rules(cluster, "Container"):
-            limits, requests = at(rule, "default") | limits, at(rule, "defaultRequest") | requests
+            limits = at(rule, "default") | limits
+            requests = at(rule, "defaultRequest") | requests
         container["resources"] = {"limits": limits, "requests": requests}
     return pod
 
@@ -41,7 +42,9 @@ def _rules(cluster: Store, kind: str) -> Iterator[tuple[Ref, Tree]]:
 
 def _remedy(field: str, name: str, quantity: str, amounts: Amounts) -> str:
     """Return how one bound must change to admit `amounts`, or "" if it admits them."""
-    request, limit, bound = amounts.get(f"requests.{name}"), amounts.get(f"limits.{name}"), parsed(quantity)
+    request = amounts.get(f"requests.{name}")
+    limit = amounts.get(f"limits.{name}")
+    bound = parsed(quantity)
     if field == "default":
         return f"raise it to {written(name, request)}" if request and limit == bound < request else ""
     if field == "min":

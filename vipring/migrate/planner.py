@@ -70,7 +70,8 @@ def forward(
         raise MigrateError(f"vipring runs in {namespace} already, and there is no Secret {SAVED} of a move")
     metallb = before.sparing_frr(cluster) if before else found_in(cluster, speaker, controller)
     draft = Draft(cluster, metallb)
-    move, rbac = draft.move, _rbac(shipped, metallb, controller)
+    move = draft.move
+    rbac = _rbac(shipped, metallb, controller)
     move.refusals += [
         *checks.of_installation(cluster, metallb, speaker),
         *checks.of_labels(speaker, controller),
@@ -81,7 +82,8 @@ def forward(
         move.refusals += release.of_keeping(cluster, metallb, speaker)
         # Move vipring's RBAC rules into the Helm release's roles. An earlier migration without --keep-helm may have
         # created separate roles for vipring, so add those to the obsolete roles in `replaced`.
-        replaced, rbac = replaced | rbac, release.folded(rbac, metallb)
+        replaced = replaced | rbac
+        rbac = release.folded(rbac, metallb)
     if not speaker.ours or not all(speaker_in(pod).ours for pod in speaker.pods(cluster).values()):
         move.refusals += routers.conflicts(cluster, metallb)
     needed = [*rbac, *stored(metallb.rbac), *of_kind(shipped, CRD)]

@@ -50,7 +50,8 @@ def protection(tree: Tree, tools: Collection[str]) -> Tree:
 
     Argo CD's annotations hold comma-separated options; unrelated options in them are preserved.
     """
-    present, changes = at(tree, "metadata", "annotations"), {}
+    present = at(tree, "metadata", "annotations")
+    changes = {}
     for key, options in (each for tool in tools for each in _OPTIONS[tool].items()):
         given = [each.strip() for each in present.get(key, "").split(",") if each.strip()]
         if not set(options) <= set(given):

@@ -160,7 +160,8 @@ def handed_over(tree: Tree, successor: str) -> list[Tree]:
     If `successor` is empty, the fields become unowned. Without the transfer, a later server-side apply could neither
     change these fields without a conflict, nor remove them.
     """
-    entries, fields = [], Tree()
+    entries = []
+    fields = Tree()
     for entry in tree["metadata"].get("managedFields", ()):
         inherits = (entry["manager"], entry["operation"]) == (
             successor,

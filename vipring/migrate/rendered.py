@@ -131,7 +131,8 @@ def outdated(cluster: Store, metallb: MetalLB) -> Iterator[Tree]:
 
 def read(name: str, data: bytes, namespace: str) -> Rendered:
     """Parse the output of `helm get manifest` or `helm template`. Raises MigrateError."""
-    name, text = shown(name), ""
+    name = shown(name)
+    text = ""
     try:
         text = text_of(data)
         trees = [without_nulls(tree) for tree in yaml.load_all(text, FileLoader)]

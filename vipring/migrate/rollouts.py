@@ -36,7 +36,8 @@ def of_migration(cluster: Store, wanted: Iterable[Workload], frr: Iterable[Tree]
     """
     found = []
     for each in wanted:
-        pods, live = each.pods(cluster), Workload(cluster[each.ref])
+        pods = each.pods(cluster)
+        live = Workload(cluster[each.ref])
         if {live.revision} == {each.revision} == set(map(revision_of, pods.values())):
             continue
         rollout = _rollout(cluster, each.part, each)
@@ -55,7 +56,8 @@ def of_chart(cluster: Store, wanted: dict[str, Workload]) -> list[Rollout]:
     """Return the rollouts that begin when Helm writes these workloads, which are given by component."""
     found = []
     for part, each in wanted.items():
-        rollout, live = _rollout(cluster, part, each), Workload(cluster.get(each.ref, {}))
+        rollout = _rollout(cluster, part, each)
+        live = Workload(cluster.get(each.ref, {}))
         if live.tree and live.ours and at(each.tree, "spec", "updateStrategy").get("type") == "OnDelete":
             continue
         if not (live.tree and covers(_template(live), _template(each))):
@@ -74,7 +76,8 @@ def _template(workload: Workload) -> Tree:
 
 
 def _rollout(cluster: Store, part: str, wanted: Workload) -> Rollout:
-    replicas, live = _replicas(cluster, part, wanted), Workload(cluster.get(wanted.ref, wanted.tree))
+    replicas = _replicas(cluster, part, wanted)
+    live = Workload(cluster.get(wanted.ref, wanted.tree))
     strategy = at(wanted.tree, "spec", STRATEGIES[wanted.ref.kind])
     rolling = at(strategy, "rollingUpdate")
     if part == "speaker":

@@ -73,7 +73,8 @@ class Survey:
         }
 
     async def _metrics(self, pod: Tree) -> SpeakerReport | None:
-        name, speaker = pod["metadata"]["name"], speaker_in(pod)
+        name = pod["metadata"]["name"]
+        speaker = speaker_in(pod)
         pages = [await self.page(name, speaker.port, "metrics")]
         if "metallb_" in pages[0] and speaker.frr_port:
             pages.append(await self.page(name, speaker.frr_port, "metrics"))

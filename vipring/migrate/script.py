@@ -106,7 +106,8 @@ class Script:
                 raise MigrateError(f"kubectl has no command for {action}")
 
     def _ready(self, wanted: Ready) -> str:
-        pods, node = wanted.pods, wanted.pods.node
+        pods = wanted.pods
+        node = wanted.pods.node
         condition = 'jsonpath={.items[*].status.conditions[?(@.type=="Ready")].status}'
         ready = _until(self._pods("get", pods, "-o", condition), "True")
         if not wanted.port:
@@ -132,7 +133,8 @@ class Script:
 
     def _established(self, wanted: Established) -> str:
         up = f'jsonpath={{.items[?(@.status.bgpStatus=="{frrk8s.ESTABLISHED}")].status.peer}}'
-        states, label = Ref(frrk8s.SESSION_STATE, wanted.namespace), f"{frrk8s.NODE_LABEL}={wanted.node}"
+        states = Ref(frrk8s.SESSION_STATE, wanted.namespace)
+        label = f"{frrk8s.NODE_LABEL}={wanted.node}"
         shown = self._kubectl("get", states, "-l", label, "-o", up)
         refresh = "; ".join(
             self._kubectl("annotate", Ref(frrk8s.NODE_STATE, "", wanted.node), "--overwrite", change)
@@ -188,7 +190,8 @@ class Script:
 
 def _expected(items: Iterable[Item], baseline: Baseline) -> str:
     """Return the awk input that lists what a node's metrics must show. Aggregate routes have no metric to check."""
-    lines, names = [], {"configuration": ["loaded"]}
+    lines = []
+    names = {"configuration": ["loaded"]}
     for item in items:
         name, _, length = item.name.partition("/")
         if item in baseline.partial:

@@ -229,7 +229,8 @@ class Cluster:
             skipped_addresses=skipped.addresses,
         )
         move = planned_with({item.node for item in baseline.lacking} & replaced.keys())
-        move.baseline, move.terms = baseline, terms
+        move.baseline = baseline
+        move.terms = terms
         move.secrets = set().union(*map(secrets_in, of_kind(cluster, *_WITH_SECRETS).values()))
         waits = any(isinstance(action, Ready) for action in move.actions)
         if not back:
@@ -250,13 +251,12 @@ class Cluster:
 
     async def take(self, move: Move, done: list[str]) -> None:
         """Execute the migration's steps, and append the title of each finished step to `done`."""
-        self._survey, self._baseline = (
-            Survey(self._client, self._namespace, move.terms),
-            move.baseline,
-        )
+        self._survey = Survey(self._client, self._namespace, move.terms)
+        self._baseline = move.baseline
         before = await self._survey.addresses()
         node_order = [each.pods.node for each in move.actions if isinstance(each, Ready) and each.pods.node]
-        nodes, verified = list(dict.fromkeys(node_order)), 0
+        nodes = list(dict.fromkeys(node_order))
+        verified = 0
         for number, step in enumerate(move.steps, 1):
             self._tell(f"{number}/{len(move.steps)} {step.title}")
             try:
@@ -382,7 +382,8 @@ class Cluster:
 
     async def _rehearse(self, move: Move) -> list[str]:
         """Write the migration's objects as a server-side dry run, and return the validation and admission errors."""
-        lines, seen = [], set()
+        lines = []
+        seen = set()
         for action in move.actions:
             if isinstance(action, Put) and (ref := ref_of(action.tree)) not in seen:
                 seen.add(ref)
@@ -402,7 +403,9 @@ class Cluster:
 
         Transient API errors are retried, because the API server may be behind an address that is failing over.
         """
-        began, good_since, explained = anyio.current_time(), None, False
+        began = anyio.current_time()
+        good_since = None
+        explained = False
         while True:
             try:
                 pending = await attempt()
@@ -467,7 +470,8 @@ class Cluster:
             await self._client.patch(ref.path, {"metadata": metadata}, msgspec.Raw)
 
     async def _established(self, wanted: Established) -> str:
-        path, label = Ref(frrk8s.SESSION_STATE, wanted.namespace).path, f"{frrk8s.NODE_LABEL}={wanted.node}"
+        path = Ref(frrk8s.SESSION_STATE, wanted.namespace).path
+        label = f"{frrk8s.NODE_LABEL}={wanted.node}"
         states, _ = await self._client.list(path, Tree, label_selector=label)
         if not (lacking := frrk8s.lacking(self._baseline, wanted.node, states)):
             return ""

@@ -255,7 +255,8 @@ def converted(old: Workload, shipped: Workload, image: str | None, notes: list[s
     _ports(new, shipped)
     _https(old, new, messages)
     if old.part == "controller":
-        spec, wanted = new.tree["spec"], shipped.tree["spec"]
+        spec = new.tree["spec"]
+        wanted = shipped.tree["spec"]
         if not old.ours:
             spec["replicas"] = wanted["replicas"]
         if not new.requires_lease:
@@ -319,8 +320,11 @@ def _resources(new: Workload, shipped: Tree, messages: list[str]) -> None:
     Kubernetes defaults a missing request to the limit. So when a limit is raised or removed, a missing request is set
     to the old limit, which keeps the effective request unchanged.
     """
-    resources = new.container["resources"] = new.container.get("resources") or shipped
-    limits, requests, needed = at(resources, "limits"), at(resources, "requests"), shipped["limits"]["memory"]
+    resources = new.container.get("resources") or shipped
+    new.container["resources"] = resources
+    limits = at(resources, "limits")
+    requests = at(resources, "requests")
+    needed = shipped["limits"]["memory"]
     if "memory" in limits and parsed(limits["memory"]) < parsed(needed):
         request = requests.setdefault("memory", limits["memory"])
         messages.append(
@@ -380,7 +384,8 @@ def _environment(new: Workload, shipped: Workload) -> None:
     """Convert the container's environment variables for vipring, and mount the memberlist Secret if needed."""
     _drop(new.container, "env", _VARIABLES)
     env = new.env
-    key, path = "METALLB_ML_SECRET_KEY", "METALLB_ML_SECRET_KEY_PATH"
+    key = "METALLB_ML_SECRET_KEY"
+    path = "METALLB_ML_SECRET_KEY_PATH"
     if new.has_ring and not {key, path, "ml-secret-key", "ml-secret-key-path"} & {*env, *new.flags}:
         raise MigrateError(f"{new.ref}: memberlist runs without a secret: give it one by {path} first")
     source = at(env, key, "valueFrom", "secretKeyRef")

@@ -202,7 +202,8 @@ def plan(
     if where and installed(objects.pods.values()).namespace is not None:
         # Use the cluster's current BGP session states and health findings only if no --file or --overlay is given,
         # because changed objects could make them obsolete.
-        snapshot, unchanged = cache(partial(collect, where, where.ask_s)), not files and not changes
+        snapshot = cache(partial(collect, where, where.ask_s))
+        unchanged = not files and not changes
         planned = partial(planned, observe=cache(partial(_observe, snapshot, where, sessions=unchanged)))
         if unchanged:
             found = about_configuration(snapshot())

@@ -106,7 +106,8 @@ def _pools_elsewhere(objects: Objects, home: str) -> str:
 
 def _elsewhere(objects: Objects, key: str) -> Chosen:
     config_map = objects.config_maps[key]
-    name, namespace = shown(config_map.metadata.name), config_map.metadata.namespace
+    name = shown(config_map.metadata.name)
+    namespace = config_map.metadata.namespace
     if namespace:
         remark = (
             f"ConfigMap {name} is in namespace {shown(namespace)}: this plan holds if controller and speakers run there too; the "

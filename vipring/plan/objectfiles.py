@@ -272,7 +272,8 @@ class _Loader(FileLoader):
 
     def first_twice(self) -> _Twice | None:
         """Return the first duplicate key of the document just read, and reset the state for the next one."""
-        twice, self._twice = self._twice, None
+        twice = self._twice
+        self._twice = None
         self._seen.clear()
         return twice
 

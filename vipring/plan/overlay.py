@@ -41,7 +41,8 @@ def overlaid(present: Objects, changed: Objects, plan: Callable[[Objects], PlanR
     # A rejected configuration changes nothing, because running processes keep the last valid one.
     after.changes = [] if after.refused else list(_changes(before, after))
     # An address that was already unannounced before the overlay is only a warning.
-    known, lines = set(before.unannounced or ()), after.unannounced or ()
+    known = set(before.unannounced or ())
+    lines = after.unannounced or ()
     after.remarks += [line for line in lines if line in known]
     new = [line for line in lines if line not in known]
     if after.bgp_refused:

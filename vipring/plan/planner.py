@@ -324,7 +324,8 @@ def _configuration_messages(
 
     `refused` is true if a running controller would reject the configuration.
     """
-    errors, remarks = [*objects.errors, *both.errors], list(both.remarks)
+    errors = [*objects.errors, *both.errors]
+    remarks = list(both.remarks)
     of_config_map = both.reading.source == "configmap"
     refused = core.refusal is not None and not core.refusal.bgp_only
     if of_config_map:

@@ -85,7 +85,9 @@ def _pools(console: Console, result: PlanResult) -> None:
     rows = table("POOL", "PROTOCOL", "AUTO-ASSIGN", "ADDRESSES", "IN USE", "RANGES")
     for pool in result.pools:
         automatic = "yes" if pool.auto_assign else "no"
-        size, used, ranges = str(pool.capacity), str(pool.addresses), some(pool.ranges, ", ")
+        size = str(pool.capacity)
+        used = str(pool.addresses)
+        ranges = some(pool.ranges, ", ")
         if len(pool.families) > 1:
             size = " + ".join(str(family.capacity) for family in pool.families.values())
             used = " + ".join(str(family.addresses) for family in pool.families.values())

@@ -49,7 +49,8 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class
             f"{no_pool(chosen.namespace)}; the pools are in namespace {shown(home)}: "
             "this plan holds only if controller and speakers run there too"
         )
-    sources, files = Sources(lb_class), {}
+    sources = Sources(lb_class)
+    files = {}
     # Process resources without a namespace last, so that they override same-named resources from the cluster, as they
     # would with `kubectl apply -n`.
     for kind, resource, file in sorted(

@@ -151,7 +151,8 @@ def _problems(
     """
     found = {}
     for address in pooled_addresses(decider, key):
-        problem, owner = address_problem(decider, key, address), decider.owner(address)
+        problem = address_problem(decider, key, address)
+        owner = decider.owner(address)
         if problem is None and address not in routed:
             if owner is None:
                 problem = NO_SESSION
@@ -218,7 +219,8 @@ def _in_node_subnets(decider: Decider, objects: Objects, seen: Observed) -> Iter
             found.setdefault(pool.name, (f'pool "{shown(pool.name)}"', subnet))
     # Check each address of layer 2 pools: an L2Advertisement may select only some Services, leaving the rest to BGP.
     for address in decider.in_use():
-        pool, subnet = config.pool_of(address), lookup.find(address)
+        pool = config.pool_of(address)
+        subnet = lookup.find(address)
         if pool and subnet and LAYER2 in pool.protocols and not decider.is_elected(address):
             found.setdefault(pool.name, (str(address), subnet))
     for what, subnet in found.values():

@@ -108,7 +108,8 @@ def _unserved(
     diagnosis: ServiceDiagnosis, status: SpeakerStatus, announced: Collection[str]
 ) -> Iterator[str]:
     """Yield errors for a partly served Service: an unannounced address, or a shared one without ready endpoints."""
-    key, known = diagnosis.service, set(map(parse, announced))
+    key = diagnosis.service
+    known = set(map(parse, announced))
     if others := [text for text in diagnosis.addresses if parse(text) not in known]:
         yield f"{key}: its status shows {few(others)}, which no speaker announces"
     users = (*(vip.services for vip in status.vips), *(route.services for route in status.routes))

@@ -100,7 +100,8 @@ def members(
         found = about(collect(where), Subject.RING)
     except SourceError as error:
         fail(str(error))
-    ring, errors = status.ring, lost_everywhere(status)
+    ring = status.ring
+    errors = lost_everywhere(status)
     if status.config.error and not status.config.loaded:
         errors.append(f"the configuration is refused on {status.node}; {refusal(status.config)}")
     report_with(

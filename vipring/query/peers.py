@@ -70,7 +70,8 @@ def peers(
         without_peer = _without_peer(where, snapshot, snapshot.table) if snapshot.table else None
     except SourceError as error:
         fail(str(error))
-    statuses, found = list(heard.values()), about(snapshot, Subject.BGP, node)
+    statuses = list(heard.values())
+    found = about(snapshot, Subject.BGP, node)
     down = [
         f"{status.node} has no session with {peer.peer}: {peer.error or peer.state}"
         for status in statuses
@@ -116,7 +117,8 @@ def _without_peer(where: Where, snapshot: Snapshot, table: SpeakerStatus) -> str
 
     `table` is a speaker's status with the list of all addresses. Raises SourceError.
     """
-    rows, unserved = [row for row in table.addresses if row.routed and not row.owner], table.unserved
+    rows = [row for row in table.addresses if row.routed and not row.owner]
+    unserved = table.unserved
     if not table.view:
         # Older speakers diagnose only one Service per request, so sample one Service for each IP version.
         keys = {":" in row.address: key for row in rows for key in row.services}.values()

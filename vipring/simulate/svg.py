@@ -54,7 +54,8 @@ def _panel(y: int, panel: Panel) -> list[str]:
     parts = [f'<text x="{_LEFT}" y="{y - 12}" font-size="14" font-weight="bold">{escape(title)}</text>']
     for tick in range(_TICKS + 1):
         share = tick / _TICKS
-        across, up = _LEFT + share * _WIDTH, bottom - share * _HEIGHT
+        across = _LEFT + share * _WIDTH
+        up = bottom - share * _HEIGHT
         parts += [
             f'<line x1="{_LEFT}" y1="{up:.1f}" x2="{_LEFT + _WIDTH}" y2="{up:.1f}" stroke="#ddd"/>',
             f'<text x="{_LEFT - 6}" y="{up + 4:.1f}" text-anchor="end">{share * top:.3g}</text>',

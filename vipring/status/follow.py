@@ -33,7 +33,9 @@ def once(
 
     With `wait_s`, first wait up to that long until all components have started and are healthy. `everything` is --all.
     """
-    deadline, printed, exit_status = time.monotonic() + (wait_s or 0.0), "", 2
+    deadline = time.monotonic() + (wait_s or 0.0)
+    printed = ""
+    exit_status = 2
 
     def take(located: Where, known: Overview) -> bool:
         nonlocal printed, exit_status

@@ -88,7 +88,8 @@ def timeline(
             fail(f"--since-time: {quoted(since_time)} is no time; allowed: {LOCAL_MOMENTS_ALLOWED}", 2)
         window = window._replace(start=start)
     if until is not None:
-        end, ago_s = local_moment(until), duration(until)
+        end = local_moment(until)
+        ago_s = duration(until)
         if end is None and (ago_s is None or ago_s > MAX_SINCE_S):
             fail(
                 f"--until: {quoted(until)} is no time; allowed: {LOCAL_MOMENTS_ALLOWED}, or a duration up to 365d",

@@ -121,7 +121,8 @@ def _by_services(whole: Timeline, name: str, meant: Sequence[str], where: Where 
     Raises SourceError if nothing matches.
     """
     services = where.run(_services) if where is not None else []
-    listed, address = {each.metadata.key for each in services}, as_address(name)
+    listed = {each.metadata.key for each in services}
+    address = as_address(name)
     key = next((each for each in meant if each in listed), None)
     for service in services:
         addresses = {each.ip for each in service.status.load_balancer.ingress}

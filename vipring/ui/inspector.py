@@ -44,7 +44,8 @@ class Inspector:
         """
         if self.client is None or self.snapshot.table is None or not row.services:
             return {}
-        fanout, key = Fanout(self.client), row.services[0]
+        fanout = Fanout(self.client)
+        key = row.services[0]
         heard = await self._ask(fanout, key, (self.snapshot.table.node, row.owner))
         routes = (route for each in heard.values() for route in each.routes if route.address == row.address)
         nodes = [node for each in routes for node in nodes_to_ask(each.nodes)]

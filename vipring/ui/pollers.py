@@ -96,7 +96,8 @@ class Pollers:
         while True:
             await self._journals.poll(cluster.client, cluster.pods, cluster.reporters, progress)
             began = time.process_time()
-            timeline, last = merge(self._journals.journals(), time.time() - HISTORY_S), self._board.inspector
+            timeline = merge(self._journals.journals(), time.time() - HISTORY_S)
+            last = self._board.inspector
             known = history(timeline, existing(last.snapshot) if last is not None else None)
             await anyio.sleep(
                 self._post(TIMELINE, known, began, max(TIMELINE_S, len(cluster.pods) / JOURNALS_PER_S))

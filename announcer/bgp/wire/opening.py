@@ -135,7 +135,10 @@ class _Found:
 
     def __init__(self, asn: int) -> None:
         self.asn = asn
-        self.four_byte_asn = self.multiprotocol = self.route_refresh = self.next_hops_v6 = False
+        self.four_byte_asn = False
+        self.multiprotocol = False
+        self.route_refresh = False
+        self.next_hops_v6 = False
         self.families: set[Family] = set()
         self.graceful_restart: GracefulRestart | None = None
 
@@ -181,7 +184,9 @@ def _read_capabilities(data: bytes, length: int) -> Iterator[tuple[int, bytes]]:
     if length == _EXTENDED and data[:1] == bytes([_EXTENDED]):
         if len(data) < 3:
             raise PeerError(Code.OPEN, 0, "the optional parameters are cut off")
-        length, data, size = int.from_bytes(data[1:3]), data[3:], 2
+        length = int.from_bytes(data[1:3])
+        data = data[3:]
+        size = 2
     if length != len(data):
         raise PeerError(Code.OPEN, 0, f"optional parameters of {length} bytes in a message with {len(data)}")
     for kind, value in _items(data, size):

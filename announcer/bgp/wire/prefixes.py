@@ -59,7 +59,8 @@ def packed(prefixes: Iterable[Prefix], room: int) -> Iterator[bytes]:
 
 def count(data: bytes, family: Family) -> int:
     """Count the encoded prefixes, which a speaker never stores. Raises PeerError if they are malformed."""
-    position = found = 0
+    position = 0
+    found = 0
     longest = family.longest
     while position < len(data):
         length = data[position]

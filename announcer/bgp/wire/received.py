@@ -109,8 +109,10 @@ class _Reading:
     """The parser state of one UPDATE: its prefix counts, the attributes seen, and the most severe error."""
 
     def __init__(self, *, internal: bool, as_bytes: int) -> None:
-        self.announced = self.withdrawn = 0
-        self.treatment, self.problem = Treatment.TAKEN, ""
+        self.announced = 0
+        self.withdrawn = 0
+        self.treatment = Treatment.TAKEN
+        self.problem = ""
         self._internal = internal
         self._as_bytes = as_bytes
         self._seen: set[int] = set()
@@ -176,4 +178,5 @@ class _Reading:
     def _broken(self, treatment: Treatment, problem: str) -> None:
         """Record an error of the UPDATE, keeping only the most severe one (RFC 7606 section 3 h)."""
         if treatment > self.treatment:
-            self.treatment, self.problem = treatment, problem
+            self.treatment = treatment
+            self.problem = problem

@@ -110,7 +110,8 @@ class ClaimBook:
         # example while it probes again after a stall.
         yielding = bool(claim.successor)
         if claim.successor != to:
-            claim.successor, claim.give_up_at = to, now - waited_s + HANDOVER_S
+            claim.successor = to
+            claim.give_up_at = now - waited_s + HANDOVER_S
         if claim.state in ANSWERING:
             self._machine.hand_over(address, claim, now)
         elif not yielding or to == ANYONE:
@@ -357,7 +358,8 @@ class ClaimBook:
         A sender with an unknown MAC looks like a conflicting host. That includes a MetalLB speaker, and a
         switch that replies from its cache for a member that died before this speaker started.
         """
-        address, mac = frame.sender_ip, frame.sender_mac
+        address = frame.sender_ip
+        mac = frame.sender_mac
         claim = self._claims.get(address)
         if claim is None or claim.state is not State.ASKING or self._neighbours.selection.is_mine(mac):
             self.announced_unsigned(frame, now, marked=marked, plain=plain)
@@ -381,7 +383,8 @@ class ClaimBook:
         shutting down, and may be replaced by another implementation such as MetalLB. The other is that no live
         member's signatures arrive on the segment, so the network may be stripping them.
         """
-        address, mac = frame.sender_ip, frame.sender_mac
+        address = frame.sender_ip
+        mac = frame.sender_mac
         claim = self._claims.get(address)
         if claim is None or self._neighbours.selection.is_mine(mac):
             return
@@ -440,5 +443,6 @@ class ClaimBook:
 
     def take_outputs(self) -> list[ClaimOutput]:
         """Return the outputs since the last call, in order."""
-        outputs, self._machine.outputs = self._machine.outputs, []
+        outputs = self._machine.outputs
+        self._machine.outputs = []
         return outputs

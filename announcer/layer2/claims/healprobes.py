@@ -165,13 +165,15 @@ class HealProbes:
         lost = self._lost.get(name)
         if lost is None:
             return False
-        lost.nonce, lost.greeted = b"", False
+        lost.nonce = b""
+        lost.greeted = False
         if lost.misses >= SILENT and now - self._left.get(name, float("-inf")) < RESTARTED_S:
             # The member has just left gracefully, so take its silence for a restart and not a partition. `misses` is
             # the count of unanswered probes. It is kept, so that a reply after RESTARTED_S ends a long silence,
             # which counts as a healed partition.
             return False
-        misses, lost.misses = lost.misses, 0
+        misses = lost.misses
+        lost.misses = 0
         return misses >= SILENT
 
     def greeted(self, name: bytes, now: float) -> bool:

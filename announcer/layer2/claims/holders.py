@@ -118,9 +118,11 @@ class Holders:
             else:
                 waiting.append(name)
         limit = self._sender.limit
-        period_s, at_once = limit.slowed(POLL_S), 1 if limit.frames_per_s else POLLED_AT_ONCE
+        period_s = limit.slowed(POLL_S)
+        at_once = 1 if limit.frames_per_s else POLLED_AT_ONCE
         if now >= self._period_start + period_s:
-            self._period_start, self._period_polls = now, 0
+            self._period_start = now
+            self._period_polls = 0
         # Start with owners that left their last probes unanswered. They may be dead, and then nobody answers for their
         # addresses.
         waiting.sort(key=lambda name: not self._holders[name].empty)
@@ -132,7 +134,8 @@ class Holders:
                 self._holders[name].due = free_at
                 continue
             self._period_polls += 1
-            holder = self._holders[name] = self._holders.pop(name)
+            holder = self._holders.pop(name)
+            self._holders[name] = holder
             self._start_poll(name, holder, now)
         return missing
 

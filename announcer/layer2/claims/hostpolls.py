@@ -106,7 +106,8 @@ class HostPolls:
 
     def _send(self, address: bytes, poll: _Poll, now: float) -> None:
         """Poll for the address, or wait until the ARP limit has room. A poll that waits does not count as missed."""
-        sender, claim = self._neighbours.sender, self._claims[address]
+        sender = self._neighbours.sender
+        claim = self._claims[address]
         self._allowed_at = sender.limit.free_at(Use.ROUTINE, 2)
         if self._allowed_at > now:
             return

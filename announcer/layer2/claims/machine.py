@@ -97,7 +97,10 @@ class ClaimMachine:
         if state not in ANSWERING and claim.state in ANSWERING:
             self.outputs.append(Silence(address))
         before = claim.state, claim.reason, claim.holder
-        claim.state, claim.reason, claim.holder, claim.due = state, reason, holder, None
+        claim.state = state
+        claim.reason = reason
+        claim.holder = holder
+        claim.due = None
         claim.fresh = False
         self._unanswered.discard(address)
         self.host_polls.stop(address)
@@ -186,7 +189,8 @@ class ClaimMachine:
 
     def begin(self, address: bytes, now: float, *, known: bool) -> None:
         """Create the claim of an address, and probe for it. `known` means that another member owned it before."""
-        claim = self.claims[address] = Claim(known=known)
+        claim = Claim(known=known)
+        self.claims[address] = claim
         self.revision += 1
         self.start_fresh(address, claim, now, Reason.WANTED)
 
@@ -281,7 +285,8 @@ class ClaimMachine:
         If no neighbour has been replying, only the link is probed: an unanswered probe would not show the address is
         free.
         """
-        home, links = self._neighbours.selection.home(address), self._neighbours.link_probes
+        home = self._neighbours.selection.home(address)
+        links = self._neighbours.link_probes
         claim.skipped = probing_is_futile(self._neighbours.members, links, home, claim, now)
         if claim.skipped:
             free_at = links.free_at()

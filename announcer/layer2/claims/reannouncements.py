@@ -86,7 +86,9 @@ class Reannouncements:
     def clear(self) -> None:
         """Cancel all re-announcements."""
         self._queue.clear()
-        self._repeats, self._repeat_due, self._all_due = {}, None, None
+        self._repeats = {}
+        self._repeat_due = None
+        self._all_due = None
 
     def next_deadline(self) -> float | None:
         """When `take` has something to do."""
@@ -96,11 +98,14 @@ class Reannouncements:
     def take(self, now: float) -> list[bytes]:
         """The next batch of addresses to re-announce. This node answers for each of them."""
         if self._all_due is not None and self._all_due <= now:
-            self._last, self._all_due = now, None
+            self._last = now
+            self._all_due = None
             self._queue.update(dict.fromkeys(a for a, c in self._claims.items() if c.state in ANSWERING))
         if self._repeat_due is not None and self._repeat_due <= now:
             self._queue.update(self._repeats)
-            self._last, self._repeats, self._repeat_due = now, {}, None
+            self._last = now
+            self._repeats = {}
+            self._repeat_due = None
         batch = list(islice(self._queue, REANNOUNCED_AT_ONCE))
         for address in batch:
             del self._queue[address]

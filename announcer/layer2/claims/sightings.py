@@ -39,9 +39,12 @@ class Sightings:
     def expire(self, now: float) -> None:
         """Forget the reported announcements once WINDOW_S has passed, to free their memory."""
         if self._reports and now >= self._ends:
-            self._last, self._names, self._reports = {}, {}, 0
+            self._last = {}
+            self._names = {}
+            self._reports = 0
 
     def take(self) -> list[tuple[bytes, bytes, float]]:
         """Return address, member and time of each announcement since the last call."""
-        new, self._new = self._new, []
+        new = self._new
+        self._new = []
         return new

@@ -151,7 +151,8 @@ class Strangers:
 
     def notified(self, interface: int, address: bytes, name: bytes, notice: Notice, now: float) -> None:
         """Handle a member's verified notice. Correct that member if it waits for an address that was announced."""
-        claim, before = self._machine.claims.get(address), self._history.of(address, now)
+        claim = self._machine.claims.get(address)
+        before = self._history.of(address, now)
         if notice is Notice.ANNOUNCED:
             self._history.record(address, notice, now)
             if claim is not None and claim.state is State.CONFLICTED:

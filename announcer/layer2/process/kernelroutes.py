@@ -9,7 +9,9 @@ from announcer.netlink import RTM_NEWROUTE, attribute, attributes, message, mess
 
 RTM_GETROUTE: Final = 26
 RTA_DST: Final = 1
-_RTA_OIF, _RTA_GATEWAY, _RTA_VIA = 4, 5, 18
+_RTA_OIF = 4
+_RTA_GATEWAY = 5
+_RTA_VIA = 18
 _RTN_LOCAL: Final = 2
 _FAMILIES: Final = {4: socket.AF_INET, 16: socket.AF_INET6}
 _ANSWER_BYTES: Final = 4_096

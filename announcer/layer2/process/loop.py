@@ -108,7 +108,10 @@ class _Loop:
         This is the hot path. Its code drops out of the CPU caches between requests, so each line adds latency. Pending
         commands and timers take precedence over a request, because they may withdraw the requested address.
         """
-        poll, receivers, core, wake_at = self._poll.poll, self._receivers, self._core, self._wake_at
+        poll = self._poll.poll
+        receivers = self._receivers
+        core = self._core
+        wake_at = self._wake_at
         now = wake_at if core.stalled else monotonic()
         while True:
             ready = poll((wake_at - now) * 1000 if now < wake_at else 0)
@@ -162,7 +165,8 @@ class _Loop:
         self._send_gratuitous(now)
         self._send_events()
         self._pings.follow(self._sockets, now)
-        had_bursts, self._had_bursts = self._had_bursts, self._core.has_bursts()
+        had_bursts = self._had_bursts
+        self._had_bursts = self._core.has_bursts()
         if had_bursts and not self._had_bursts:
             self._heap.trim(now)
         deadlines = (self._core.next_deadline(), self._retry_at, self._pings.pause_ends)

@@ -222,7 +222,8 @@ class LinkMonitor:
         return dump_request(kind, sequence=self._sequence)
 
     def _dump_done(self, error: int) -> bytes | None:
-        ended, self._dumping = self._dumping, None
+        ended = self._dumping
+        self._dumping = None
         if error:
             self.error = f"the kernel refused to list {ended}: {errno.errorcode.get(error, error)}"
             return None

@@ -21,15 +21,13 @@ _FRAMES_A_PASS: Final = 8
 _MAX_NETWORKS: Final = 16
 """The most networks that the socket filter matches. With more, it accepts echo requests to any address."""
 
-_LOAD_WORD, _LOAD_HALF, _LOAD_BYTE, _AND, _EQUALS, _ANY_BIT, _RETURN = (
-    0x20,
-    0x28,
-    0x30,
-    0x54,
-    0x15,
-    0x45,
-    0x06,
-)
+_LOAD_WORD = 0x20
+_LOAD_HALF = 0x28
+_LOAD_BYTE = 0x30
+_AND = 0x54
+_EQUALS = 0x15
+_ANY_BIT = 0x45
+_RETURN = 0x06
 _REQUESTS: Final = {
     4: (0x0800, 30, ((14, 0x45), (23, 1), (34, 8)), ((20, 0x3FFF),)),
     6: (0x86DD, 38, ((20, 58), (54, 128)), ()),
@@ -137,7 +135,8 @@ def _socket(index: int, name: str, version: int, networks: Iterable[Network]) ->
 def _requests_to(index: int, version: int, networks: Iterable[Network]) -> bytes:
     """Classic BPF: unfragmented echo requests that came to this interface for an address of these networks."""
     _, destination, same, clear = _REQUESTS[version]
-    refuse, accept = (_RETURN, 0, 0, 0), (_RETURN, 0, 0, _FRAME_BYTES)
+    refuse = (_RETURN, 0, 0, 0)
+    accept = (_RETURN, 0, 0, _FRAME_BYTES)
     program = [
         (_LOAD_WORD, 0, 0, INTERFACE),
         (_EQUALS, 1, 0, index),

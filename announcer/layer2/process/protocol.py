@@ -79,7 +79,8 @@ def split(command: _Command) -> list[_Command]:
     field = next((name for name in command._fields if name in _LISTS), None)
     if field is None:
         return [command]
-    items, size = getattr(whole, field), _LISTS[field]
+    items = getattr(whole, field)
+    size = _LISTS[field]
     parts = [whole._replace(**{field: items[at : at + size]}) for at in range(0, len(items), size)]
     if isinstance(command, Ping):
         # A Ping command replaces the list of networks, so send it even if empty. Its later parts append (`more`).

@@ -21,8 +21,12 @@ _EBPF_LINKS: Final = frozenset({CILIUM, CALICO_EBPF})
 """Interface names that reveal an eBPF service proxy, which may take a packet before `rp_filter` sees it."""
 _RTN_UNICAST: Final = 1
 _NETLINK_GET_STRICT_CHK: Final = 12
-_RTA_OIF, _RTA_GATEWAY, _RTA_PRIORITY = 4, 5, 6
-_RTA_MULTIPATH, _RTA_TABLE, _RTA_VIA = 9, 15, 18
+_RTA_OIF = 4
+_RTA_GATEWAY = 5
+_RTA_PRIORITY = 6
+_RTA_MULTIPATH = 9
+_RTA_TABLE = 15
+_RTA_VIA = 18
 _UNUSED: Final = 0x1 | 0x200
 """The flags of routes that are ignored: a dead next hop (RTNH_F_DEAD), or a cached route (RTM_F_CLONED)."""
 _LINK_LOCAL: Final = b"\xfe\x80" + bytes(14)
@@ -99,7 +103,8 @@ def _route(body: bytes) -> Route | None:
     interface, metric, table = (
         int.from_bytes(fields.get(each, b""), sys.byteorder) for each in (_RTA_OIF, _RTA_PRIORITY, _RTA_TABLE)
     )
-    interfaces, hops = [interface] if interface else [], fields.get(_RTA_MULTIPATH, b"")
+    interfaces = [interface] if interface else []
+    hops = fields.get(_RTA_MULTIPATH, b"")
     while hops:
         size, interface = _NEXT_HOP.unpack_from(hops)
         interfaces.append(interface)

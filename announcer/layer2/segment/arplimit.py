@@ -97,7 +97,8 @@ class ArpLimit:
 
         A removed interface's recent frames keep counting, because it may return at once.
         """
-        self._interfaces, self._now = interfaces, now
+        self._interfaces = interfaces
+        self._now = now
         self._ports = {mac: port for mac, port in self._ports.items() if port.with_reserved[-1] > now}
 
     def observe(self, now: float) -> None:

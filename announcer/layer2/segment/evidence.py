@@ -143,5 +143,6 @@ class MemberProbes:
 
     def take_results(self) -> list[Evidence]:
         """Return the probe results since the last call."""
-        results, self._results = self._results, []
+        results = self._results
+        self._results = []
         return results

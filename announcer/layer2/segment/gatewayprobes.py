@@ -89,11 +89,14 @@ class GatewayProbes:
         moved = self.unanswered >= misses and now - self.silent >= seconds
         if not moved and (expected := self.mac or self.hint):
             self._count_probe()
-            self.broadcasting, self.probed = False, [expected]
+            self.broadcasting = False
+            self.probed = [expected]
             return expected
         if now - self.broadcast_at >= seconds:
             self._count_probe()
-            self.broadcasting, self.broadcast_at, self.probed = True, now, []
+            self.broadcasting = True
+            self.broadcast_at = now
+            self.probed = []
             return BROADCAST
         if not self.probed:
             return None
@@ -130,8 +133,10 @@ class GatewayProbes:
         """
         if mac not in self.probed:
             return False
-        self.mac, self.unanswered = mac, 0
-        self.broadcasting, self.probed = False, [mac]
+        self.mac = mac
+        self.unanswered = 0
+        self.broadcasting = False
+        self.probed = [mac]
         return True
 
     def answered_broadcast(self, mac: bytes) -> bool:

@@ -38,7 +38,8 @@ def parse_gateways(text: str) -> dict[str, bytes]:
             continue
         # The kernel prints the gateway's address as a hexadecimal number in host byte order, so reverse the bytes. All
         # supported machines are little-endian. A big-endian one would probe a wrong address.
-        metric, gateway = int(fields[6]), bytes.fromhex(fields[2])[::-1]
+        metric = int(fields[6])
+        gateway = bytes.fromhex(fields[2])[::-1]
         if fields[0] not in best or metric < best[fields[0]][0]:
             best[fields[0]] = metric, gateway
     return {name: gateway for name, (_, gateway) in best.items()}
@@ -50,7 +51,9 @@ def parse_gateways_ipv6(text: str) -> dict[str, bytes]:
     for line in text.splitlines():
         if not line.startswith(_DEFAULT_IPV6) or len(fields := line.split()) != _FIELDS_IPV6:
             continue
-        metric, gateway, name = int(fields[5], 16), bytes.fromhex(fields[4]), fields[9]
+        metric = int(fields[5], 16)
+        gateway = bytes.fromhex(fields[4])
+        name = fields[9]
         if int(fields[8], 16) & _RTF_UP_GATEWAY != _RTF_UP_GATEWAY:
             continue
         if name not in best or metric < best[name][0]:

@@ -103,7 +103,8 @@ class Groups:
         elif self._new or again:
             self._report([*self._new, *(self._again if again else ())], now)
         if again:
-            self._again, self._again_at = [], None
+            self._again = []
+            self._again_at = None
         if self._new:
             self._again += self._new
             self._again_at = self._again_at or now + AGAIN_S

@@ -115,7 +115,8 @@ class LinkCheck:
 
     def take_changes(self) -> list[LinkChanged]:
         """Return the changes since the last call."""
-        changes, self._changes = self._changes, []
+        changes = self._changes
+        self._changes = []
         return changes
 
     def _run_check(self, index: int, check: _Check, now: float) -> None:
@@ -132,7 +133,8 @@ class LinkCheck:
         elif not check.lost and enough and check.misses >= MISSES:
             check.lost = True
             self._changes.append(LinkChanged(index, proven=False))
-        check.probed_at, check.enough = now, enough
+        check.probed_at = now
+        check.enough = enough
         if check.lost or (enough and check.misses):
             check.due = now + AGAIN_S
             self._witnesses.probe_neighbours(index, self._entropy(NONCE_BYTES), now)

@@ -71,7 +71,8 @@ class LinkProbes:
 
         A new gateway is probed at once, because fewer members need to be probed once it is known to reply.
         """
-        before, self._gateways = self._gateways, {}
+        before = self._gateways
+        self._gateways = {}
         for index, gateway in gateways.items():
             known = before.get(index)
             if known is not None and known.address == gateway.address:

@@ -144,7 +144,8 @@ class MemberTable:
         """Record that a known member has announced its unchanged MAC again at `now`, and return its new record."""
         members = self._heard[interface]
         mac, address, _, signs = members[name]
-        members[name] = member = SegmentMember(mac, address, now, signs)
+        member = SegmentMember(mac, address, now, signs)
+        members[name] = member
         return member
 
     def interface_gone(self, index: int, interface_name: str) -> None:
@@ -262,7 +263,8 @@ class MemberTable:
 
     def alive_on(self, interface: int, *, above: bytes) -> Iterator[SegmentMember]:
         """The live members on the interface whose addresses are `above` this one, lowest address first."""
-        members, ordered = self.on(interface), self.index(interface).by_address
+        members = self.on(interface)
+        ordered = self.index(interface).by_address
         first = bisect_right(ordered, above, key=itemgetter(0))
         return (members[ordered[at][1]] for at in range(first, len(ordered)))
 

@@ -37,7 +37,8 @@ class Querier:
         The delay lies in the first half of the query's maximum response delay, which leaves the second half for
         sending many reports.
         """
-        group, due_at = query.group, now + chance * query.max_delay_s / 2
+        group = query.group
+        due_at = now + chance * query.max_delay_s / 2
         if group is None and query.version == 1:
             self.v1_until = now + V1_S
         if group is not None and solicited(group) != group:
@@ -52,9 +53,12 @@ class Querier:
         """Return those `addresses` whose multicast groups need an MLD report now, and clear the answered queries."""
         if now < self.due_at:
             return ()
-        queried, self._queried = self._queried, set()
-        self._specific_at, self._specific_from = inf, now + SPECIFIC_GAP_S
+        queried = self._queried
+        self._queried = set()
+        self._specific_at = inf
+        self._specific_from = now + SPECIFIC_GAP_S
         if now < self._general_at:
             return [address for address in addresses if solicited(address) in queried]
-        self._general_at, self._general_from = inf, now + GENERAL_GAP_S
+        self._general_at = inf
+        self._general_from = now + GENERAL_GAP_S
         return addresses

@@ -54,7 +54,8 @@ class Requesters:
 
         Probes and gratuitous requests are ignored, because their senders have no neighbour cache entry to update.
         """
-        wanted, sender = frame.target_ip, frame.sender_ip
+        wanted = frame.target_ip
+        sender = frame.sender_ip
         if wanted not in self._shared or frame.operation != REQUEST or frame.destination != BROADCAST:
             return
         if sender == wanted or is_unspecified(sender) or sender in self._shared or frame.sender_mac[0] & 1:

@@ -51,7 +51,8 @@ def assess(
     exact = {view.index for view in up if _needs_own_route(view, filters.get(view.name, 0))}
     if not _depends_on_routes(up, down, version, exact) or (routes := read_routes()) is None:
         return Assessment(tuple(up), unusable, by_routes=False, down=tuple(down))
-    exits, dead = _exits(routes), {view.index for view in down}
+    exits = _exits(routes)
+    dead = {view.index for view in down}
     for view in up:
         if view.index in exact and view.index not in exits.get(view.index, ()):
             unusable[view.name] = PortState.FILTERED

@@ -31,7 +31,8 @@ class InterfaceSelection:
 
     def use(self, interfaces: Mapping[int, InterfaceView]) -> None:
         """Set the interfaces in use, and record their prefixes."""
-        before, self.interfaces = self.interfaces, dict(interfaces)
+        before = self.interfaces
+        self.interfaces = dict(interfaces)
         for index in before.keys() - interfaces.keys():
             # Move the entry to the end, so that the prefixes of the longest unused interface are evicted first.
             name = before[index].name
@@ -91,7 +92,8 @@ class InterfaceSelection:
                 self._homes.clear()
             # Most addresses have the same interfaces, so they share one tuple.
             home = self._compute_home(address)
-            home = self._homes[address] = self._same_homes.setdefault(home, home)
+            home = self._same_homes.setdefault(home, home)
+            self._homes[address] = home
         return home
 
     def is_home(self, interface: int, address: bytes) -> bool:

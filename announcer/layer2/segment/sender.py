@@ -54,7 +54,8 @@ class Sender:
                 hello = next(iter(waiting))
                 del waiting[hello]
                 self._queue(*hello)
-        frames, self.frames = self.frames, []
+        frames = self.frames
+        self.frames = []
         return frames
 
     def next_deadline(self) -> float | None:
@@ -146,7 +147,8 @@ class Sender:
         """
         if self.signer is None:
             return
-        frame, flags = self._hello_frame(interface, BROADCAST), FLAG_GO if welcome else 0
+        frame = self._hello_frame(interface, BROADCAST)
+        flags = FLAG_GO if welcome else 0
         if starting:
             flags |= FLAG_STARTING
         if welcome or seeks:
@@ -203,7 +205,8 @@ class Sender:
         )
 
     def _hello_frame(self, interface: int, to: bytes) -> Said:
-        view, own = self._selection.interfaces[interface], self._own_address(interface)
+        view = self._selection.interfaces[interface]
+        own = self._own_address(interface)
         return Said(to, view.mac, REQUEST, view.mac, own, _ZERO_MAC, own)
 
     def _request_frame(self, interface: int, target: bytes, to: bytes, *, anonymous: bool = False) -> Said:

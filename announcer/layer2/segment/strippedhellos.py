@@ -37,7 +37,9 @@ class StrippedHellos:
         """Record an unknown host's unsigned frame. True if it is probably a speaker's periodic gratuitous ARP."""
         if (frame.operation, frame.destination, frame.target_ip) != (REQUEST, BROADCAST, frame.sender_ip):
             return False
-        frames, mac, slot = self._frames, frame.sender_mac, int(now / SLOT_S)
+        frames = self._frames
+        mac = frame.sender_mac
+        slot = int(now / SLOT_S)
         while frames and (len(frames) >= MAX_REMEMBERED or next(iter(frames))[2] < slot - _KEPT):
             frames.popitem(last=False)
 

@@ -104,7 +104,10 @@ def answer(frame: bytes, mac: bytes, announced: Container[bytes]) -> bytes | Dro
         return _foreign(frame, mac) if len(frame) == FOREIGN_BYTES else _unreadable(frame)
     if frame[20:22] != _REQUEST:
         return DropReason.NOT_REQUEST
-    destination, source, requester, target = frame[:6], frame[6:12], frame[22:28], frame[_TARGET_IP]
+    destination = frame[:6]
+    source = frame[6:12]
+    requester = frame[22:28]
+    target = frame[_TARGET_IP]
     if destination not in (BROADCAST, mac):
         return DropReason.ETHERNET_DESTINATION
     if target not in announced:

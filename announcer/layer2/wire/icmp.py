@@ -24,8 +24,10 @@ _FRAGMENT: Final = 0x3FFF
 """The mask for the "more fragments" flag and the fragment offset. It excludes the "do not fragment" flag."""
 _ICMP: Final = 1
 _ICMPV6: Final = 58
-_REQUEST, _REPLY = 8, 0
-_REQUEST_V6, _REPLY_V6 = 128, 129
+_REQUEST = 8
+_REPLY = 0
+_REQUEST_V6 = 128
+_REPLY_V6 = 129
 _HOPS: Final = 64
 _ONES: Final = 0xFFFF
 _CLASS: Final = 0xFFF00000

@@ -18,13 +18,23 @@ from announcer.relay.ruleset.unknown import MISMATCH_SETS
 
 _GET: Final = 0x101
 _DELETE: Final = 0x102
-_ORIGINAL, _REPLY, _STATUS, _PROTOCOL_INFO, _ID, _ZONE, _STATUS_MASK = 1, 2, 3, 4, 12, 18, 26
-_SEEN_REPLY, _ASSURED, _DNAT = 0x2, 0x4, 0x20
-_TCP, _UDP = b"\x06", b"\x11"
+_ORIGINAL = 1
+_REPLY = 2
+_STATUS = 3
+_PROTOCOL_INFO = 4
+_ID = 12
+_ZONE = 18
+_STATUS_MASK = 26
+_SEEN_REPLY = 0x2
+_ASSURED = 0x4
+_DNAT = 0x20
+_TCP = b"\x06"
+_UDP = b"\x11"
 _ESTABLISHED: Final = b"\x03"
 _HALF_CLOSED: Final = (b"\x04", b"\x05")
 """Conntrack's TCP states FIN_WAIT and CLOSE_WAIT."""
-_CLIENT_FLAGS, _CLOSED_FIRST = 4, 0x04
+_CLIENT_FLAGS = 4
+_CLOSED_FIRST = 0x04
 _CLOSED: Final = (b"\x07", b"\x08")
 """Conntrack's TCP states TIME_WAIT and CLOSE."""
 _ADDRESSES: Final = {4: (1, 2), 6: (3, 4)}

@@ -23,7 +23,8 @@ class HostChanges:
         `own_transactions` is the running total of this process's writes of nftables set elements. It is subtracted
         from the kernel's transaction count, so that those writes are not taken for changes.
         """
-        before, self._rules = self._rules, None
+        before = self._rules
+        self._rules = None
         try:
             self._kernel = self._kernel or Netfilter()
             transactions = nftables.generation(self._kernel) - own_transactions

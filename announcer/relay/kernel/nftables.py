@@ -160,7 +160,8 @@ def _encoded(elements: Sequence[tuple[bytes, bytes]], *, jumps: bool = False) ->
     key, value = elements[0]
     key_part = attribute(1 | NESTED, attribute(1, key))
     value_part = attribute(2 | NESTED, attribute(2 | NESTED if jumps else 1, value)) if value else b""
-    before_key, before_value = attribute(1 | NESTED, key_part + value_part)[:12], value_part[:8]
+    before_key = attribute(1 | NESTED, key_part + value_part)[:12]
+    before_value = value_part[:8]
     before_value = bytes(aligned(len(key)) - len(key)) + before_value
     return [before_key + key + before_value + value for key, value in elements]
 
@@ -313,7 +314,8 @@ def lifetimes(kernel: Netfilter, version: int, set_name: str) -> Iterator[tuple[
 def undecoded_elements(kernel: Netfilter, version: int, set_name: str) -> Iterator[bytes]:
     """Yield the raw netlink attributes of each element of a set in the relay's table."""
     for message in kernel.dump(Request(_GET_ELEMENTS, version, OWN_TABLE + name(2, set_name))):
-        listed, start = attributes(message).get(3, b""), 0
+        listed = attributes(message).get(3, b"")
+        start = 0
         while start < len(listed):
             length = int.from_bytes(listed[start : start + 2], sys.byteorder)
             yield listed[start + 4 : start + length]

@@ -61,12 +61,15 @@ class OtherProxies:
         # Require Cilium's interface too: /proc/kallsyms also lists the programs of a Cilium in another network
         # namespace.
         if (index := index_of(CILIUM)) != self._cilium_host:
-            self._cilium_host, self._read_at, self._pause_s = index, now, FIRST_PAUSE_S
+            self._cilium_host = index
+            self._read_at = now
+            self._pause_s = FIRST_PAUSE_S
         if index is None:
             return False
         if now >= self._read_at:
             self._replacement = _has_cilium_program()
-            self._read_at, self._pause_s = now + self._pause_s, min(2 * self._pause_s, LONGEST_PAUSE_S)
+            self._read_at = now + self._pause_s
+            self._pause_s = min(2 * self._pause_s, LONGEST_PAUSE_S)
         return self._replacement
 
 

@@ -63,7 +63,8 @@ class Tee:
     def script(self, text: str) -> str:
         """Rewrite an nft script of announcer/relay/ruleset/rules.py so that it uses TEE chains instead of `dup`."""
         words = WORDS[self._version]
-        ip, table = words.ip, f"{words.ip} {TABLE}"
+        ip = words.ip
+        table = f"{words.ip} {TABLE}"
         # Flush the chains one by one, except the TEE chains. "flush table" would empty those too, and stop relaying
         # until the next transaction.
         others = (each for each in self._with_rules if not each.startswith((_PREFIX, _COPY_PREFIX)))
@@ -93,7 +94,8 @@ class Tee:
         version = self._version
         wanted = {_chain(each): _tee(each) + _DROP for each in (*gateways, _LOOPBACK[version])}
         wanted |= {_chain(each, _COPY_PREFIX): _tee(each) for each in gateways}
-        before, self._chains = self._chains, set(wanted)
+        before = self._chains
+        self._chains = set(wanted)
         for chain in wanted.keys() - (set() if whole else before):
             yield nftables.new_chain(version, chain)
             yield nftables.chain_flush(version, chain)
@@ -170,7 +172,8 @@ def _declarations(version: int) -> str:
             sets += f"\nmap tee_copy_{each} {{ {key_type} : verdict; }}"
         if each not in _KEY_SETS:
             sets += f"\nset {_key_set(each)} {{ {key_type}; }}"
-    icmp, tag = words.icmp, f"@th,{probes.TAG_OFFSET * 8},64"
+    icmp = words.icmp
+    tag = f"@th,{probes.TAG_OFFSET * 8},64"
     return f"""{sets}
     chain {_chain(_LOOPBACK[version])} {{ }}
     chain tee_output {{
@@ -187,7 +190,9 @@ def _by_verdict_map(dup: re.Match[str]) -> str:
 
     A verdict ends the rule, so any counter is put before it, guarded by a test that the key exists.
     """
-    key, addresses, counter = dup["key"], dup["map"], dup["counter"]
+    key = dup["key"]
+    addresses = dup["map"]
+    counter = dup["counter"]
     counted = f"{key} @{_key_set(addresses)}{counter} " if counter else ""
     return f"{counted}{key} vmap @tee_{addresses}"
 

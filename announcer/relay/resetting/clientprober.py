@@ -66,7 +66,8 @@ class ClientProber:
 
         Each attempt reads the set again. That avoids keeping a copy, and finds entries that an earlier read missed.
         """
-        prefix, count = clientrules.key_prefix(command.node), 0
+        prefix = clientrules.key_prefix(command.node)
+        count = 0
 
         def listed() -> Iterator[bytes | None]:
             for number, (key, _) in enumerate(nftables.elements(kernel, version, list_name), 1):

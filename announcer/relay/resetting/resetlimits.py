@@ -32,7 +32,8 @@ class ResetLimits:
     def find(self, kernel: Netfilter, now: float) -> tuple[ResetLimit, ...]:
         """Return the conditions that currently prevent some connection resets. Never raises."""
         if now >= self._ask_at or (not self._readable and os.path.exists(_MODULE)):
-            self._readable, self._ask_at = conntrack.is_readable(kernel), now + CONNTRACK_PAUSE_S
+            self._readable = conntrack.is_readable(kernel)
+            self._ask_at = now + CONNTRACK_PAUSE_S
         found = {
             ResetLimit.NO_CONNTRACK: not self._readable,
             ResetLimit.FLOWTABLE: _uses_flowtable(kernel),

@@ -112,7 +112,8 @@ class Resetter:
 
     def report_deletions(self, event: FlowsDeleted) -> None:
         """Report the end of a DeleteFlows, once the connections that it has passed to `reset` are deleted too."""
-        passed, self._passed = self._passed, []
+        passed = self._passed
+        self._passed = []
 
         def job() -> Job:
             for connection in passed:
@@ -197,12 +198,15 @@ class Resetter:
                     origin = _Origin(death, connection.endpoint[:-4], port)
                     if origin in self._scanning and connection.client_port not in self._orders[origin]:
                         self._add(connection, origin)
-            done, self._scanning = self._scanning, {}
+            done = self._scanning
+            self._scanning = {}
             self._orders = {key: ports for key, ports in self._orders.items() if done.get(key) != ports}
 
     def _sweep(self) -> Job:
         while self._unanswered:
-            started, endpoints, self._unanswered = monotonic(), self._unanswered, set()
+            started = monotonic()
+            endpoints = self._unanswered
+            self._unanswered = set()
             yield from conntrack.delete_unanswered(endpoints)
             yield (monotonic() - started) * (1 / SWEEP_SHARE - 1)
 

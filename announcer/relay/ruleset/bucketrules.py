@@ -147,7 +147,8 @@ def _code(width: int, slot: int) -> str:
     It shifts the code down bit by bit, because nftables 1.0.9 and 1.1.3 refuse to store a shift's result in the
     priority.
     """
-    low, bits = slot * width, min(width, HOP_BITS)
+    low = slot * width
+    bits = min(width, HOP_BITS)
     moves = "".join(
         f"\nmeta priority & {1 << low + bit:#x} != 0 meta priority set meta priority ^ {1 << low + bit | 1 << bit:#x}"
         for bit in range(bits if slot else 0)

@@ -56,7 +56,8 @@ class BucketMaps:
     def commit(self, *, replace: bool) -> None:
         """Commit the staged maps. With `replace`, all other maps are removed."""
         maps = self._staged if replace else self._committed | self._staged
-        self._committed, self._staged = {number: hops for number, hops in maps.items() if hops}, {}
+        self._committed = {number: hops for number, hops in maps.items() if hops}
+        self._staged = {}
 
     @property
     def unwritten(self) -> bool:
@@ -68,18 +69,21 @@ class BucketMaps:
 
         With `whole`, flush and rewrite all sets.
         """
-        written, self._written = {} if whole else self._written, self._committed
+        written = {} if whole else self._written
+        self._written = self._committed
         if whole:
             self._columns = {}
             yield from (Change(name, True, [], []) for name in bucketrules.SETS)
         for number in written.keys() | self._committed.keys():
             if (hops := self._committed.get(number)) != written.get(number):
-                before, after = self._columns.pop(number, _NO_COLUMNS), _NO_COLUMNS
+                before = self._columns.pop(number, _NO_COLUMNS)
+                after = _NO_COLUMNS
                 if hops:
-                    after = self._columns[number] = tuple(
+                    after = tuple(
                         _pack(hops, mask, earlier)
                         for mask, earlier in zip(HOPS.values(), before, strict=True)
                     )
+                    self._columns[number] = after
                 yield from _difference(_elements(number, before), _elements(number, after))
 
     def unpacked(self) -> tuple[list[int], Change]:
@@ -110,7 +114,8 @@ def _pack(hops: bytes, mask: int, earlier: _Column) -> _Column:
     codes = {hop: code for hop, code in earlier.codes.items() if keep and hop in counts}
     free = iter(sorted(set(range(len(counts))).difference(codes.values())))
     codes |= {hop: next(free) for hop, _ in counts.most_common() if hop not in codes}
-    coded, slots = array("I", [codes[each] for each in column]), WORD_BITS // width
+    coded = array("I", [codes[each] for each in column])
+    slots = WORD_BITS // width
     words = sum(int.from_bytes(coded[slot::slots], sys.byteorder) << slot * width for slot in range(slots))
     return _Column(width, codes, words.to_bytes(BUCKETS * width // 8, sys.byteorder))
 

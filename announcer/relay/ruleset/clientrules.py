@@ -100,7 +100,8 @@ def entries(words: Words, tag: int) -> Entries:
 
 def text(words: Words, lists: Collection[int], size: int) -> str:
     """The nft sets and chains of the client lists with the numbers `lists`, each with room for `size` connections."""
-    ip, ttl = words.ip, words.ttl
+    ip = words.ip
+    ttl = words.ttl
     entry = f"""
     # Before conntrack (-200), which would call a note invalid.
     chain {ENTRY_CHAIN} {{
@@ -154,8 +155,10 @@ def _list(words: Words, list_name: str, size: int) -> str:
     The set's default timeout of one day is for a rollback to 0.6.0, which never refreshes entries. These rules give
     each element TIMEOUT_S instead.
     """
-    source, destination = f"{words.ip} saddr . tcp sport", f"{words.ip} daddr . tcp dport"
-    key, of_client = f"meta mark . {destination} . {source}", f"meta mark . {source} . {destination}"
+    source = f"{words.ip} saddr . tcp sport"
+    destination = f"{words.ip} daddr . tcp dport"
+    key = f"meta mark . {destination} . {source}"
+    of_client = f"meta mark . {source} . {destination}"
     return f"""
     # The open connections that other nodes carry for one namespace, and the notes for which there was no room.
     {_set(words, list_name, size, "1d")}

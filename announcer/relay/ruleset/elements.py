@@ -217,7 +217,8 @@ class Entries:
             self._client_lists = None
         changes = []
         for name, committed in self._committed.items():
-            staged, self._staged[name] = self._staged[name], {}
+            staged = self._staged[name]
+            self._staged[name] = {}
             if name == FEW_NODES:
                 # Count the neighbours by the map `search_origins`, which has two elements for each. This loop has
                 # already committed that map.
@@ -273,11 +274,14 @@ class Entries:
 def version_of_entry(entry: Entry) -> int | None:
     """The IP version of an entry, or None if it mixes IPv4 and IPv6 addresses."""
     if isinstance(entry, (Avoided, Dropped, Rejected)):
-        first, second = entry.address or entry.endpoint, entry.endpoint
+        first = entry.address or entry.endpoint
+        second = entry.endpoint
     elif isinstance(entry, (NeighbourNumber, Origin)):
-        first = second = entry.via
+        first = entry.via
+        second = first
     else:
-        first, second = entry.address, entry.via if isinstance(entry, NextHop) else entry.address
+        first = entry.address
+        second = entry.via if isinstance(entry, NextHop) else entry.address
     return version_of(first) if len(first) == len(second) else None
 
 

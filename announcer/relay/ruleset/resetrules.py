@@ -36,7 +36,8 @@ It recognises them by fixed values in two TCP fields that the client ignores.
 NOT_FROM_PROCESS: Final = f"tcp window != {_WINDOW:#x}"
 _SEGMENT: Final = struct.Struct("!2s2sIIBBHHH")
 _TCP: Final = 6
-_SYN, _ACK = 0x02, 0x10
+_SYN = 0x02
+_ACK = 0x10
 
 
 def text(words: Words, other_resets: str) -> str:

@@ -163,8 +163,10 @@ def _relay(
     spreading: bool,
     ipvs: bool,
 ) -> str:
-    ip, ttl = words.ip, words.ttl
-    key, original = f"iifname . {ip} daddr", f"ct original {ip} daddr"
+    ip = words.ip
+    ttl = words.ttl
+    key = f"iifname . {ip} daddr"
+    original = f"ct original {ip} daddr"
     send = f"dup to {key} map @iif_next_hops drop"
     floor = CONNECTION_RELAYING_SMALL.floor
     pair = f"{original} . {ip} daddr"
@@ -245,7 +247,9 @@ def _pass_own_packets(words: Words, send: str) -> str:
     these rules, that entry would end the search on the client's own node, which neither delivers nor resets the packet.
     They do not suit IPVS mode, where no entry has DNAT.
     """
-    ip, ttl, floor = words.ip, words.ttl, CONNECTION_RELAYING_SMALL.floor
+    ip = words.ip
+    ttl = words.ttl
+    floor = CONNECTION_RELAYING_SMALL.floor
     without_dnat = "ct direction original ct status & (seen-reply | dnat) == seen-reply"
     relays = f"iifname . {ip} daddr @iif_addresses meta pkttype @live {FROM_SEGMENT}"
     return f"""# This node knows the connection only as its client, so the search goes on.
@@ -268,7 +272,9 @@ def _relay_probe(words: Words, version: int, clients: clientrules.Entries) -> st
 
     A probe leaves like a relayed packet, addressed to its own sender. The neighbour's forward chain answers it.
     """
-    ip, ttl, icmp = words.ip, words.ttl, words.icmp
+    ip = words.ip
+    ttl = words.ttl
+    icmp = words.icmp
     foreign = probes.FOREIGN[version]
     tag = f"@th,{probes.TAG_OFFSET * 8},64"
     is_relay_probe = f"{icmp} type echo-request {tag} 0x{probes.Kind.PROOF.value.hex()}"

@@ -79,7 +79,8 @@ def end_rounds(words: Words, tag: int) -> str:
     they recognise a packet that has come back. They check more than the marker, because a packet can come back before
     it has visited the whole group.
     """
-    ttl, last_of_four = words.ttl, CONNECTION_RELAYING_SMALL.top - (SMALL_GROUP - 1)
+    ttl = words.ttl
+    last_of_four = CONNECTION_RELAYING_SMALL.top - (SMALL_GROUP - 1)
     returned = f"{unknown.has_returned(tag)} iifname . {words.ip} daddr @iif_spread"
     in_bucket = f"{returned} {ttl} {BUCKET_SEARCH.floor + 1}-{BUCKET_SEARCH.top - 1}"
     return f"""# The round of a bucket's group began here if this node is the target, and made no hop to the group's start.
@@ -143,7 +144,8 @@ def sets(words: Words) -> str:
 
 def text(words: Words, tag: int = unknown.TAGS.start) -> str:
     """The nft text of the chains that spread connections. `tag` is this node's marker in relayed packets."""
-    ttl, key = words.ttl, f"iifname . {words.ip} daddr"
+    ttl = words.ttl
+    key = f"iifname . {words.ip} daddr"
     add_map_number = f"{key} vmap @iif_map_of"
     port = f"{words.ip} daddr . meta l4proto . th dport"
     stays = f"{key} @iif_lingering", f"{port} @other_ports"
@@ -237,8 +239,10 @@ def _hash(words: Words) -> str:
     An ICMP error quotes a packet that the server sent, so the client is that packet's destination. Its port is read at
     a fixed offset, which assumes that the server sent no IP options.
     """
-    by_client, client = f"iifname . {words.ip} daddr @iif_by_client", f"{words.ip} saddr"
-    error, quoted = f"meta l4proto {words.icmp}", words.quoted_client
+    by_client = f"iifname . {words.ip} daddr @iif_by_client"
+    client = f"{words.ip} saddr"
+    error = f"meta l4proto {words.icmp}"
+    quoted = words.quoted_client
     cases = [
         (f"meta l4proto != {words.icmp} {by_client}", client),
         (f"meta l4proto != {words.icmp}", f"{client} . th sport"),

@@ -161,7 +161,8 @@ def text(words: Words, timeouts: Timeouts, tag: int) -> str:
     The test can also fail wrongly, if the entry has custom timeouts. So a tagged packet is accepted when it comes back
     because no other node has taken it.
     """
-    connection, end = _connection(words), f"{words.address} . inet_service"
+    connection = _connection(words)
+    end = f"{words.address} . inet_service"
     kind = f"type {end} . {end}; size 16384; flags dynamic, timeout; timeout 2m;"
     renewed = "\n".join(f"ct expiration {_renewed(each)}-{each}s accept" for each in timeouts.shorter)
     return f"""

@@ -257,7 +257,8 @@ class App:
 
     async def _update(self, request: Request, asked: ResourceRequest) -> Response:
         body = await decoded(request)
-        namespace, dry = asked.namespace or "", dry_run(request)
+        namespace = asked.namespace or ""
+        dry = dry_run(request)
         if asked.subresource == "scale":
             record = self.store.get(asked.kind, namespace, asked.name)
             changed = subresources.set_scale(self.store, asked.kind, record, body, dry_run=dry)
@@ -278,7 +279,8 @@ class App:
                 f"{', '.join(_PATCH_TYPES)}",
             )
         body = await decoded(request)
-        namespace, dry = asked.namespace or "", dry_run(request)
+        namespace = asked.namespace or ""
+        dry = dry_run(request)
         if asked.subresource == "scale":
             record = self.store.get(asked.kind, namespace, asked.name)
             changed = subresources.patch_scale(self.store, asked.kind, record, body, how, dry_run=dry)

@@ -42,7 +42,9 @@ def human_duration(seconds: float) -> str:
         return "<invalid>"
     if s < 120:
         return f"{max(s, 0)}s"
-    minutes, hours, days = s // 60, s // 3600, s // 86400
+    minutes = s // 60
+    hours = s // 3600
+    days = s // 86400
     if minutes < 10:
         return f"{minutes}m{s % 60}s" if s % 60 else f"{minutes}m"
     if minutes < 180:
@@ -157,7 +159,8 @@ def _pod_status(obj: Obj, _: float) -> Cell:
     running = False
     for container in reversed(_statuses(obj)):
         state = container.get("state") or {}
-        waiting, ended = state.get("waiting") or {}, state.get("terminated") or {}
+        waiting = state.get("waiting") or {}
+        ended = state.get("terminated") or {}
         if waiting.get("reason"):
             reason = waiting["reason"]
         elif ended:

@@ -107,7 +107,8 @@ def _shrink(spec: Obj, old: Obj) -> list[Cause]:
     """To give up the second family takes the policy SingleStack, and that alone is enough."""
     causes: list[Cause] = []
     for field, what in (("clusterIPs", "cluster IP"), ("ipFamilies", "IP family")):
-        now, before = spec.get(field) or [], old.get(field) or []
+        now = spec.get(field) or []
+        before = old.get(field) or []
         if spec["ipFamilyPolicy"] == "SingleStack":
             if now == before:
                 spec[field] = now[:1]

@@ -96,7 +96,8 @@ def grace_period(kind: Kind, record: Record, asked: int | None) -> int:
     """Seconds that a DELETE leaves an object: none but for a Pod that runs on a node (pod strategy.go)."""
     if kind.resource != "pods":
         return 0
-    spec, status = record.obj.get("spec") or {}, record.obj.get("status") or {}
+    spec = record.obj.get("spec") or {}
+    status = record.obj.get("status") or {}
     if not spec.get("nodeName") or status.get("phase") in ("Succeeded", "Failed"):
         return 0
     own = spec.get("terminationGracePeriodSeconds")

@@ -82,7 +82,8 @@ def page(revisions: Revisions, kind: Kind, namespace: str | None, query: Mapping
         if query.get("resourceVersion", "") not in ("", "0"):
             raise bad_request("specifying resource version is not allowed when using continue")
         at = _decode(token)
-        start, version = at.start, at.rv or revisions.revision
+        start = at.start
+        version = at.rv or revisions.revision
         try:
             records = revisions.records(kind.resource, namespace, version)
         except StatusError as error:

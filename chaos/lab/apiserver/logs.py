@@ -60,7 +60,8 @@ async def _tail_offset(file: anyio.AsyncFile[bytes], lines: int) -> int:
     if lines == 0:
         return end
     # A newline that ends the file ends its last line, it does not begin another.
-    wanted, at = lines, end
+    wanted = lines
+    at = end
     while at > 0:
         start = max(0, at - _BLOCK)
         await file.seek(start)

@@ -182,7 +182,9 @@ async def _exchange(stream: ByteStream, request: Request, host: str, target: str
     out += connection.send(h11.Data(body)) or b""
     out += connection.send(h11.EndOfMessage()) or b""
     await stream.send(out)
-    status, answer_headers, data = 502, [], bytearray()
+    status = 502
+    answer_headers = []
+    data = bytearray()
     while True:
         event = connection.next_event()
         if event is h11.NEED_DATA:

@@ -24,7 +24,10 @@ _PACKAGES = {
     "scheduling.k8s.io/v1": "scheduling",
 }
 _MAX_DEPTH = 32
-_VARINT, _FIXED64, _BYTES, _FIXED32 = 0, 1, 2, 5
+_VARINT = 0
+_FIXED64 = 1
+_BYTES = 2
+_FIXED32 = 5
 
 Wire = int | bytes
 Fields = dict[int, tuple[str, str]]
@@ -44,13 +47,15 @@ def _tables() -> dict[str, Fields]:
 
 
 def _varint(data: bytes, at: int) -> tuple[int, int]:
-    value = shift = 0
+    value = 0
+    shift = 0
     while True:
         if at >= len(data) or shift > 63:
             raise bad_request("protobuf: a number is cut off or too long")
         byte = data[at]
         value |= (byte & 0x7F) << shift
-        at, shift = at + 1, shift + 7
+        at = at + 1
+        shift = shift + 7
         if byte < 0x80:
             return value & 0xFFFF_FFFF_FFFF_FFFF, at
 
@@ -61,7 +66,8 @@ def _wire(data: bytes) -> list[tuple[int, Wire]]:
     at = 0
     while at < len(data):
         key, at = _varint(data, at)
-        number, kind = key >> 3, key & 7
+        number = key >> 3
+        kind = key & 7
         if kind == _VARINT:
             value, at = _varint(data, at)
             found.append((number, value))

@@ -55,7 +55,8 @@ def _rules_for(store: Store, user: str, namespace: str | None) -> Iterator[Any]:
 
 
 def _covers(rule: Any, asked: ResourceRequest) -> bool:
-    plural, sub = asked.kind.plural, asked.subresource
+    plural = asked.kind.plural
+    sub = asked.subresource
     resource = f"{plural}/{sub}" if sub else plural
     names = rule.get("resourceNames") or ()
     return (

@@ -81,7 +81,8 @@ class Revisions:
     def _shelf(self, resource: str) -> _Shelf:
         shelf = self._shelves.get(resource)
         if shelf is None:
-            shelf = self._shelves[resource] = _Shelf(floor=self._first)
+            shelf = _Shelf(floor=self._first)
+            self._shelves[resource] = shelf
         return shelf
 
     def get(self, resource: str, key: Key) -> Record | None:

@@ -71,9 +71,13 @@ def resolve(kinds: KindTable, method: str, path: str, query: Mapping[str, str]) 
     """The meaning of a path below /api/v1 or /apis/GROUP/VERSION. Raises StatusError 404 or 405."""
     parts = path.strip("/").split("/")
     if parts[0] == "api" and len(parts) > 2:
-        group, version, rest = "", parts[1], parts[2:]
+        group = ""
+        version = parts[1]
+        rest = parts[2:]
     elif parts[0] == "apis" and len(parts) > 3:
-        group, version, rest = parts[1], parts[2], parts[3:]
+        group = parts[1]
+        version = parts[2]
+        rest = parts[3:]
     else:
         raise no_such_path()
     namespace: str | None = None

@@ -226,7 +226,8 @@ class ApiServer:
         for found in self._sockets:
             found.shutdown(socket.SHUT_RDWR)
         _cut(server)
-        server.should_exit = server.force_exit = True
+        server.should_exit = True
+        server.force_exit = True
         await self._ended.wait()
 
     async def resume(self) -> None:

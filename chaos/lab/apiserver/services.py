@@ -102,7 +102,8 @@ class ServiceAllocator:
                     cause = bad("spec.clusterIPs", given, f"failed to allocate IP {text}: {why}")
                     raise invalid(kind, key[1], [cause])
             given += [str(self._free_address(family)) for family in spec["ipFamilies"][len(given) :]]
-        spec["clusterIP"], spec["clusterIPs"] = given[0], given
+        spec["clusterIP"] = given[0]
+        spec["clusterIPs"] = given
 
     def _why_not(self, key: Key, address: IPv4Address | IPv6Address) -> str:
         if address not in self._networks[f"IPv{address.version}"]:
@@ -127,7 +128,8 @@ class ServiceAllocator:
             elif wanted:
                 # One number serves TCP and UDP of the same port, as in the API server.
                 other = next((n for (proto, p), n in taken.items() if p == port["port"]), None)
-                port["nodePort"] = number = other or self._free_port()
+                number = other or self._free_port()
+                port["nodePort"] = number
             if number:
                 taken[port["protocol"], port["port"]] = number
         local = spec["type"] == "LoadBalancer" and spec.get("externalTrafficPolicy") == "Local"

@@ -198,7 +198,8 @@ class Store:
 
     def _replace(self, kind: Kind, old: Record, new: Obj, *, status: bool, dry_run: bool) -> Record:
         name = old.key[1]
-        meta, before = new["metadata"], old.obj["metadata"]
+        meta = new["metadata"]
+        before = old.obj["metadata"]
         for field in ("name", "namespace"):
             given = meta.get(field) or before.get(field)
             if given != before.get(field):
@@ -216,7 +217,8 @@ class Store:
             if kind.resource == "services":
                 _finish_service_status(new, meta)
         else:
-            new["metadata"] = meta = {k: v for k, v in meta.items() if k not in ("managedFields", "selfLink")}
+            meta = {k: v for k, v in meta.items() if k not in ("managedFields", "selfLink")}
+            new["metadata"] = meta
             for field in ("name", "namespace", *_SYSTEM_FIELDS):
                 meta.pop(field, None)
                 if field in before:

@@ -18,7 +18,9 @@ def _selector_text(obj: Obj) -> str:
 
 def get_scale(record: Record) -> Obj:
     """The autoscaling/v1 Scale of a Deployment or ReplicaSet."""
-    meta, spec, status = record.obj["metadata"], record.obj["spec"], record.obj.get("status") or {}
+    meta = record.obj["metadata"]
+    spec = record.obj["spec"]
+    status = record.obj.get("status") or {}
     names = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
     return {
         "kind": "Scale",

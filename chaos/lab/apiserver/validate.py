@@ -287,7 +287,8 @@ def validate_change(kind: Kind, obj: Obj, old: Obj) -> None:
     """Raises StatusError 422 for a change of a field that must not change."""
     causes: list[Cause] = []
     if kind.resource == "services":
-        now, before = obj["spec"].get("clusterIPs") or [], old["spec"].get("clusterIPs") or []
+        now = obj["spec"].get("clusterIPs") or []
+        before = old["spec"].get("clusterIPs") or []
         causes += [
             bad(f"spec.clusterIPs[{at}]", now, "may not change once set")
             for at, (new, was) in enumerate(zip(now, before, strict=False))

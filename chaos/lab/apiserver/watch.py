@@ -68,7 +68,8 @@ class Watch:
             for line in self._first_lines():
                 yield line
             start = anyio.current_time()
-            end, mark_at = start + self._timeout_s, start + self._bookmark_s
+            end = start + self._timeout_s
+            mark_at = start + self._bookmark_s
             last_mark = end - _LAST_BOOKMARK_S
             while True:
                 try:

@@ -75,7 +75,8 @@ class Lifecycle:
         if any(c.type == "Ready" and c.status != "Unknown" for c in node.status.conditions):
             conditions = [_unknown(c, wall) for c in node.status.conditions]
             change.patches.append((f"/api/v1/nodes/{name}/status", {"status": {"conditions": conditions}}))
-            change.reason, change.text = "NodeNotReady", f"Node {name} status is now: NodeNotReady"
+            change.reason = "NodeNotReady"
+            change.text = f"Node {name} status is now: NodeNotReady"
         if not any(t.key == UNREACHABLE for t in node.spec.taints):
             added = [
                 {"key": UNREACHABLE, "effect": e, "timeAdded": wall} for e in ("NoSchedule", "NoExecute")
@@ -124,5 +125,6 @@ def _heard(node: Node) -> NodeChange:
     if node.ready and any(t.key == UNREACHABLE for t in node.spec.taints):
         kept = [msgspec.to_builtins(t) for t in node.spec.taints if t.key != UNREACHABLE]
         change.patches.append((f"/api/v1/nodes/{node.metadata.name}", {"spec": {"taints": kept or None}}))
-        change.reason, change.text = "NodeReady", f"Node {node.metadata.name} status is now: NodeReady"
+        change.reason = "NodeReady"
+        change.text = f"Node {node.metadata.name} status is now: NodeReady"
     return change

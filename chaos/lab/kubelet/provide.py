@@ -64,10 +64,12 @@ def _tar(files: Mapping[str, bytes], into_usr: Iterable[str] = ()) -> bytes:
     with tarfile.open(fileobj=out, mode="w") as archive:
         for name, data in files.items():
             entry = tarfile.TarInfo(name)
-            entry.size, entry.mode = len(data), 0o755
+            entry.size = len(data)
+            entry.mode = 0o755
             archive.addfile(entry, io.BytesIO(data))
         for name in into_usr:
             entry = tarfile.TarInfo(name)
-            entry.type, entry.linkname = tarfile.SYMTYPE, f"usr/{name}"
+            entry.type = tarfile.SYMTYPE
+            entry.linkname = f"usr/{name}"
             archive.addfile(entry)
     return out.getvalue()

@@ -264,7 +264,8 @@ def etcd_command(name: str, data: Path, url: str, peers: Mapping[str, str]) -> l
 
 def server_command(directory: Path, etcd_url: str) -> list[str]:
     """kube-apiserver without its addresses."""
-    certificate, key = directory / "server.crt", directory / "server.key"
+    certificate = directory / "server.crt"
+    key = directory / "server.key"
     return [
         str(program("kube-apiserver")),
         f"--etcd-servers={etcd_url}",

@@ -128,7 +128,8 @@ def tool(name: str) -> Path:
 
 def _linked(name: str) -> Path:
     """One of `TOOLS` under its plain name in `ON_PATH`. Raises LabError."""
-    path, link = tool(name), ON_PATH / TOOLS[name].program
+    path = tool(name)
+    link = ON_PATH / TOOLS[name].program
     if link.resolve() != path.resolve():
         ON_PATH.mkdir(exist_ok=True)
         link.unlink(missing_ok=True)
@@ -187,7 +188,8 @@ def _build(name: str, source: Source, directory: Path) -> None:
     # What the program's own go.mod replaces counts only there. Kubernetes takes its libraries from its source tree.
     kept = json.loads(run("mod", "download", "-json", f"{source.module}@{source.version}"))["GoMod"]
     for replaced in json.loads(run("mod", "edit", "-json", kept)).get("Replace") or ():
-        old, new = replaced["Old"]["Path"], replaced["New"]
+        old = replaced["Old"]["Path"]
+        new = replaced["New"]
         if "Version" in new:
             run("mod", "edit", f"-replace={old}={new['Path']}@{new['Version']}")
         elif source.module == KUBERNETES.module:

@@ -36,7 +36,8 @@ class KubeProxy:
         log = Path(settings.run_dir) / f"kube-proxy-{node.name}.out"
         while True:
             process = await _start(node, settings, self._mode or settings.lab.proxy_mode, log)
-            self._pid, self._terminated = process.pid, False
+            self._pid = process.pid
+            self._terminated = False
             self._started.set()
             await exited(process.pid)
             status = process.wait()

@@ -33,7 +33,8 @@ def write_credentials(run_dir: Path, settings: LabSettings) -> tuple[str, str]:
         *(API_ADDRESS, API_VIP, LOOPBACK),
         *settings.api_addresses,
     ]
-    certificate, token = make_certificate(list(map(str, addresses)), datetime.now(UTC)), secrets.token_hex()
+    certificate = make_certificate(list(map(str, addresses)), datetime.now(UTC))
+    token = secrets.token_hex()
     plane.write_credentials(run_dir, certificate, token)
     write_private(run_dir / _KUBECONFIG, kubeconfig_text(LOCAL_SERVER, certificate.ca_pem, token))
     return certificate.ca_pem, token

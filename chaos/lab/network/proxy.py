@@ -100,7 +100,8 @@ def answer_all(interface: str) -> None:
 
 def answer_from_cache(interface: str, ports: str, age_s: float) -> None:
     """Answer what the cache knows, hand back what it does not."""
-    tap, asked = _tap(), [packet_socket(interface, wire) for wire in (ARP, NDP)]
+    tap = _tap()
+    asked = [packet_socket(interface, wire) for wire in (ARP, NDP)]
     own_mac: bytes = asked[0].getsockname()[4]
     cache = Cache(age_s)
     _ready()
@@ -109,7 +110,8 @@ def answer_from_cache(interface: str, ports: str, age_s: float) -> None:
         # What left the switch before a question came is learned before that is treated.
         found = readable[0]
         frame, (name, _, packet_type, _, _) = found.recvfrom(2048)
-        said, leaves = read(frame), packet_type == socket.PACKET_OUTGOING
+        said = read(frame)
+        leaves = packet_type == socket.PACKET_OUTGOING
         if said is None:
             continue
         if found is not tap and not leaves:

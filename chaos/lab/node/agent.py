@@ -151,7 +151,8 @@ class Agent:
                 if uid in self._workers:
                     self._workers[uid].update(pod)
                 elif not (pod.finished and pod.metadata.deletion_timestamp is None):
-                    worker = self._workers[uid] = PodWorker(self._host, pod)
+                    worker = PodWorker(self._host, pod)
+                    self._workers[uid] = worker
                     self._tasks.start_soon(self._work, worker)
             case Deleted(obj=pod):
                 if pod.metadata.uid in self._workers:

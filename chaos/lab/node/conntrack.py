@@ -72,7 +72,8 @@ def flows(data: bytes) -> tuple[list[Flow], bool]:
         length, kind = struct.unpack_from("=IH", data)
         if kind in (_DONE, _ERROR) or not 20 <= length <= len(data):
             return found, True
-        parts, family = dict(attributes(data[20:length])), data[16]
+        parts = dict(attributes(data[20:length]))
+        family = data[16]
         sent, answered = (_ends(parts.get(kind, b""), family) for kind in (_TUPLE_ORIG, _TUPLE_REPLY))
         if sent is not None and answered is not None:
             original = parts[_TUPLE_ORIG]

@@ -167,7 +167,8 @@ def udp_targets(
 ) -> Targets:
     """For each UDP service address and port: the endpoints it may lead to."""
     targets: dict[tuple[str, int], frozenset[tuple[str, int]]] = {}
-    known, udp = list(slices), [s for s in services if any(p.protocol == "UDP" for p in s.spec.ports)]
+    known = list(slices)
+    udp = [s for s in services if any(p.protocol == "UDP" for p in s.spec.ports)]
     for family in families(node, ipv6=ipv6) if udp else ():
         by_service = _by_service(known, family)
         for service in udp:
@@ -239,7 +240,8 @@ def _map(name: str, elements: Sequence[str], family: Family) -> list[str]:
 def _script(
     name: str, chains: Sequence[str], inside: Sequence[str], outside: Sequence[str], family: Family
 ) -> str:
-    ip, pods = family.word, family.pods
+    ip = family.word
+    pods = family.pods
     # A packet that must be refused or lost carries a mark through nat, which cannot do either, to the filter.
     lines = [
         f"table {ip} {name} {{}}",

@@ -102,7 +102,8 @@ class NodeProcess:
         code = reap(pid)
         os.close(from_agent)
         os.close(to_agent)
-        self._pid = self._peer = None
+        self._pid = None
+        self._peer = None
         self._ended.set()
         if not self._killed:
             self._on_end(f"{self.plan.name}: agent ended with code {code}")
@@ -112,7 +113,8 @@ class NodeProcess:
         if self._pid is None:
             raise LabError("is off already")
         self._killed = True
-        ended, at = self._ended, time.monotonic()
+        ended = self._ended
+        at = time.monotonic()
         os.kill(self._pid, signal.SIGKILL)
         self.thaw()
         await ended.wait()

@@ -123,7 +123,8 @@ def stopped(root: int) -> Iterator[None]:
 
 
 def _descendants(root: int) -> list[int]:
-    parents, found = _parents(), [root]
+    parents = _parents()
+    found = [root]
     for parent in found:
         found += [pid for pid, its in parents.items() if its == parent]
     return found

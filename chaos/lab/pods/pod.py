@@ -274,7 +274,8 @@ class PodWorker:
             tasks.start_soon(self._probes, container, record, run)
             code = await run.wait()
             tasks.cancel_scope.cancel()
-        record.started = record.ready = False
+        record.started = False
+        record.ready = False
         reason = "Completed" if code == 0 else "Error"
         message = termination_message(container, code, run.spec.log.read_bytes() if code else b"")
         self._set(record, terminated(code, reason, since, now_text(), message))
@@ -391,7 +392,8 @@ class PodWorker:
         begun = anyio.current_time()
         if container.startup_probe is not None:
             await self._startup(container, container.startup_probe, run)
-            record.started, record.ready = True, container.readiness_probe is None
+            record.started = True
+            record.ready = container.readiness_probe is None
             self._news.set()
         async with anyio.create_task_group() as tasks:
             if container.readiness_probe is not None:

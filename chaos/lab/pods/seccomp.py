@@ -31,10 +31,15 @@ _REFUSED: Final = {
 }
 """Each call's numbers in the order of _MACHINES, and the capability with which it is allowed."""
 
-_LOAD, _JUMP_IF_EQUAL, _RETURN = 0x20, 0x15, 0x06
-_NUMBER_AT, _MACHINE_AT = 0, 4
-_ALLOW, _REFUSE = 0x7FFF0000, 0x00050000 | errno.EPERM
-_PR_SET_SECCOMP, _MODE_FILTER = 22, 2
+_LOAD = 0x20
+_JUMP_IF_EQUAL = 0x15
+_RETURN = 0x06
+_NUMBER_AT = 0
+_MACHINE_AT = 4
+_ALLOW = 0x7FFF0000
+_REFUSE = 0x00050000 | errno.EPERM
+_PR_SET_SECCOMP = 22
+_MODE_FILTER = 2
 
 
 def confine(capabilities: Collection[str]) -> None:

@@ -84,7 +84,8 @@ def bgp_of(
             )
     chosen = _selected(spec, pools, labelled)
     for name in sorted(chosen):
-        blocks, where = pools[name].blocks, f"for IPAddressPool {shown(name)}"
+        blocks = pools[name].blocks
+        where = f"for IPAddressPool {shown(name)}"
         check_aggregation(blocks, 4, spec.aggregation_length, f"spec.aggregationLength: {where}")
         check_aggregation(blocks, 6, spec.aggregation_length_v6, f"spec.aggregationLengthV6: {where}")
     made = BgpAdvertisement(

@@ -83,11 +83,14 @@ class Conflicts(Generic[T]):
         self._by_value: dict[Hashable, int] = defaultdict(int)
         self._by_peer: dict[Hashable, int] = defaultdict(int)
         self._by_selector: dict[Selector, int] = defaultdict(int)
-        self._for_all_peers = self._for_all_nodes = self._on_a_node = 0
+        self._for_all_peers = 0
+        self._for_all_nodes = 0
+        self._on_a_node = 0
 
     def add(self, name: str, item: T) -> None:
         """Add an object to the index, so that `first` can report conflicts with it."""
-        claim, bit = self._claim(item), 1 << len(self._names)
+        claim = self._claim(item)
+        bit = 1 << len(self._names)
         self._names.append(name)
         self._by_value[claim.value] |= bit
         for subject in claim.subjects:

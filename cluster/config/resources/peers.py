@@ -44,7 +44,8 @@ def secret_named(resource: Resource) -> str:
 
 def peer_of(resource: Resource, profiles: Mapping[str, BfdProfile], secrets: Mapping[str, Secret]) -> Peer:
     """Parse a BGPPeer resource, resolving its BFD profile and password Secret. `next_hops` is left unset."""
-    spec, secret = spec_of(resource, specs.PeerSpec), secret_named(resource)
+    spec = spec_of(resource, specs.PeerSpec)
+    secret = secret_named(resource)
     for broken, rule in (
         (bool(spec.peer_asn) == bool(spec.dynamic_asn), specs.ONE_ASN),
         (bool(spec.password and secret), specs.ONE_PASSWORD),
@@ -52,11 +53,9 @@ def peer_of(resource: Resource, profiles: Mapping[str, BfdProfile], secrets: Map
     ):
         if broken:
             raise ConfigError(f"spec: {rule}")
-    address, source, router_id = (
-        _router(spec),
-        parse_address(spec.source_address),
-        parse_address(spec.router_id),
-    )
+    address = _router(spec)
+    source = parse_address(spec.source_address)
+    router_id = parse_address(spec.router_id)
     if spec.source_address and source is None:
         raise ConfigError("spec.sourceAddress: must be an IPv4 or IPv6 address")
     if spec.router_id and not isinstance(router_id, IPv4Address):
@@ -154,7 +153,9 @@ def written_password(spec: specs.PeerSpec, secrets: Mapping[str, Secret]) -> str
         if not _fits(spec.password):
             raise ConfigError(f"spec.password: must have at most {MAX_KEY_BYTES} bytes")
         return spec.password
-    path, named, secret = "spec.passwordSecret", f"Secret {quoted(name)}", secrets.get(name)
+    path = "spec.passwordSecret"
+    named = f"Secret {quoted(name)}"
+    secret = secrets.get(name)
     if secret is None or secret.type != BASIC_AUTH:
         raise ConfigError(
             f"{path}: there is no {named} of type {BASIC_AUTH}, or vipring may not list Secrets: "

@@ -48,7 +48,8 @@ class WrittenPool(NamedTuple):
 def pool_of(resource: Resource, last_good: Pool | None = None) -> WrittenPool:
     """Parse an IPAddressPool. An invalid annotation falls back to its value in `last_good`. Raises ConfigError."""
     spec = spec_of(resource, PoolSpec)
-    entries, count = [], 0
+    entries = []
+    count = 0
     for number, text in enumerate(spec.addresses):
         try:
             entries.append(parse_prefixes(text))

@@ -198,7 +198,8 @@ class _Reader:
             self._conflict(kind, one, f"{before} {kind.name} {shown(other)}{after}")
 
     def _pools(self) -> dict[str, WrittenPool]:
-        pools, count = {}, 0
+        pools = {}
+        count = 0
         last = {name: each.pool for name, each in self._last.routed.items()}
         for name, each in self._each(POOL, lambda one: pool_of(one, last.get(one.metadata.name))).items():
             self.host_bits += [Finding(POOL, name, text) for text in each.host_bits]
@@ -206,7 +207,8 @@ class _Reader:
                 text = f"spec.addresses: all pools together must make at most {MAX_PREFIXES} CIDRs"
                 self.errors.append(Finding(POOL, name, text))
             else:
-                pools[name], count = each, count + len(each.pool.networks)
+                pools[name] = each
+                count = count + len(each.pool.networks)
         for older, younger in overlaps([prefix for each in pools.values() for prefix in each.prefixes()]):
             for one, other in ((younger, older), (older, younger)):
                 text = f"{shown(one.written)} overlaps with {shown(other.written)} of IPAddressPool {shown(other.pool)}"

@@ -76,7 +76,8 @@ def avoided_endpoints(
     default, own = results
     for user in users:
         avoided, dead, in_grace, disputed, returning, serving = own.get(user.namespace, default)
-        elsewhere, silent = False, []
+        elsewhere = False
+        silent = []
         for each in user.endpoints:
             if each.node_name in avoided and (
                 each.node_name not in returning or _is_old(each, family, before, serving)
@@ -199,7 +200,8 @@ class Avoidance:
         if used + len(after) > MAX_A_NAMESPACE:
             after = dict(islice(after.items(), MAX_A_NAMESPACE - used))
         if after:
-            self._by_address[address], self._counts[namespace] = (namespace, after), used + len(after)
+            self._by_address[address] = (namespace, after)
+            self._counts[namespace] = used + len(after)
         elif self._expires.pop(address, None) is not None:
             del self._removed[address]
         self._change(address, before, after, commands, spare_new=same_results)
@@ -214,7 +216,8 @@ class Avoidance:
 
     def take_flows(self) -> list[DeleteFlows]:
         """The conntrack entries to delete once the changes so far are committed."""
-        flows, self._flows = self._flows, {}
+        flows = self._flows
+        self._flows = {}
         return list(flows.values())
 
     def _change(
@@ -269,7 +272,8 @@ class Avoidance:
         if not results or before.keys() <= after.keys():
             return {}
         reused = {_packed(text, _FAMILIES[len(address)]) for text in living}
-        found, removed = {}, {}
+        found = {}
+        removed = {}
         for endpoint, (node, *_) in before.items():
             if endpoint in after or endpoint in reused or any(node not in each.avoided for each in results):
                 continue

@@ -40,7 +40,8 @@ class ClientLists:
 
     def set_address(self, address: bytes, services: Iterable[str]) -> list[ClientList]:
         """Assign an address to the client list of its first Service's namespace, and return the rule changes."""
-        namespace, before = min(services, default="").partition("/")[0], self._namespaces.get(address, "")
+        namespace = min(services, default="").partition("/")[0]
+        before = self._namespaces.get(address, "")
         if namespace == before:
             return []
         changes = [ClientList(address, self._release(address), present=False)] if before else []
@@ -65,7 +66,8 @@ class ClientLists:
         """
         if self.has_budget is None or not self._lists:
             return []
-        before, self._size = self._size, BUDGET // len(self._lists) if self.has_budget else FULL_LIST_SIZE
+        before = self._size
+        self._size = BUDGET // len(self._lists) if self.has_budget else FULL_LIST_SIZE
         return [] if self._size == before else [ClientListSize(self._size)]
 
     def namespaces_of(self, number: int) -> tuple[str, ...]:
@@ -81,6 +83,7 @@ class ClientLists:
         return self._numbers.pop(namespace)
 
     def _free_number(self, namespace: str) -> int:
-        first, taken = zlib.crc32(namespace.encode()), set(self._numbers.values())
+        first = zlib.crc32(namespace.encode())
+        taken = set(self._numbers.values())
         numbers = [(first + step) % CLIENT_LISTS for step in range(CLIENT_LISTS)]
         return next((each for each in numbers if each not in taken), numbers[0])

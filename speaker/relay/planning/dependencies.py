@@ -36,7 +36,8 @@ class Dependencies:
         self._view = view
         self.enabled = False
         self._entries: dict[Address, _Entry] = {}
-        self._peers, self._hosts = Counter[str](), Counter[str]()
+        self._peers = Counter[str]()
+        self._hosts = Counter[str]()
         self._routed: set[Address] = set()
         self._spread_to_all: set[Address] = set()
         self.added: set[str] = set()
@@ -54,7 +55,8 @@ class Dependencies:
         `rule` selects the address's relay group, and None removes the address. `next_hops` has one item per link: the
         key lists the top candidates for the group, and the value is the node to which this node relays.
         """
-        old, had_all = self._entries.pop(address, None), bool(self._spread_to_all)
+        old = self._entries.pop(address, None)
+        had_all = bool(self._spread_to_all)
         self._routed.discard(address)
         self._spread_to_all.discard(address)
         if rule is not None:
@@ -89,7 +91,8 @@ class Dependencies:
         next_hops: Mapping[Shortlist, str | None],
         spread: SpreadRule | None,
     ) -> None:
-        node, routed = self._view.node, rule.size == LARGE
+        node = self._view.node
+        routed = rule.size == LARGE
         listed = {name for each in next_hops if len(each.listed) > 1 for name in each.listed}
         if (owner := self._view.owner(address)) is not None:
             listed.add(owner)

@@ -92,7 +92,8 @@ class Namespaces:
 
     def set_probe_results(self, results: ResultsByNamespace) -> None:
         """Store new probe results, and queue the addresses with endpoints on nodes whose result has changed."""
-        before, self.results = self.results, results
+        before = self.results
+        self.results = results
         if results is before:
             return
         for namespace, addresses in self._by_namespace.items():
@@ -126,7 +127,8 @@ class Namespaces:
 
     def take_touched(self, nodes: Iterable[str]) -> list[tuple[str, str]]:
         """Return the (node, namespace) pairs, among `nodes`, whose endpoints may have changed since the last call."""
-        touched, self._touched = self._touched, {}
+        touched = self._touched
+        self._touched = {}
         bits = ((node, _bits([node])) for node in (nodes if touched else ()))
         return [
             (node, namespace) for node, bit in bits for namespace, hosts in touched.items() if hosts & bit
@@ -160,7 +162,8 @@ class Namespaces:
 
     def endpoints_on(self, node: str, namespace: str, skip: set[bytes]) -> list[Listed] | None:
         """Return the namespace's endpoints to probe on a node, or None if the namespace certainly has none there."""
-        bit, addresses = _bits([node]), self._by_namespace.get(namespace, ())
+        bit = _bits([node])
+        addresses = self._by_namespace.get(namespace, ())
         if not any(each.hosts & bit for each in addresses):
             return None
         users = (user for each in addresses if each.hosts & bit for user in each.users)
@@ -169,9 +172,11 @@ class Namespaces:
 
     def _users(self, views: Sequence[ServiceView]) -> tuple[tuple[User, ...], int]:
         """An address's Services, and the number of their endpoints."""
-        users, count = [], 0
+        users = []
+        count = 0
         for view in views:
-            service, endpoints = self._view.services.get(view.key), self._view.endpoints(view.key)
+            service = self._view.services.get(view.key)
+            endpoints = self._view.endpoints(view.key)
             if (count := count + len(endpoints)) > MAX_AN_ADDRESS:
                 return (), 0
             only_tcp = service is not None and all(each.protocol == "TCP" for each in service.spec.ports)

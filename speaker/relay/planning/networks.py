@@ -74,8 +74,12 @@ class Networks:
             self._transit_segments,
         ):
             return False
-        self.segments, self._used, self.names, self._transit_segments = segments, set(used), names, by_way_of
-        self._node_links, self._twins = node_links, twins
+        self.segments = segments
+        self._used = set(used)
+        self.names = names
+        self._transit_segments = by_way_of
+        self._node_links = node_links
+        self._twins = twins
         self._addressed = {each.name for each in segments}
         self._ports = {version: [self._port(Link(index, version)) for index in names] for version in largest}
         self._users = {link: users for link, users in self._users.items() if link in by_way_of}
@@ -128,14 +132,16 @@ class Networks:
         """
         if own := self._addresses_on(link):
             return own[0].address.ip.packed
-        address, in_use = min(self._users[link], key=int), self._view.in_use()
+        address = min(self._users[link], key=int)
+        in_use = self._view.in_use()
         while address in in_use:
             address = type(address)((int(address) + 1) % 2**address.max_prefixlen)
         return address.packed
 
     def has_router(self, link: Link) -> bool:
         """Whether a BGP peer is on this link's interface."""
-        name, config = self.names[link.interface], self._view.config
+        name = self.names[link.interface]
+        config = self._view.config
         subnets = [each.address.network for each in self.segments if each.interface == link.interface]
         return any(
             name in {peer.interface, getattr(peer.peer_address, "scope_id", None)}

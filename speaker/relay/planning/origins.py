@@ -48,7 +48,8 @@ class Origins:
 
     def set_names(self, nodes: Iterable[str]) -> list[Origin | OwnNumber]:
         """Set the names of all Nodes."""
-        before, self._numbers = self._numbers, node_numbers([self._node, *nodes])
+        before = self._numbers
+        self._numbers = node_numbers([self._node, *nodes])
         changed = {node for node, _ in before.items() ^ self._numbers.items()}
         own = [OwnNumber(self._numbers[self._node])] if self._node in changed else []
         return [*own, *self._write(changed)]
@@ -62,7 +63,8 @@ class Origins:
 
         Packets return to a neighbour on several links through its IP on the first of those links.
         """
-        before, self._proven = self._proven, proven
+        before = self._proven
+        self._proven = proven
         pairs = ((before.get(link, {}), proven.get(link, {})) for link in before.keys() | proven.keys())
         return self._write(
             {node for old, new in pairs if old != new for node, _ in old.items() ^ new.items()}

@@ -251,7 +251,8 @@ class Planner:
 
     def set_probe_results(self, results: ProbeResults) -> None:
         """Store new probe results, and queue the relay groups that they affect."""
-        before, self.results = self.results, results
+        before = self.results
+        self.results = results
         if results is before:
             return
         self._settle_members()
@@ -311,7 +312,8 @@ class Planner:
         The hash maps that spread clients over nodes have a separate time budget, and each is committed when finished.
         Only the first Commit after startup waits for these maps.
         """
-        work, paths = 0, self.networks.paths
+        work = 0
+        paths = self.networks.paths
         # Check once whether any address is spread, to spare the loop a slow dict lookup per address. After a node's
         # death, the loop visits all addresses.
         any_spread = bool(self._spreading)
@@ -333,7 +335,8 @@ class Planner:
         self._commands += [*self._spreading.take_commands(), *self.client_lists.take_size()]
         # Sort by type, because only consecutive commands of one type share a message to the relay process. Entries of
         # different types do not depend on each other.
-        commands, self._commands = sorted(self._commands, key=_TYPE_NAME), []
+        commands = sorted(self._commands, key=_TYPE_NAME)
+        self._commands = []
         self._uncommitted |= bool(commands)
         if may_commit and self._uncommitted and (urgent or not self._pending(maps=not self.committed)):
             self._serial += 1
@@ -444,7 +447,8 @@ class Planner:
         if planned is None:
             if rule is None:
                 return _READ_WORK
-            planned = self._planned[address] = _Planned(address, address.packed)
+            planned = _Planned(address, address.packed)
+            self._planned[address] = planned
             self._commands.append(ServiceAddress(planned.packed))
         all_parts = rule is not None and address.version not in self.connection_relaying_only
         spread = self._view.spread(address) if all_parts else None
@@ -474,7 +478,8 @@ class Planner:
 
     def _set_dependencies(self, planned: _Planned) -> None:
         if self.dependencies.enabled:
-            address, next_hops = planned.address, {hop.shortlist: hop.successor for hop in planned.hops}
+            address = planned.address
+            next_hops = {hop.shortlist: hop.successor for hop in planned.hops}
             self.dependencies.set_address(address, planned.rule, next_hops, self._spreading.rule_of(address))
 
     def _set_rule(self, planned: _Planned, rule: GroupRule | None) -> None:
@@ -484,12 +489,14 @@ class Planner:
         With externalTrafficPolicy Local they are also recorded when only the owner changes, because the address moves
         some time after the edit, once the new endpoints are usable.
         """
-        address, before = planned.address, planned.rule
+        address = planned.address
+        before = planned.rule
         if rule is None:
             self._former_owners.forget(address)
             planned.rule = None
             return
-        owner, edited = self._view.owner(address), rule != before
+        owner = self._view.owner(address)
+        edited = rule != before
         local = rule.candidates is not None
         ending = (self._view.ending_nodes(address) or _NOBODY) if local else _NOBODY
         # Record former owners only after the first Commit. Earlier owner changes are not real moves: the speaker is
@@ -503,7 +510,8 @@ class Planner:
                 self._former_owners.add(address, moved - ending, self._now)
         planned.owner, planned.ending, former = owner, ending, self._former_owners.of(address)
         if edited or former != planned.former_owners:
-            planned.rule, planned.former_owners = rule, former
+            planned.rule = rule
+            planned.former_owners = former
             for hop in planned.hops:
                 hop.shortlist = Shortlist(rule, former)
 
@@ -519,7 +527,8 @@ class Planner:
 
     def _write_ports(self, planned: _Planned, views: Iterable[ServiceView]) -> None:
         services = filter(None, (self._view.services.get(each.key) for each in views))
-        before, ports = planned.single_datagram_ports, _NO_PORTS.union(*map(single_datagram_ports, services))
+        before = planned.single_datagram_ports
+        ports = _NO_PORTS.union(*map(single_datagram_ports, services))
         if ports != before:
             planned.single_datagram_ports = ports
             self._commands += (
@@ -543,7 +552,8 @@ class Planner:
             # Skip a link that no longer exists. `_read` removes its entries when it replans the address.
             if (members := self._links.get(hop.link)) is None:
                 continue
-            shortlist, nodes = hop.shortlist, members.nodes
+            shortlist = hop.shortlist
+            nodes = members.nodes
             if released := bool(hop.before_loss) and not awaited and not self._has_vacancy(planned, hop):
                 hop.before_loss = ()
             if spread:
@@ -557,7 +567,8 @@ class Planner:
             before = (shortlist.listed, hop.successor) if self.dependencies.enabled else None
             work += shortlist.update(nodes, self._uncounted)
             group = hop.group()
-            hop.successor = node = shortlist.next_hop(group, self._view.node)
+            node = shortlist.next_hop(group, self._view.node)
+            hop.successor = node
             if before and before != (shortlist.listed, node):
                 self._set_dependencies(planned)
             via = members.addresses[node] if node is not None else None
@@ -571,7 +582,8 @@ class Planner:
 
     def _write(self, planned: _Planned, hop: _Hop, via: bytes | None, *, large: bool) -> None:
         if via != hop.via or large != hop.large:
-            hop.via, hop.large = via, large
+            hop.via = via
+            hop.large = large
             entry = NextHop(hop.link.interface, planned.packed, via or planned.packed, large, via is not None)
             self._commands.append(entry)
 

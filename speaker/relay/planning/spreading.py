@@ -139,7 +139,9 @@ class SpreadPlanner:
     ) -> None:
         """Set the nodes that may get new connections, those in maintenance, and those of them that are only cordoned."""
         if (eligible, maintenance, cordoned) != (self._eligible, self._maintenance, self._cordoned):
-            self._eligible, self._maintenance, self._cordoned = eligible, maintenance, cordoned
+            self._eligible = eligible
+            self._maintenance = maintenance
+            self._cordoned = cordoned
             self._queue_maps()
 
     def set_proven(self, proven: Mapping[Link, Mapping[str, bytes]]) -> None:
@@ -165,14 +167,17 @@ class SpreadPlanner:
         if known is None:
             if how is None or not links:
                 return
-            known = self._addresses[address] = _Spread(how)
+            known = _Spread(how)
+            self._addresses[address] = known
         if how is None and links:
             self._lingering.setdefault(address, self._now + LINGER_S)
         else:
             self._lingering.pop(address, None)
-        known.how, known.other_ports = how or known.how, other_ports if links else frozenset()
+        known.how = how or known.how
+        known.other_ports = other_ports if links else frozenset()
         had_maps = bool(self._maps)
-        before, known.wanted = known.wanted, {link: self._map(link, known.how.rule) for link in links}
+        before = known.wanted
+        known.wanted = {link: self._map(link, known.how.rule) for link in links}
         for each in before.values():
             each.wanted_by.remove(address)
             each.namespaces[known.namespace] -= 1
@@ -208,7 +213,8 @@ class SpreadPlanner:
 
     def step(self, allowed: int) -> bool:
         """Compute bucket maps for an estimated `allowed` microseconds. Return whether a map was finished."""
-        work, finished = 0, False
+        work = 0
+        finished = False
         while self._contested:
             self._share_out(self._contested.pop())
         while work < allowed and (each := self._next_map()):
@@ -228,7 +234,8 @@ class SpreadPlanner:
             if each.written != self._inputs(each):
                 self._stale[each] = None
             if not each.ready:
-                each.ready = finished = True
+                each.ready = True
+                finished = True
                 for address in each.wanted_by:
                     self._write(address)
                 self._admit_waiting()
@@ -236,7 +243,8 @@ class SpreadPlanner:
 
     def take_commands(self) -> list[Command]:
         """Return the rule changes that have accumulated since the last call."""
-        commands, self._commands = self._commands, []
+        commands = self._commands
+        self._commands = []
         return commands
 
     def shares(self, address: Address) -> dict[Link, dict[str, float]]:
@@ -293,7 +301,8 @@ class SpreadPlanner:
     def _give_number(self, waiting: _Map, number: int) -> None:
         del self._waiting[waiting.link.version][waiting]
         waiting.number = number
-        self._numbered[waiting] = self._new[waiting] = None
+        self._numbered[waiting] = None
+        self._new[waiting] = None
 
     def _admit_waiting(self) -> None:
         """Give each waiting bucket map one of the MAX_MAPS slots in the rules. If too few are free, `step` chooses."""
@@ -371,7 +380,8 @@ class SpreadPlanner:
         served = self._in_line[-1:]
         line = sorted(dict.fromkeys(chain(self._in_line, first)), key=served.__contains__)
         line = [each for each in line if each in first]
-        self._in_line, self._current = line[1:] + line[:1], first[line[0]] if line else None
+        self._in_line = line[1:] + line[:1]
+        self._current = first[line[0]] if line else None
         return self._current
 
     def _rewrite_in_place(self, outdated: _Map) -> None:
@@ -384,7 +394,8 @@ class SpreadPlanner:
         if successor.number or not outdated.used_by <= successor.wanted_by:
             return
         self._give_number(successor, outdated.number)
-        successor.written, successor.used_by = outdated.written, outdated.used_by
+        successor.written = outdated.written
+        successor.used_by = outdated.used_by
         del self._maps[link, outdated.rule]
         for queue in (self._numbered, self._new, self._stale):
             queue.pop(outdated, None)
@@ -395,7 +406,8 @@ class SpreadPlanner:
 
     def _write(self, address: Address) -> None:
         """Switch the address to those of its maps that are ready, and bring its entries up to date."""
-        known, lingering = self._addresses[address], address in self._lingering
+        known = self._addresses[address]
+        lingering = address in self._lingering
         before = known.used
         known.used = {link: each for link, each in before.items() if link in known.wanted and each.number}
         known.used.update((link, each) for link, each in known.wanted.items() if each.ready)

@@ -32,7 +32,8 @@ class SpreadPorts:
         wanted: set[ServicePort | PortsListed] = set()
         before = self._written.pop(address, set()) if self._written else set()
         if spread is not None:
-            self._written[address] = wanted = {PortsListed(address.packed)}
+            wanted = {PortsListed(address.packed)}
+            self._written[address] = wanted
             for key in self._view.users(address):
                 service = self._view.services.get(key)
                 ports = service.spec.ports if service is not None else []

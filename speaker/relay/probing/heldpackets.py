@@ -27,7 +27,8 @@ class HeldPackets:
         """Return a request for the rules' packet counters, if one is due."""
         results = self._records.results()
         if results.majority or not results.awaited:
-            self._read_at = self._count = None
+            self._read_at = None
+            self._count = None
         elif self._read_at is None or now >= self._read_at:
             self._read_at = now + SILENT_S
             return [ReadCounters()]

@@ -31,7 +31,9 @@ class Voters:
     """The nodes whose replies count: those with a speaker, dead or alive, or in a large cluster a sample of them."""
 
     def __init__(self, table: TargetTable, members: Membership) -> None:
-        self._table, self._selection, self._members = table, table.selection, members
+        self._table = table
+        self._selection = table.selection
+        self._members = members
         self._wide_since: float | None = None
         """When the majority check switched to its larger sample of nodes. None while that sample is not in use.
 
@@ -76,7 +78,8 @@ class Voters:
 
         A ring member that has never answered a ping also passes, because a firewall may drop its pings.
         """
-        targets, present = self._table.by_node, self._members.present
+        targets = self._table.by_node
+        present = self._members.present
         return [
             any(each.misses < MISSES and each.answered_at >= since for each in targets[name])
             or (name in present and not any(each.answered for each in targets[name]))

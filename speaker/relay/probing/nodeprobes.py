@@ -141,21 +141,26 @@ class NodeProbes:
         """
         speakers = frozenset(nodes)
         if changed := speakers ^ self.members.speakers:
-            self.members.speakers, self._recount, self._host_addresses = speakers, True, None
+            self.members.speakers = speakers
+            self._recount = True
+            self._host_addresses = None
             self.table.selection.members_changed(changed)
             self.table.select((), now)
             self._nodes_changed(now)
 
     def set_hosts(self, nodes: frozenset[str], now: float) -> None:
         """Set the nodes that may have endpoints to avoid. Those without a speaker are probed more often."""
-        new, self._hosts, self._host_addresses = nodes - self._hosts, nodes, None
+        new = nodes - self._hosts
+        self._hosts = nodes
+        self._host_addresses = None
         for name in filter(self.members.without_speaker, new):
             for target in self.table.by_node.get(name, ()):
                 target.due = min(target.due, self._next_host_round(now))
 
     def set_members(self, members: Mapping[str, MemberState], now: float) -> None:
         """Replace the list of ring members."""
-        had_ring, self.members.ring = self.members.ring, True
+        had_ring = self.members.ring
+        self.members.ring = True
         self.records.forget_results()
         for name in sorted(self.members.present | members.keys()):
             state = members.get(name, MemberState.DEAD)
@@ -167,7 +172,8 @@ class NodeProbes:
     def member_changed(self, name: str, state: MemberState, now: float) -> None:
         """Record a ring member's new state, and probe it at once."""
         moved = state.present != (name in self.members.present)
-        self._recount, self._host_addresses = True, None
+        self._recount = True
+        self._host_addresses = None
         if state.present:
             self.members.present.add(name)
             self.members.lost.discard(name)
@@ -206,7 +212,8 @@ class NodeProbes:
     def show_forwarding(self, nodes: KeysView[str]) -> None:
         """Set the nodes that miss pings but whose Pods answer SYN probes. This affects only /status and the log."""
         if nodes != self._forwarding:
-            changed, self._forwarding = self._forwarding ^ nodes, frozenset(nodes)
+            changed = self._forwarding ^ nodes
+            self._forwarding = frozenset(nodes)
             for name in sorted(changed):
                 for target in self.table.by_node.get(name, ()):
                     self._show(target)
@@ -225,11 +232,13 @@ class NodeProbes:
         if target is None or (target.sequence - reply.sequence) & 0xFFFF >= _REPLY_WINDOW:
             return
         if target.misses:
-            self._unpinged, self._recount = None, True
+            self._unpinged = None
+            self._recount = True
         # Without a majority, recount after any reply: a node just added to the larger sample counts only once it
         # replies.
         self._recount |= not self.records.majority
-        name, again = target.place.node, target.state is State.SILENT
+        name = target.place.node
+        again = target.state is State.SILENT
         target.record_reply(reply, now)
         target.outlives_speaker = name in self.members.lost
         if again:
@@ -271,7 +280,8 @@ class NodeProbes:
             if self.table.selection.partial and self._stop_if_unneeded(target.place.node, now):
                 continue
             if target.echo_pending and now - target.due > LATE_S and not target.excused:
-                target.excused, target.due = True, now + RETRY_S
+                target.excused = True
+                target.due = now + RETRY_S
             else:
                 self._count_miss(target, now)
                 probed.append(target)
@@ -291,7 +301,8 @@ class NodeProbes:
 
     def take_outputs(self) -> list[Output]:
         """The probes to send, and the changes of state."""
-        outputs, self._outputs = self._outputs, []
+        outputs = self._outputs
+        self._outputs = []
         return outputs
 
     @property
@@ -344,7 +355,9 @@ class NodeProbes:
         ]
 
     def _targets_changed(self) -> None:
-        self._unpinged, self._recount, self._host_addresses = None, True, None
+        self._unpinged = None
+        self._recount = True
+        self._host_addresses = None
         self.records.forget_results()
 
     def _rebuild(self, now: float) -> None:
@@ -374,7 +387,9 @@ class NodeProbes:
             target.due = min(target.due, now + RETRY_S)
 
     def _verify(self, target: Target, now: float) -> None:
-        target.relay_probe_misses, target.relay_probe_pending, target.failing_since = 0, False, now
+        target.relay_probe_misses = 0
+        target.relay_probe_pending = False
+        target.failing_since = now
         if target.assumed:
             target.assumed = False
             self.records.forget_results()
@@ -402,7 +417,8 @@ class NodeProbes:
 
     def _set_state(self, target: Target, state: State) -> None:
         if state is not target.state:
-            target.state, target.assumed = state, False
+            target.state = state
+            target.assumed = False
             self.records.forget_results()
             self._show(target)
 
@@ -451,14 +467,17 @@ class NodeProbes:
     def _send(self, target: Target, now: float) -> None:
         address = target.place.address.packed
         target.sequence = (target.sequence + 1) & 0xFFFF
-        silent, link = target.state is State.SILENT, target.place.link
+        silent = target.state is State.SILENT
+        link = target.place.link
         # After a lost ping, also send a relay probe. It bypasses the neighbour's input firewall, so its reply shows
         # that the node is alive.
         failing = target.state is State.ALIVE and not target.lossy
         confirms = target.echo_lost and not failing
         target.relay_probe_pending = link is not None and (confirms or self._relay_probe_due(target) <= now)
-        target.sent, target.excused = now, False
-        target.echo_pending = target.echo_lost = True
+        target.sent = now
+        target.excused = False
+        target.echo_pending = True
+        target.echo_lost = True
         self._outputs.append(Probe(Kind.ECHO, address, target.sequence))
         if link is not None and target.relay_probe_pending:
             self._outputs.append(Probe(Kind.PROOF, address, target.sequence, service=self._service_on(link)))

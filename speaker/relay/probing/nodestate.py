@@ -148,7 +148,10 @@ class NodeRecords:
         node_object: Callable[[str], Node],
         grace_s: float,
     ) -> None:
-        self._table, self._members, self._voters, self._node_object = table, members, voters, node_object
+        self._table = table
+        self._members = members
+        self._voters = voters
+        self._node_object = node_object
         self._period_s = grace_s - DETECTION_S
         self._records: dict[str, NodeRecord] = {}
         self.majority = True
@@ -163,7 +166,8 @@ class NodeRecords:
     def pings_failed(self, target: Target, now: float) -> None:
         """Begin a node's grace period, because its address `target` has become unreachable."""
         # A node that never answered, or whose speaker has shut down, is not expected back with open connections.
-        name, members = target.place.node, self._members
+        name = target.place.node
+        members = self._members
         record = self._record(name)
         had_connections = target.answered or _is_awaited(record)
         may_return = members.has_speaker(name) and name not in members.left
@@ -185,7 +189,9 @@ class NodeRecords:
         if (grace := record.grace) is not None:
             if again:
                 # Give the node time to pass its relay probes.
-                grace.until, grace.overdue, self._results = max(grace.until, now + RETURN_S), False, None
+                grace.until = max(grace.until, now + RETURN_S)
+                grace.overdue = False
+                self._results = None
                 grace.last_misses.clear()
             verified = all(each.state is State.PROVEN for each in self._table.by_node[name])
             if relays and verified and record.state is not NodeState.UNRESPONSIVE:
@@ -203,11 +209,13 @@ class NodeRecords:
         begins = False
         if target.state is State.SILENT and not grace.overdue:
             if begins := now > grace.last_pings_at + LAST_PINGS_S:
-                grace.last_pings_at, grace.last_misses = now, {}
+                grace.last_pings_at = now
+                grace.last_misses = {}
             address = target.place.address.packed
             grace.last_misses[address] = grace.last_misses.get(address, -1) + 1
         if self._is_over(target.place.node, grace, now):
-            record.grace = self._results = None
+            record.grace = None
+            self._results = None
             self._update(target.place.node, now)
         return begins
 
@@ -254,7 +262,9 @@ class NodeRecords:
         """
         if self.has_majority() == self.majority:
             return ()
-        self.majority, self._results, self._clients_since = not self.majority, None, math.inf
+        self.majority = not self.majority
+        self._results = None
+        self._clients_since = math.inf
         if not self.majority:
             self._minority_at = now
             return ()
@@ -298,7 +308,8 @@ class NodeRecords:
         """Return what the records say about all nodes. The same object is returned while nothing has changed."""
         if self._results is None:
             silent, returning = self._nodes_in(_UNREACHABLE), self._nodes_in(_BOOTING)
-            avoided, targets = silent | returning, self._table.by_node
+            avoided = silent | returning
+            targets = self._table.by_node
             graces = [(name, each.grace) for name, each in self._records.items() if each.grace is not None]
             frozen = self._nodes_in({NodeState.FROZEN})
             proven, filtering = self._table.proven(excluded=frozen)
@@ -328,7 +339,8 @@ class NodeRecords:
         record = self._record(name)
         silent = all(each.state is State.SILENT for each in targets)
         doubted = name in self._members.suspected or self._members.missing_from_ring(name)
-        agreed, record.ring_agrees = record.ring_agrees, silent and doubted
+        agreed = record.ring_agrees
+        record.ring_agrees = silent and doubted
         if record.ring_agrees and not agreed:
             # Pings may have been failing for a long time because of a firewall. So restart the grace period now.
             self._begin_grace(record, now, awaited=_is_awaited(record))
@@ -364,7 +376,10 @@ class NodeRecords:
 
     def _enter(self, name: str, state: NodeState, now: float) -> None:
         record = self._records[name]
-        before, record.state, record.entered_at, self._results = record.state, state, now, None
+        before = record.state
+        record.state = state
+        record.entered_at = now
+        self._results = None
         record.boot_until = math.inf
         if state is NodeState.RETURNING:
             record.boot_until = now + (BOOT_S if self._members.without_speaker(name) else SLOW_BOOT_S)
@@ -373,7 +388,8 @@ class NodeRecords:
         elif state in _UNREACHABLE and before not in _UNREACHABLE | _BOOTING:
             record.silent_since = now
         elif state is NodeState.UNRESPONSIVE and before not in _KERNEL_ONLY:
-            record.responder_misses, record.responder_answered = 0, False
+            record.responder_misses = 0
+            record.responder_answered = False
             self._begin_grace(record, now, awaited=False)
 
     def _may_have_rebooted(self, name: str, now: float) -> bool:
@@ -390,7 +406,8 @@ class NodeRecords:
         return lost and self._node_object(name).silent
 
     def _begin_grace(self, record: NodeRecord, now: float, *, awaited: bool) -> None:
-        record.grace, self._results = Grace(now + self._period_s - LAST_MISSES * RETRY_S, awaited), None
+        record.grace = Grace(now + self._period_s - LAST_MISSES * RETRY_S, awaited)
+        self._results = None
 
     def _is_over(self, name: str, grace: Grace, now: float) -> bool:
         """Whether a grace period whose time is up may end.
@@ -416,7 +433,8 @@ class NodeRecords:
         if self.majority:
             return self.has_majority(grace.last_pings_at - RETRY_S)
         if now > self._minority_at + SLOW_REPLY_S:
-            grace.overdue, self._results = True, None
+            grace.overdue = True
+            self._results = None
         return grace.overdue and not grace.awaited
 
     def _record(self, name: str) -> NodeRecord:

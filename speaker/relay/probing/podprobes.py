@@ -86,7 +86,9 @@ class PodProbes:
         namespaces_on: Callable[[str], Iterable[str]],
         endpoints_on: Callable[[str, str, set[bytes]], Sequence[Listed] | None],
     ) -> None:
-        self._node_probes, self._members, self._records = neighbours, neighbours.members, neighbours.records
+        self._node_probes = neighbours
+        self._members = neighbours.members
+        self._records = neighbours.records
         self._namespaces_on = namespaces_on
         self._endpoints_on = endpoints_on
         self._unpinged: Mapping[str, bytes] = {}
@@ -149,7 +151,8 @@ class PodProbes:
         """Bring forward the SYN probes of a node's Pods, after it has missed a heartbeat or changed state in the ring."""
         for check in self._by_node.get(node, {}).values():
             if not self._members.missing_from_ring(node):
-                check.outlives_speaker, check.booting_until = False, -math.inf
+                check.outlives_speaker = False
+                check.booting_until = -math.inf
                 self._set_answers(check, now, answers=check.answers)
             self._judge(check, now)
             self._set_due(check, min(check.due, max(now, check.sent + RETRY_S)))
@@ -162,14 +165,18 @@ class PodProbes:
             # A reset may come from the rebooted kernel. Only an accepted SYN shows that the Pod is there.
             if reply.endpoint is not None and not reply.refused:
                 check.serving.add(reply.endpoint.address)
-                check.pending, check.outdated, self._results = False, True, None
+                check.pending = False
+                check.outdated = True
+                self._results = None
                 self._set_due(check, min(check.due, max(now, check.sent + RETRY_S)))
             return
         returns = not check.answers and check.misses >= ENDPOINT_MISSES and reply.endpoint in check.missed
         if returns and check.node in self._records.results().avoided:
             check.booting_until = now + BOOT_S
         check.missed.clear()
-        check.misses, check.pending, check.heard = 0, False, reply.endpoint
+        check.misses = 0
+        check.pending = False
+        check.heard = reply.endpoint
         self._records.end_postponement(check.node, check.namespace)
         check.outlives_speaker = self._members.missing_from_ring(check.node)
         self._set_answers(check, now, answers=True)
@@ -185,7 +192,8 @@ class PodProbes:
                 self._set_due(check, now + RETRY_S)
                 continue
             if now >= self._round_ends:
-                self._round_ends, self._left = now + RETRY_S, SYNS_A_ROUND
+                self._round_ends = now + RETRY_S
+                self._left = SYNS_A_ROUND
             self._left -= 1
             self._count_miss(check, now)
             self._send(check, now)
@@ -203,7 +211,8 @@ class PodProbes:
 
     def take_outputs(self) -> list[Probe]:
         """The SYNs to send."""
-        outputs, self._outputs = self._outputs, []
+        outputs = self._outputs
+        self._outputs = []
         return outputs
 
     def results(self) -> ResultsByNamespace:
@@ -226,11 +235,14 @@ class PodProbes:
         return self._results[1]
 
     def _follow_pings(self, now: float) -> None:
-        unpinged, returning = self._node_probes.unpinged(), self._records.results().returning
+        unpinged = self._node_probes.unpinged()
+        returning = self._records.results().returning
         if unpinged is self._unpinged and returning == self._returning:
             return
         turned = returning.keys() ^ self._returning.keys()
-        self._unpinged, self._returning, self._results = unpinged, returning, None
+        self._unpinged = unpinged
+        self._returning = returning
+        self._results = None
         for node in self._by_node.keys() - unpinged.keys() - returning.keys():
             self._answering.pop(node, None)
             for check in self._by_node.pop(node).values():
@@ -314,7 +326,9 @@ class PodProbes:
         If the node is unreachable and its grace period is over, Pods that do not answer get a new grace period before
         their connections are reset.
         """
-        check.misses, check.pending, check.failing_since = 0, False, now
+        check.misses = 0
+        check.pending = False
+        check.failing_since = now
         check.missed.clear()
         check.booting_until = -math.inf
         nodes = self._records.results()
@@ -327,7 +341,8 @@ class PodProbes:
 
         Endpoints without a missed probe are preferred, and among those the endpoint that answered most recently.
         """
-        before, check.outdated = check.endpoints or (), False
+        before = check.endpoints or ()
+        check.outdated = False
         pods = self._endpoints_on(check.node, check.namespace, check.serving)
         check.ports = {pod[0]: pod for pod in pods or ()}
         found = None if pods is None else list(check.ports)
@@ -345,7 +360,8 @@ class PodProbes:
     def _send(self, check: _NamespaceProbe, now: float) -> None:
         if check.outdated:
             self._read_endpoints(check, now)
-        check.sent, check.excused = now, False
+        check.sent = now
+        check.excused = False
         if check.endpoints:
             check.pending = True
             endpoint = check.endpoints[check.next_endpoint % len(check.endpoints)]

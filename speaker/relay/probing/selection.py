@@ -56,7 +56,9 @@ class Selection:
     """
 
     def __init__(self, node: str, members: Membership, nodes: NodeList, needs: Needs) -> None:
-        self._node, self._members, self._nodes = node, members, nodes
+        self._node = node
+        self._members = members
+        self._nodes = nodes
         self.needs: Final = needs
         self.partial = False
         """Whether the cluster is so large that only some nodes are probed."""
@@ -79,8 +81,10 @@ class Selection:
 
     def places_changed(self, now: float) -> None:
         """Recompute the selection after `NodeList.locate` has updated the nodes' addresses."""
-        members, places = self._members, self._nodes.places
-        before, self.partial = self.partial, members.ring and len(places) >= ALL_UP_TO
+        members = self._members
+        places = self._nodes.places
+        before = self.partial
+        self.partial = members.ring and len(places) >= ALL_UP_TO
         if self.partial and not before:
             # A speaker that has a Pod but was never seen in the ring may just be restarting, with its nftables rules
             # still in place. So assume for RESTART_S that its node can relay packets.
@@ -88,7 +92,8 @@ class Selection:
                 self._assume(name, until=now + RESTART_S)
         sizes = Counter(place.link for found in places.values() for place in found)
         self._large_links = {link for link, size in sizes.items() if link and size >= ALL_UP_TO}
-        self._sample, self.assumed_addresses = None, {}
+        self._sample = None
+        self.assumed_addresses = {}
         self._unneeded_since = {name: at for name, at in self._unneeded_since.items() if name in places}
         self.members_changed({*self._circle, *places})
         for name in self._assumed:
@@ -101,7 +106,8 @@ class Selection:
             votes = self.partial and listed and self._members.has_speaker(name)
             if votes != (name in self._circle):
                 (self._circle.add if votes else self._circle.remove)(name)
-                self._sample, self._voters = None, {}
+                self._sample = None
+                self._voters = {}
 
     def set_foreign(self, name: str, *, foreign: bool) -> None:
         """Set whether a member runs MetalLB, or a release that may lack the relay. If so, it is always probed."""
@@ -125,7 +131,8 @@ class Selection:
 
     def set_wide(self, *, wide: bool) -> None:
         """Set whether the majority check uses the larger sample of WIDE_SAMPLE nodes."""
-        self._wide, self._sample = wide, None
+        self._wide = wide
+        self._sample = None
 
     def sample(self) -> frozenset[str]:
         """Return the nodes that are probed to check that a majority is reachable, and that large segments can relay."""

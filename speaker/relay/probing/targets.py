@@ -80,7 +80,9 @@ class Target:
 
     def record_reply(self, reply: Probe, now: float) -> None:
         """Record a reply to any kind of probe. Call it before updating `state`."""
-        self.misses, self.echo_pending, self.answered_at = 0, False, now
+        self.misses = 0
+        self.echo_pending = False
+        self.answered_at = now
         self.echo_lost &= reply.kind is not Kind.ECHO
         # A lossy neighbour may miss more probes, and its grace period is extended. So ignore loss once it has failed
         # its probes, or that extension might never end.
@@ -99,7 +101,8 @@ def assumed_target(place: Place, now: float, *, relays: bool, answers: bool) -> 
     With `relays`, it is assumed to accept relayed packets. With `answers`, it is treated as having answered a ping
     long ago.
     """
-    state, answered_at = State.PROVEN if relays else State.PROBING, _LONG_AGO if answers else -math.inf
+    state = State.PROVEN if relays else State.PROBING
+    answered_at = _LONG_AGO if answers else -math.inf
     return Target(place, now, now, state, shown=state, answered_at=answered_at, assumed=relays)
 
 

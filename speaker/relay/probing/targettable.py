@@ -29,7 +29,8 @@ class TargetTable:
     """
 
     def __init__(self, node: str, members: Membership, needs: Needs, on_change: Callable[[], None]) -> None:
-        self._members, self._on_change = members, on_change
+        self._members = members
+        self._on_change = on_change
         self.nodes = NodeList(node)
         self.selection = Selection(node, members, self.nodes, needs)
         self.segments: Collection[LocalSegment] = ()
@@ -40,11 +41,14 @@ class TargetTable:
 
     def rebuild(self, now: float) -> None:
         """Recompute which addresses are probed. An address that stays keeps its probe results."""
-        before, selection = self.nodes.places, self.selection
+        before = self.nodes.places
+        selection = self.selection
         self.nodes.locate(self.segments, self.versions, self._members.present)
         selection.places_changed(now)
-        known, former = self.by_address, self.by_node
-        self.by_address, self.by_node = {}, {}
+        known = self.by_address
+        former = self.by_node
+        self.by_address = {}
+        self.by_node = {}
         self._on_change()
         for name, found in self.nodes.places.items():
             if name in former or (
@@ -108,7 +112,8 @@ class TargetTable:
 
         A neighbour that is not probed is assumed to relay, provided that another one on its link passes relay probes.
         """
-        targets, assumed = self.by_address.values(), self.selection.assumed_addresses
+        targets = self.by_address.values()
+        assumed = self.selection.assumed_addresses
         proven = {link: dict(found) for link, found in assumed.items() if link in working_links(targets)}
         filtering: dict[Link, frozenset[str]] = {}
         passing: set[Link] = set()
@@ -143,7 +148,8 @@ class TargetTable:
             assumed = self.selection.is_assumed(name)
             seen = assumed and (name in self._members.present or name in self._members.lost)
             for place in self.nodes.places[name]:
-                relays, answers = assumed and place.link in working, seen and place.link in answering
+                relays = assumed and place.link in working
+                answers = seen and place.link in answering
                 self._add(assumed_target(place, now, relays=relays, answers=answers))
         self._on_change()
 

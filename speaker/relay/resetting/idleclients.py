@@ -32,7 +32,8 @@ class IdleClients:
         dead = frozenset() if waits else (results.dead | results.frozen) - results.in_grace
         commands = [self._probed.pop(node)._replace(stop=True) for node in sorted(self._probed.keys() - dead)]
         for node in () if behind else sorted(dead - self._probed.keys()):
-            command = self._probed[node] = ProbeClients(self._number_of(node))
+            command = ProbeClients(self._number_of(node))
+            self._probed[node] = command
             self._counts.expect(command.order, node, ResetKind.THROUGH_NODE, now)
             commands.append(command)
         return commands

@@ -88,7 +88,8 @@ class ResetCounts:
 
     def expect(self, order: Order, node: str, kind: ResetKind, now: float) -> None:
         """Register a reset command, so that the connections it ends are counted for `node` and `kind`."""
-        self._expected[order], self._expected_until = (node, kind), now + EXPECTED_S
+        self._expected[order] = (node, kind)
+        self._expected_until = now + EXPECTED_S
 
     def receive(self, event: ConnectionsReset, now: float) -> None:
         """Add the connections that the relay process reports as reset to the totals and to the dead node's summary.
@@ -112,7 +113,8 @@ class ResetCounts:
         ended = [node for node, summary in self._open.items() if now >= summary.due]
         self._outputs += map(self._open.pop, ended)
         if self._expected_until is not None and now >= self._expected_until:
-            self._expected, self._expected_until = {}, None
+            self._expected = {}
+            self._expected_until = None
 
     def next_deadline(self) -> float | None:
         """When `handle_timer` is due."""
@@ -120,7 +122,8 @@ class ResetCounts:
 
     def take_outputs(self) -> list[DeathSummary]:
         """Return and clear the summaries of dead nodes' reset connections that are ready to be logged."""
-        outputs, self._outputs = self._outputs, []
+        outputs = self._outputs
+        self._outputs = []
         return outputs
 
     def _summary(self, node: str, not_before: float) -> DeathSummary:

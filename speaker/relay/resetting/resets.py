@@ -198,7 +198,8 @@ class Resets:
 
     def set_marked(self, nodes: Mapping[str, MarkedNode], now: float) -> None:
         """Set the Pods that the reporter has marked as not ready, by dead node."""
-        before, self._marked = self._marked, nodes
+        before = self._marked
+        self._marked = nodes
         self._update_targets([node for node in self._deaths if before.get(node) != nodes.get(node)], now)
 
     def follow(self, now: float) -> None:
@@ -221,7 +222,8 @@ class Resets:
             # If the node was recently found dead but has not rebooted since, that was a false positive. This time, wait
             # for the grace period before resetting the connections to its API server.
             patient = node in self._returned and self._returned[node][0] == boot
-            death = self._deaths[node] = _Death(node, next(self._numbers), boot, now, patient)
+            death = _Death(node, next(self._numbers), boot, now, patient)
+            self._deaths[node] = death
             self._outputs.append(ListConnections(death.number))
             self._counts.begin(node, now)
         for node, death in self._deaths.items():
@@ -279,7 +281,8 @@ class Resets:
 
     def take_outputs(self) -> list[Probe | ResetCommand | ApiServerDead]:
         """Return the SYN probes, the reset commands and the notices of dead API servers, in order."""
-        outputs, self._outputs = self._outputs, []
+        outputs = self._outputs
+        self._outputs = []
         return outputs
 
     # Tracking the API servers and Pods on dead nodes whose connections may have to be reset
@@ -345,7 +348,10 @@ class Resets:
     def _stop(self, target: _Target) -> None:
         if target.sweep_until is not None:
             self._outputs.append(StopResets(target.death.number, *target.key))
-        target.due, target.sweep_until, target.refused, target.waits = math.inf, None, False, False
+        target.due = math.inf
+        target.sweep_until = None
+        target.refused = False
+        target.waits = False
 
     def _remove(self, target: _Target) -> None:
         self._stop(target)
@@ -375,7 +381,8 @@ class Resets:
         if not due:
             return False
         due.sort(key=lambda target: (target.kind is not ResetKind.API_SERVER, target.due))
-        probing = self._round = _Round(due[:TARGETS_A_ROUND], now)
+        probing = _Round(due[:TARGETS_A_ROUND], now)
+        self._round = probing
         for target in probing.targets:
             target.waits = False
         self._send(probing, now)
@@ -427,15 +434,18 @@ class Resets:
         if not death.active:
             return
         if target.sweep_until is None:
-            target.sweep_until, self._sweep_at = now + SWEEP_S, min(self._sweep_at, now)
+            target.sweep_until = now + SWEEP_S
+            self._sweep_at = min(self._sweep_at, now)
         has_replacement = self._has_replacement(target)
         at_once = target.kind is ResetKind.API_SERVER and has_replacement and not death.patient
         if not at_once and since < death.released_at:
-            target.due, target.waits = death.released_at, True
+            target.due = death.released_at
+            target.waits = True
             return
         own_ports: Collection[int] = ()
         if target.kind is ResetKind.API_SERVER and not target.others_reset:
-            own_ports, target.others_reset = self._options.own_ports(), True
+            own_ports = self._options.own_ports()
+            target.others_reset = True
             self._outputs.append(ApiServerDead())
         target.due = now + self._options.rng.uniform(*OWN_DELAY_S) if own_ports else math.inf
         if has_replacement and not target.refused:

@@ -170,7 +170,8 @@ class Program:
     async def run(self):
         while True:
             self.wake.clear()
-            calls, self.calls = self.calls, []
+            calls = self.calls
+            self.calls = []
             for call in calls:
                 call()
             while self.decider.pending:

@@ -36,7 +36,8 @@ class Stage:
 
     def __init__(self, hosts, directory, stack):
         self.network = stack.enter_context(network([NODE, *hosts]))
-        self.directory, self.stack = directory, stack
+        self.directory = directory
+        self.stack = stack
         self.routers = {}
         self.speaker = None
         for number, host in enumerate(self.network.hosts.values(), 1):
@@ -114,7 +115,9 @@ class Stage:
 
     async def watch(self, name):
         """Returns a function that tells which destinations the router's kernel has lost since."""
-        host, output, probe = self.network.hosts[name], self.directory / f"lost-{name}", "198.19.255.255"
+        host = self.network.hosts[name]
+        output = self.directory / f"lost-{name}"
+        probe = "198.19.255.255"
         self.stack.enter_context(monitoring(host, output))
 
         def lost():

@@ -64,7 +64,8 @@ neighbor 198.18.0.1 activate
 )
 async def test_a_session_that_never_comes_says_why_once(names, tmp_path):
     async with stage(names, tmp_path) as on:
-        peers, expected = [], {}
+        peers = []
+        expected = {}
         for name in names:
             kind, there, here, error = FAILURES[name]
             if kind is not None:

@@ -38,7 +38,8 @@ async def test_routers_turn_to_the_other_node_while_they_still_have_the_route(as
         )
         for name in KINDS:
             await on.add(name, asn=asn, router={"neighbours": neighbours})
-        peers, pool = [on.peer(name, asn=asn) for name in KINDS], POOL % preference
+        peers = [on.peer(name, asn=asn) for name in KINDS]
+        pool = POOL % preference
 
         async def next_hops():
             return {name: await used(router) for name, router in on.routers.items()}

@@ -132,7 +132,8 @@ async def test_bgp_and_bfd_keep_to_a_plain_device_that_stands_in_for_a_vrf(tmp_p
 )
 async def test_a_router_that_wants_exactly_its_own_families_gets_them(active, dual, tmp_path):
     async with stage(["frr"], tmp_path) as on:
-        router, neighbour = await on.add("frr"), f"neighbor {on.address(NODE)}"
+        router = await on.add("frr")
+        neighbour = f"neighbor {on.address(NODE)}"
         lines = ["configure terminal", f"router bgp {ROUTER_AS}", f"{neighbour} strict-capability-match"]
         for version in {4, 6} - active:
             lines += [f"address-family ipv{version}", f"no {neighbour} activate", "exit-address-family"]

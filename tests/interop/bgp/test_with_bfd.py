@@ -113,11 +113,13 @@ async def test_bird_takes_a_killed_container_back_before_it_has_missed_it(tmp_pa
     """BIRD's BFD session outlasts the restart. It would expire under the new BGP session."""
     async with stage(["bird"], tmp_path) as on:
         await on.add("bird", address=NODES, bfd=DEFAULT_BFD)
-        peer, slow = on.peer("bird", bfd_profile="usual"), profile(detect_multiplier=100)
+        peer = on.peer("bird", bfd_profile="usual")
+        slow = profile(detect_multiplier=100)
         on.start(peer, pool=slow)
         await watched(on, "bird")
         await becomes(lambda: on.in_kernel("bird"), {V4, V6})
-        lost, child = await on.watch("bird"), bfd_process(on)
+        lost = await on.watch("bird")
+        child = bfd_process(on)
         on.speaker.process.send_signal(signal.SIGSTOP)
         os.kill(child, signal.SIGKILL)
         on.speaker.end(signal.SIGKILL)
@@ -130,7 +132,8 @@ async def test_bird_takes_a_killed_container_back_before_it_has_missed_it(tmp_pa
 async def test_changes_and_a_new_bfd_process_do_not_lock_the_node_out(tmp_path):
     async with stage(["bird"], tmp_path) as on:
         await behind_bird(on)
-        peer, key = on.peer("bird", bfd_profile="usual"), on.key("bird")
+        peer = on.peer("bird", bfd_profile="usual")
+        key = on.key("bird")
         on.speaker.say(
             config(peer, pool=profile(transmit_interval=400, detect_multiplier=7, passive_mode="true"))
         )
@@ -247,7 +250,9 @@ async def test_bfd_stays_with_a_deprecated_address_of_bgp_and_leaves_one_that_is
     async with stage(["bird"], tmp_path) as on:
         await on.add("bird", address="2001:2::/64", bfd=DEFAULT_BFD)
         start(on, "bird", ipv6=True)
-        old, new, node = on.address(NODE, ipv6=True), "2001:2::77", on.network.hosts[NODE]
+        old = on.address(NODE, ipv6=True)
+        new = "2001:2::77"
+        node = on.network.hosts[NODE]
         await watched(on, "bird", old)
         node.run("ip", "address", "add", f"{new}/64", "dev", "eth0", "nodad")
         node.run("ip", "address", "change", f"{old}/64", "dev", "eth0", "nodad", "preferred_lft", "0")

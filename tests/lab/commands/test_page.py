@@ -67,7 +67,8 @@ async def test_tabs_share_one_poll_and_without_a_tab_there_is_none(lab, url, bro
         return counts[ADMIN, "pods/proxy"]
 
     async def per_second(seconds: float) -> float:
-        before, began = await asked(), time.monotonic()
+        before = await asked()
+        began = time.monotonic()
         await anyio.sleep(seconds)  # the time over which requests are counted
         return (await asked() - before) / (time.monotonic() - began)
 

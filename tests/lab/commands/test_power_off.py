@@ -60,7 +60,9 @@ async def test_the_drill_measures_what_the_lab_measures(cut):
 
 
 async def test_the_page_shows_it_within_two_seconds_and_it_is_the_only_death(lab, cut, served_since):
-    page, owner, heir = cut.page, cut.owner, cut.heir
+    page = cut.page
+    owner = cut.owner
+    heir = cut.heir
     await expect(page.locator("#findings")).to_contain_text("NodeDown")
     took = await page.evaluate("window.shown") - cut.at
     print(f"shown after {took:.2f} s")

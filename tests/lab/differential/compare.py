@@ -41,7 +41,8 @@ def compare(situations, schedules, *, shrink: bool = False, trace: bool = False)
 
 
 def _play_all(kind: str, seeds, play) -> bool:
-    counts, failed = Counter(), []
+    counts = Counter()
+    failed = []
     for done, seed in enumerate(seeds, 1):
         if not play(seed, counts):
             failed.append(seed)
@@ -56,7 +57,8 @@ def _play_all(kind: str, seeds, play) -> bool:
 
 
 def _situation(site: Site, seed: int, counts: Counter, *, trace: bool) -> bool:
-    situation, worse = situation_of(seed), Counter()
+    situation = situation_of(seed)
+    worse = Counter()
     baseline = Play(site, situation, relay=False).fates()
     for port, fate in Play(site, situation, relay=True, trace=trace).fates().items():
         without = baseline[port].outcome

@@ -71,7 +71,8 @@ class FaultPlay(Speakers):
         self._ring = Ring(self.setting, self.machines)
         self._silences = Silences(self.machines, schedule.grace_s)
         self._losses = {name: ProxyLoss() for name in self.machines}
-        self._waiting, self._begun = list(schedule.faults), []
+        self._waiting = list(schedule.faults)
+        self._begun = []
         self._now_in = dict.fromkeys(self.machines, frozenset())
         """The kinds of each node's current faults."""
         self._held_until: dict[str, float] = {}
@@ -155,7 +156,8 @@ class FaultPlay(Speakers):
             self._begin(self._waiting.pop(0))
         current = [each for each in self._begun if each.kind == "death" or now < each.at_s + each.seconds]
         for name, before in self._now_in.items():
-            kinds = self._now_in[name] = frozenset(each.kind for each in current if each.node == name)
+            kinds = frozenset(each.kind for each in current if each.node == name)
+            self._now_in[name] = kinds
             if kinds != before:
                 self.note(f"{name} has {', '.join(sorted(kinds)) or 'no fault'}")
                 self._change(name, kinds, kinds ^ before)

@@ -33,19 +33,28 @@ class Flow:
     """
 
     def __init__(self, clients: "Clients", name: str, port: int, patience_s: float) -> None:
-        self.clients, self.name, self.port, self.patience_s = clients, name, port, patience_s
-        self.server, self.epoch = (VIP[clients.version], 80), clients.epoch
+        self.clients = clients
+        self.name = name
+        self.port = port
+        self.patience_s = patience_s
+        self.server = (VIP[clients.version], 80)
+        self.epoch = clients.epoch
         self.outcome = Outcome.GOES_ON
-        self.due = self.ended_at = None
-        self._wait_s = self._deadline = 0.0
+        self.due = None
+        self.ended_at = None
+        self._wait_s = 0.0
+        self._deadline = 0.0
 
     def use(self, now: float) -> None:
         if self.due is None and self.outcome is Outcome.GOES_ON:
-            self.due, self._wait_s, self._deadline = now, 0.0, now + self.patience_s
+            self.due = now
+            self._wait_s = 0.0
+            self._deadline = now + self.patience_s
 
     def use_last(self, now: float) -> None:
         """Send now, however long the backoff has become, and hang without an answer."""
-        self.due, self.patience_s = None, PATIENCE_S
+        self.due = None
+        self.patience_s = PATIENCE_S
         self.use(now)
 
     def transmit(self, now: float) -> None:
@@ -57,7 +66,8 @@ class Flow:
 
     def end(self, outcome: Outcome, now: float) -> None:
         if outcome < self.outcome:
-            self.outcome, self.ended_at = outcome, now
+            self.outcome = outcome
+            self.ended_at = now
         self.due = None
 
 
@@ -83,7 +93,10 @@ class Tcp(Flow):
         elif self.ack is None:
             if flags & _SYN and self.due is not None:
                 # A new connection counts only once its first byte has arrived too.
-                self.seq, self.ack, self._wait_s, self.due = self.seq + 1, (seq + 1) % 2**32, 0.0, now
+                self.seq = self.seq + 1
+                self.ack = (seq + 1) % 2**32
+                self._wait_s = 0.0
+                self.due = now
         elif flags & _SYN or seq != self.ack:
             # The Pods send no data, so this is a probe.
             if self.outcome is not Outcome.RESET and now >= self._probed_at + _PROBE_GAP_S:
@@ -134,7 +147,9 @@ class Clients:
     """The flows of one play."""
 
     def __init__(self, host, version: int, first_port: int) -> None:
-        self.host, self.version, self.epoch = host, version, 0
+        self.host = host
+        self.version = version
+        self.epoch = 0
         self.address = packed(address(version, CLIENTS, 2))
         self.flows: dict[int, Flow] = {}
         self._ports = itertools.count(first_port)
@@ -151,10 +166,10 @@ class Clients:
 
     def add_control(self, flow: Tcp, entry: Node, pod: Node) -> Tcp:
         """A connection to the NodePort of `entry`. Its traffic class names the Pod."""
-        control = self.flows[flow.port + CONTROLS] = Tcp(
-            self, "control", flow.port + CONTROLS, flow.patience_s
-        )
-        control.server, control.epoch = (entry.address[self.version], NODE_PORT), pod.number
+        control = Tcp(self, "control", flow.port + CONTROLS, flow.patience_s)
+        self.flows[flow.port + CONTROLS] = control
+        control.server = (entry.address[self.version], NODE_PORT)
+        control.epoch = pod.number
         return control
 
     def set_epoch(self, epoch: int) -> None:
@@ -167,7 +182,8 @@ class Clients:
         for flow in self.flows.values():
             if flow.due is not None and flow.due <= now + 1e-6:
                 flow.transmit(now + 2e-6)
-        has_sent, self._has_sent = self._has_sent, False
+        has_sent = self._has_sent
+        self._has_sent = False
         return has_sent
 
     def send(self, sender: socket.socket, data: bytes, to: tuple[str, int], epoch: int) -> None:

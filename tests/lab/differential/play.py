@@ -110,7 +110,8 @@ class Play(Speakers):
             self.on_dead_pods |= {
                 port for port in self._begun_in_cuts_on(rest) if self.site.paths[port][1] == victim
             }
-            self[victim].core = self[victim].decider = None
+            self[victim].core = None
+            self[victim].decider = None
         pairs = [(name, victim) for name in rest] + [(victim, name) for name in rest if not for_good]
         self.use(busy)
         self.advance(0.1)

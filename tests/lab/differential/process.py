@@ -24,7 +24,8 @@ from tests.lab.support.relay.relay_hosts import Node
 
 _FOR_EVER_S = 3600
 _SHORT_TIMEOUT = re.compile(r"(set (\w+) \{[^}]* timeout )(\d+)s;")
-_write, _run_script = nftables.write, nftables.run_script
+_write = nftables.write
+_run_script = nftables.run_script
 
 
 class _WouldWaitError(Exception):
@@ -37,7 +38,9 @@ class Process:
     running: "Process"
 
     def __init__(self, node: Node, clock: Callable[[], float], heard: Callable[[object], None]) -> None:
-        self._node, self.clock, self._heard = node, clock, heard
+        self._node = node
+        self.clock = clock
+        self._heard = heard
         self._links = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET | socket.SOCK_NONBLOCK)
         self._channel = Channel(self._links[0], COMMANDS, EVENTS)
         self._shell = shell._Shell(self._links[1])

@@ -29,9 +29,11 @@ class Ring:
         for pair, before in self._reached.items():
             one, other = pair
             if one not in awake:
-                self._reached[pair], self._due[pair] = None, []
+                self._reached[pair] = None
+                self._due[pair] = []
                 continue
-            reached = self._reached[pair] = silent.isdisjoint(pair)
+            reached = silent.isdisjoint(pair)
+            self._reached[pair] = reached
             if reached != before:
                 self._due[pair] = self._expected(one, other, silent, now)
             while (self._due.get(pair) or [(math.inf,)])[0][0] <= now + 1e-6:

@@ -71,7 +71,8 @@ def schedule_of(seed: int) -> Schedule:
     )
     grace_s = _draw(rng, GRACE_PERIODS_S)
     nodes = [f"n{number}" for number in range(1, len(pods) + 1)]
-    faults, at_s = [], 1.0
+    faults = []
+    at_s = 1.0
     for _ in range(rng.choice([1, 2, 2, 3])):
         faults += _episode(rng, at_s + rng.uniform(0, 4), nodes, grace_s)
         at_s = faults[-1].at_s if rng.random() < 0.25 else _end(faults)
@@ -89,7 +90,8 @@ def _episode(rng: random.Random, at_s: float, nodes: list[str], grace_s: float) 
     kind = _draw(rng, EPISODES)
     if kind == "switch":
         # All ports go down together, and return one by one.
-        kind, down_s = rng.choice(["cut", "link"]), rng.uniform(1, grace_s + 10)
+        kind = rng.choice(["cut", "link"])
+        down_s = rng.uniform(1, grace_s + 10)
         apart_s = rng.choice([0.3, 2, grace_s, 2 * grace_s])
         return [Fault(at_s, kind, node, down_s + rng.uniform(0, apart_s)) for node in nodes]
     if kind == "proxy":
@@ -128,7 +130,8 @@ class Silences:
     """The modelled ring can declare a death this long before DETECTION_S. The period is then shorter by as much."""
 
     def __init__(self, nodes, grace_s: float) -> None:
-        self._nodes, self._grace_s = set(nodes), grace_s
+        self._nodes = set(nodes)
+        self._grace_s = grace_s
         self._began: dict[str, float] = {}
         self._spans: dict[tuple[str, bool], tuple[float, float]] = {}
         """The start and end of each node's latest silence, beside a majority and beside a minority."""

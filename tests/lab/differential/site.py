@@ -48,7 +48,9 @@ class Site(Network):
         self._masquerading = {
             str(ip_address(each)): name for name, node in self.named.items() for each in node.address.values()
         }
-        self.probes, self._netfilter, self._accepted = {}, {}, []
+        self.probes = {}
+        self._netfilter = {}
+        self._accepted = []
         self._cut = set()
         self.paths: dict[int, tuple[str, str]] = {}
         """By the port of each accepted connection: the node whose kube-proxy has picked the Pod, and the Pod's node."""
@@ -89,7 +91,8 @@ class Site(Network):
 
     def set_proxy(self, name: str, *, running: bool) -> None:
         """Without kube-proxy's rules, the kernel still translates the connections that it has."""
-        node, ip = self.named[name], IP[self._setting.version]
+        node = self.named[name]
+        ip = IP[self._setting.version]
         node.nft(self._proxy(node) if running else f"flush table {ip} kube-proxy")
 
     def refused_ports(self) -> set[int]:
@@ -163,7 +166,8 @@ class Site(Network):
         Only a second choice hashes the TTL too.
         """
         setting = self._setting
-        version, ip = setting.version, IP[setting.version]
+        version = setting.version
+        ip = IP[setting.version]
         states = dict(zip(self.nodes, setting.pods, strict=False))
         for_service = f"{ip} daddr {VIP[version]} meta l4proto {{ tcp, udp }} th dport 80"
         if not setting.local:
@@ -208,7 +212,8 @@ def _firewall(version: int, kind: str) -> str:
         f"{address(version, SEGMENT, 1)}-{address(version, SEGMENT, ROUTER)}",
         f"{address(version, PODS, 1)}-{address(version, PODS + MAX_NODES, ROUTER)}",
     )
-    cluster, replies = f"{{ {', '.join(own)} }}", "ct state established,related accept"
+    cluster = f"{{ {', '.join(own)} }}"
+    replies = "ct state established,related accept"
     hook, rules = {
         "tracked-output": (
             "output",

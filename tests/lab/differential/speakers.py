@@ -38,7 +38,10 @@ class Speakers(Cluster):
 
     def __init__(self, site: Site, setting: Setting, *, relay: bool = True, trace: bool = False) -> None:
         super().__init__(len(setting.pods))
-        self.site, self.setting, self.relay, self._trace = site, setting, relay, trace
+        self.site = site
+        self.setting = setting
+        self.relay = relay
+        self._trace = trace
         self.config = _CONFIGS[setting.bgp]
         self.address = ip_address(VIP[setting.version])
         self.pods = dict(zip(self.machines, setting.pods, strict=True))
@@ -58,7 +61,9 @@ class Speakers(Cluster):
 
     def set_up(self, firewall: str = "") -> None:
         """Start the speakers, and run until the clock shows 0."""
-        setting, version, nodes = self.setting, self.setting.version, self.site.named
+        setting = self.setting
+        version = self.setting.version
+        nodes = self.site.named
         self.now = -5.0
         self.site.prepare(setting, firewall)
         for name, machine in self.machines.items():

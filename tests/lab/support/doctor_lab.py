@@ -20,7 +20,9 @@ from tests.lab.support.services import SETTINGS, resource
 
 RING_KEY = secrets.token_hex(16)
 BGP_PASSWORD = secrets.token_hex(8)
-WEB, SHOP, ROUTED = "198.18.1.1", "198.18.1.2", str(ROUTED_POOL[1])
+WEB = "198.18.1.1"
+SHOP = "198.18.1.2"
+ROUTED = str(ROUTED_POOL[1])
 ADDRESSES = {"web": WEB, "shop": SHOP, "routed": ROUTED}
 PEER = {
     "myASN": NODE_ASN,

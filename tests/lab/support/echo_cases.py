@@ -25,9 +25,11 @@ def received(echoes: EchoSocket, seconds: float = PATIENCE_S) -> list:
 def replies_and_refusals_reach_only_their_own_socket():
     a, b = Network(2).nodes
     for version in VERSIONS:
-        own, other = a.address[version], str(ip_address(b.address[version]))
+        own = a.address[version]
+        other = str(ip_address(b.address[version]))
         with a.entered():
-            echoes, relay = EchoSocket(own, PORT), ProbeSocket(version)
+            echoes = EchoSocket(own, PORT)
+            relay = ProbeSocket(version)
         for nonce in (b"12345678", bytes(8), b"\xff" * 8):
             echoes.send(other, nonce)
             assert received(echoes) == [(other, nonce)]

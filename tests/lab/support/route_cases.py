@@ -55,7 +55,8 @@ def only_ports_that_the_kernel_filters_are_skipped():
     for seed in range(first, first + 100):
         print(f"VIPRING_SEED={seed}")
         node = generate(random.Random(seed), 4)
-        host, views = host_with({**node.filters, "cni0": 0}), (*node.up, *node.down)
+        host = host_with({**node.filters, "cni0": 0})
+        views = (*node.up, *node.down)
         host.ip(
             "address add 198.19.0.1/24 dev cni0",
             *(f"address add {own} dev {view.name} noprefixroute" for view in views for own in view.addresses),
@@ -97,7 +98,8 @@ def a_late_on_link_route_makes_a_segment():
 
 @CASES.add
 def a_change_of_routes_or_filters_is_noticed():
-    host, notices = host_with({"eth0": 0}), Notices(ROUTING)
+    host = host_with({"eth0": 0})
+    notices = Notices(ROUTING)
     host.sysctl("ipv6/conf/all/disable_ipv6", 1)
     with host.entered():
         wait("the end of the links' own notices", lambda: not notices.take())

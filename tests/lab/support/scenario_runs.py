@@ -56,7 +56,8 @@ def in_background(
 ) -> Iterator[dict[str, Future[Run]]]:
     """Run scenarios one after the other in a thread. Leaving the block stops them."""
     processes: list[subprocess.Popen[str]] = []
-    starting, stopped = threading.Lock(), threading.Event()
+    starting = threading.Lock()
+    stopped = threading.Event()
 
     def run(scenario: str) -> Run:
         facts = directory / f"{scenario}.json"

@@ -60,7 +60,9 @@ class Clients:
     """The hosts of one segment. `lossy`: frames are lost; `two_s`: longest time in which two nodes take datagrams."""
 
     def __init__(self, segment: Segment, lan: int, promised: Promised, *, lossy: bool, two_s: float) -> None:
-        self._segment, self._lan, self._promised = segment, segment.lans[lan], promised
+        self._segment = segment
+        self._lan = segment.lans[lan]
+        self._promised = promised
         self._lossy = lossy
         self._two_s = two_s + PERIOD_S
         self.cut = float("-inf")
@@ -87,7 +89,9 @@ class Clients:
         """What no datagram has reached since such an owner was the only one to tell (docs/internals/limits-rare.md)."""
         self._owners: dict[Vip, tuple[list[str], float]] = {}
         self._taking: dict[Vip, dict[str, Taking]] = {}
-        self.worst_unserved = self.worst_missed = self.worst_two = 0.0
+        self.worst_unserved = 0.0
+        self.worst_missed = 0.0
+        self.worst_two = 0.0
 
     def _webs(self) -> list[Web]:
         return [web for web in self._segment.api.webs if web.lan == self._lan.number]
@@ -178,7 +182,8 @@ class Clients:
         )
 
     def _send(self, host: Host, web: Web, may_want: Callable[[Web], bool]) -> None:
-        segment, address = self._segment, web.address
+        segment = self._segment
+        address = web.address
         took = segment.datagram(host, address)
         of = (host.name, address)
         served = isinstance(took, Node) and took.answers(address)
@@ -196,7 +201,8 @@ class Clients:
         owners = segment.owners(address)
         known = self._owners.get(address)
         if known is None or known[0] != owners:
-            self._owners[address] = known = (owners, segment.now)
+            known = (owners, segment.now)
+            self._owners[address] = known
         if not owners:
             self._missed.pop(of, None)
         else:
@@ -252,10 +258,12 @@ class Clients:
 
     def _take(self, address: Vip, node: Node) -> None:
         """A node takes a datagram; two that do so by turns for too long are two owners to the clients."""
-        now, taking = self._segment.now, self._taking.setdefault(address, {})
+        now = self._segment.now
+        taking = self._taking.setdefault(address, {})
         ours = taking.get(node.name)
         if ours is None or now - ours.last > PERIOD_S or self._promised.lost_s(ours.last, now):
-            ours = taking[node.name] = Taking(now, now)
+            ours = Taking(now, now)
+            taking[node.name] = ours
         ours.last = now
         for name, theirs in taking.items():
             if theirs is not ours:

@@ -222,15 +222,18 @@ class Trial:
                 after = api.webs[-1].goes() if fault.lasts < BRIEF_S else None
             case "endpoints":
                 web = api.webs[fault.node % len(api.webs)]
-                changes, after = [web.endpoints(ready=False)], web.endpoints()
+                changes = [web.endpoints(ready=False)]
+                after = web.endpoints()
             case "move":
                 changes = [api.move(local[fault.node % len(local)])]
             case "exclude":
                 name = self.segment.nodes[fault.node].name
-                changes, after = [node_change(name, excluded=True)], node_change(name)
+                changes = [node_change(name, excluded=True)]
+                after = node_change(name)
             case "maintenance":
                 name = self.segment.nodes[fault.node].name
-                changes, after = [node_change(name, maintenance=True)], node_change(name)
+                changes = [node_change(name, maintenance=True)]
+                after = node_change(name)
             case _:
                 raise AssertionError(fault.kind)
         for change in changes:
@@ -470,7 +473,8 @@ class Trial:
 
     def _look(self, web: Web) -> None:
         """Note since when what must not last is the case, on the gateway's side where the segment is cut."""
-        segment, address = self.segment, web.address
+        segment = self.segment
+        address = web.address
         owners = segment.owners(address)
         two = len(owners) > 1 and not (self._unknown() or segment.lans[web.lan].outage)
         self._count(self.two, address, holds=two, since=self.whole)
@@ -528,7 +532,9 @@ class Trial:
         Nobody must in two more cases (docs/internals/limits-rare.md). Where a node holds back because a host answers: a speaker
         that was started anew does not know whose the address was. And where the links of the only nodes that policy Local
         admits do not count yet, since others may own other addresses."""
-        segment, address, lan = self.segment, web.address, self.segment.lans[web.lan]
+        segment = self.segment
+        address = web.address
+        lan = self.segment.lans[web.lan]
         if lan.outage:
             return False
         strange = segment.host_since or math.inf
@@ -562,7 +568,8 @@ class Trial:
 
 def shortest(schedule: Schedule) -> tuple[Schedule, str, Sequence[str]]:
     """Leave out faults one by one while the schedule still fails; the shortest, its failure and its story."""
-    failure, story = "", list[str]()
+    failure = ""
+    story = list[str]()
     faults = list(schedule.faults)
     position = 0
     while True:
@@ -574,7 +581,9 @@ def shortest(schedule: Schedule) -> tuple[Schedule, str, Sequence[str]]:
         except BrokenPromiseError as error:
             broken = str(error)
         if broken is not None:
-            schedule, failure, story = candidate, broken, trial.segment.story
+            schedule = candidate
+            failure = broken
+            story = trial.segment.story
         else:
             faults = list(schedule.faults)
             position += 1

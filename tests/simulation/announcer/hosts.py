@@ -74,7 +74,9 @@ class NeighbourTable:
         self, mac: bytes, address: bytes, times: Times, rng: random.Random, *, by_arp: bool = True
     ) -> None:
         self._by_arp = by_arp
-        self.mac, self.address, self.times = mac, address, times
+        self.mac = mac
+        self.address = address
+        self.times = times
         self._reachable_s = rng.uniform(0.5, 1.5) * times.reachable_s
         self._entries: dict[bytes, Entry] = {}
         self._frames: list[Said] = []
@@ -91,7 +93,8 @@ class NeighbourTable:
         """A datagram leaves for an address: return the MAC that it goes to, None while it has to wait for an answer."""
         entry = self._entries.get(address)
         if entry is None:
-            entry = self._entries[address] = Entry(State.FAILED, now)
+            entry = Entry(State.FAILED, now)
+            self._entries[address] = entry
         match entry.state:
             case State.FAILED:
                 self._enter(entry, State.INCOMPLETE, now)
@@ -116,7 +119,8 @@ class NeighbourTable:
         """An ARP frame comes in (RFC 826), or one of NDP (RFC 4861 7.2). A request for this host makes an entry for whoever asks; all
         others only change one that is there. By NDP requests for others change none, and an entry is never too young."""
         asked = frame.operation == arp.REQUEST and frame.target_ip == self.address
-        asker, at = frame.sender_mac, frame.sender_ip
+        asker = frame.sender_mac
+        at = frame.sender_ip
         if asked:
             self._frames.append(Said(asker, self.mac, arp.REPLY, self.mac, self.address, asker, at))
         if is_unspecified(at) or (not self._by_arp and frame.operation == arp.REQUEST and not asked):
@@ -134,7 +138,8 @@ class NeighbourTable:
 
     def take_frames(self) -> list[Said]:
         """Return what is to be sent since the last call."""
-        frames, self._frames = self._frames, []
+        frames = self._frames
+        self._frames = []
         return frames
 
     def _update(self, entry: Entry, mac: bytes, state: State, now: float, *, override: bool) -> None:
@@ -151,7 +156,9 @@ class NeighbourTable:
         self._enter(entry, state, now)
 
     def _enter(self, entry: Entry, state: State, now: float) -> None:
-        entry.state, entry.since, entry.asked = state, now, 0
+        entry.state = state
+        entry.since = now
+        entry.asked = 0
         if state not in VALID:
             entry.mac = b""
 
@@ -166,7 +173,10 @@ class Host:
     side = 0
 
     def __init__(self, name: str, table: NeighbourTable, *, port: int, every_s: float) -> None:
-        self.name, self.table, self.port, self.every_s = name, table, port, every_s
+        self.name = name
+        self.table = table
+        self.port = port
+        self.every_s = every_s
         self.there = True
         """Whether its port carries frames."""
         self.due = float("-inf")

@@ -53,7 +53,8 @@ class Port:
     """A node's place on one segment."""
 
     def __init__(self, name: str, lan: int, at: int) -> None:
-        number, own = int(name[1:]), ip_interface(f"{address_of(name, lan)}/{NETWORKS[lan].prefixlen}")
+        number = int(name[1:])
+        own = ip_interface(f"{address_of(name, lan)}/{NETWORKS[lan].prefixlen}")
         addresses = [own, *([ip_interface(f"fe80::{number}/64")] if lan >= IPV6 else [])]
         self.view = InterfaceView(
             lan, f"eth{lan - 1}", bytes([2, 0, 0, 0, lan - 1, number]), tuple(addresses)

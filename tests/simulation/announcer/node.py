@@ -121,7 +121,8 @@ class Plain:
     """A member of the ring that is no speaker of ours: it says nothing of itself and takes no part in claims."""
 
     side = 0
-    stalled = leaving = False
+    stalled = False
+    leaving = False
     meta = b""
 
     def __init__(self, number: int) -> None:
@@ -142,7 +143,9 @@ class Node:
         self.side = 0
         self.bursts = 0
         """How many bursts it is in: its data ports lose every frame."""
-        self.stalled = self.hung = self.leaving = False
+        self.stalled = False
+        self.hung = False
+        self.leaving = False
         self.start()
 
     @property
@@ -160,7 +163,10 @@ class Node:
     def start(self) -> None:
         """The speaker starts; it knows of nobody."""
         self.life = object()
-        self.up, self.stalled, self.hung, self.leaving = True, False, False, False
+        self.up = True
+        self.stalled = False
+        self.hung = False
+        self.leaving = False
         self.core = ResponderCore(now=self.now, entropy=self.segment.rng.randbytes, wire=self.segment.wire)
         self.core.receive_command(LimitArp(0, self.now, self.segment.arp_limit), now=self.now)
         self.core.set_gateways({lan: Gateway(gateway_of(lan)) for lan in self.ports}, now=self.now)
@@ -330,7 +336,8 @@ class Node:
     def kernel_answers(self, lan: int, frame: bytes) -> bytes | None:
         """What the kernel says to a question for the node's own address; nothing to one from 224.0.0.0/4."""
         mine = self.ports[lan].view
-        asked, own = arp.parse(frame), mine.addresses[0].packed
+        asked = arp.parse(frame)
+        own = mine.addresses[0].packed
         if not isinstance(asked, Said) or echo.is_echo(asked.sender_ip) or asked.sender_ip == own:
             return None
         reply = arp.answer(frame, mine.mac, {own})
@@ -372,7 +379,8 @@ class Node:
     def go_on(self) -> None:
         """The deciding half runs again."""
         self.hung = False
-        waiting, self.waiting = self.waiting, []
+        waiting = self.waiting
+        self.waiting = []
         for thought in waiting:
             self.think(thought)
 
@@ -433,7 +441,8 @@ class Node:
         known = self._answers.get(address)
         if known is None:
             reply = self.core.receive_frame(lan, question(lan, address), now=self.now)
-            known = self._answers[address] = reply is not None
+            known = reply is not None
+            self._answers[address] = known
         return known
 
 

@@ -126,7 +126,8 @@ class Segment:
 
     def send(self, sender: Node | Host, frame: bytes, number: int = 1) -> None:
         """A frame leaves a node or a host, on the segment of this number."""
-        said, lan = self.wire.parse(frame), self.lans[number]
+        said = self.wire.parse(frame)
+        lan = self.lans[number]
         if isinstance(sender, Node) and isinstance(said, Said):
             sender.asks(number, said)
             self.sends(sender, said)
@@ -200,7 +201,8 @@ class Segment:
     def datagram(self, host: Host, address: Vip) -> bytes | Node | None:
         """A host sends a datagram. Returns the node that takes it; the MAC where that is no node's; None where it gets lost
         or has to wait. Its kernel does so whoever announces the address."""
-        number, lan = address.lan, self.lans[address.lan]
+        number = address.lan
+        lan = self.lans[address.lan]
         mac = host.table.use(address.packed, self.now)
         self.send_for(host, number)
         if mac is None or self.bursts or lan.outage or not host.there:

@@ -123,7 +123,8 @@ class Storm(Trial):
         self.segment.nodes[:] = [Speaker(self.segment, number + 1, self.truth) for number in range(nodes)]
         began = EPOCH + self.segment.now
         self.truth.troubles.extend(Trouble(began, began, node.name, "start") for node in self.segment.nodes)
-        self._runs, self._heard = {}, {}
+        self._runs = {}
+        self._heard = {}
 
     def play(self):
         """Returns the document of `vipring timeline --json`. Half of the readers also poll, as `vipring ui` does."""
@@ -149,11 +150,13 @@ class Storm(Trial):
         super()._change(fault)
 
     def _note(self, fault):
-        now, node = EPOCH + self.segment.now, self.segment.nodes[fault.node]
+        now = EPOCH + self.segment.now
+        node = self.segment.nodes[fault.node]
         self.truth.troubles.append(Trouble(now, now + fault.lasts, node.name, fault.kind))
 
     def _begin_of_node(self, fault):
-        node, now = self.segment.nodes[fault.node], EPOCH + self.segment.now
+        node = self.segment.nodes[fault.node]
+        now = EPOCH + self.segment.now
         if node.up and node not in self.busy:
             self._note(fault)
             if fault.kind == "die":
@@ -172,7 +175,8 @@ class Storm(Trial):
                 if not node.up or node is other or other.leaving or self._reaches(node, other):
                     self._heard.pop((node, other), None)
                 elif (node, other) not in self._heard:
-                    at = self._heard[node, other] = node.now - self._draw((0.0, HEARTBEAT_S))
+                    at = node.now - self._draw((0.0, HEARTBEAT_S))
+                    self._heard[node, other] = at
                     self.segment.at(HEARTBEAT_S, partial(self._doubt, node, other, node.life, at))
 
     def _doubt(self, node, other, life, heard_at):
@@ -186,7 +190,8 @@ class Storm(Trial):
             self.segment.at(2 * HEARTBEAT_S, partial(self._doubt, node, other, life, heard_at))
 
     def _read_journals(self):
-        now, problems = self.segment.now, {}
+        now = self.segment.now
+        problems = {}
         for node in self.segment.nodes:
             if node in self.busy:
                 problems[node.name] = Problem("noAnswer", "its speaker does not answer")

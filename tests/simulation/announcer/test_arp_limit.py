@@ -41,7 +41,8 @@ class Counted(Trial):
         self.first = segment.now + min(fault.at for fault in self.schedule.faults)
         for fault in self.schedule.faults:
             segment.at(fault.at, partial(self._begin, fault))
-        self.two_s = self.none_s = 0.0
+        self.two_s = 0.0
+        self.none_s = 0.0
         segment.run(
             max(fault.at + fault.lasts for fault in self.schedule.faults) + 11 + services / 2, self._sample
         )

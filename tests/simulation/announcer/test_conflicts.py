@@ -176,7 +176,8 @@ def test_without_notices_a_new_election_announces_the_address(monkeypatch):
 @FAMILIES
 def test_the_only_node_that_may_own_an_address_gets_it_back_after_all_speakers_were_replaced(version):
     cluster = Cluster(version=version).add(1, foreign=False, local=True)
-    owner, web = cluster.elected(), cluster.segment.api.webs[0]
+    owner = cluster.elected()
+    web = cluster.segment.api.webs[0]
     web.on = [owner.name]
     cluster._tell(web.endpoints(), (0.0, 0.0))
     cluster.run(70.0)

@@ -247,7 +247,11 @@ def test_a_held_successor_accepts_an_offer_from_outside_the_addresss_segment():
 
 @FAMILIES
 def test_only_the_owner_repeats_until_a_handover_begins(version, monkeypatch):
-    move, senders, events, send, hear = Handover(version=version).start(), [], [], Segment.send, Node._hear
+    move = Handover(version=version).start()
+    senders = []
+    events = []
+    send = Segment.send
+    hear = Node._hear
 
     def sending(segment, sender, frame, number=1):
         said = segment.wire.parse(frame)

@@ -33,7 +33,8 @@ def play(seeds):
     # A single storm may have no witness, or no death.
     if len(seeds) >= 10:
         # A quarter is excused on average, but up to 46 % of ten storms.
-        excused, most = counts["unwitnessed"] + counts["contested"], 0.3 if len(seeds) >= 300 else 0.5
+        excused = counts["unwitnessed"] + counts["contested"]
+        most = 0.3 if len(seeds) >= 300 else 0.5
         assert excused < most * (excused + counts["compared"]), f"too few compared: {counts}"
         assert counts["deaths"], f"no time without an owner was compared: {counts}"
     return counts

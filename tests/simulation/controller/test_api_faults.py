@@ -132,7 +132,8 @@ class Network:
 async def suffer(
     case: Case, server: ApiServer, network: Network, services: Services, rng: random.Random
 ) -> None:
-    network.requests, network.lost_answers = 0, case.lost_answers
+    network.requests = 0
+    network.lost_answers = case.lost_answers
     for body in network.bodies:
         body.silent = case.half_open
     if case.holder_cut_off:
@@ -144,7 +145,8 @@ async def suffer(
         services.delete(rng.choice(sorted(services.addresses)))
         services.create(f"new-{number}")
         await anyio.sleep(case.seconds / REPLACED)
-    network.lost_answers, network.cut_off = 0.0, ""
+    network.lost_answers = 0.0
+    network.cut_off = ""
     server.set_faults(Faults())
     await server.resume()
 
@@ -155,7 +157,9 @@ async def suffer(
 def test_no_address_is_lost_or_given_twice(
     name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    case, seed, kubeconfig = CASES[name], chosen_seed(), tmp_path / "kubeconfig"
+    case = CASES[name]
+    seed = chosen_seed()
+    kubeconfig = tmp_path / "kubeconfig"
     rng = random.Random(seed)
 
     async def play() -> None:
@@ -171,7 +175,8 @@ def test_no_address_is_lost_or_given_twice(
             await none_left(services.untold, 30)
 
             await suffer(case, server, network, services, rng)
-            during, healed = network.requests, anyio.current_time()
+            during = network.requests
+            healed = anyio.current_time()
             await none_left(services.unserved, case.healed_within_s)
             print(
                 f"{name}: {during} requests in {case.seconds} s; served {anyio.current_time() - healed:.0f} s later"

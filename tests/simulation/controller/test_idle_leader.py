@@ -27,7 +27,8 @@ async def settled(tmp_path, monkeypatch):
     server = ApiServer([listening_socket("127.0.0.1")], rbac=True)
     async with server, anyio.create_task_group() as tasks:
         await install(server, tmp_path / "admin")
-        services, life = Services(server, monkeypatch), anyio.CancelScope()
+        services = Services(server, monkeypatch)
+        life = anyio.CancelScope()
         text = server.kubeconfig(token=server.mint_token(NAMESPACE, "controller"))
         leader, standby = (controller(pod, tmp_path / pod, text, rng) for pod in "ab")
 

@@ -63,7 +63,8 @@ def test_the_bursts_of_ten_rollouts_are_corrected_within_a_second(tmp_path, monk
 def test_a_fight_of_an_hour_costs_under_a_hundred_writes_and_no_pause_exceeds_a_minute(tmp_path, monkeypatch):
     async def play():
         async with rival(tmp_path, monkeypatch) as overwrite:
-            end, pauses = anyio.current_time() + 3600, []
+            end = anyio.current_time() + 3600
+            pauses = []
             while anyio.current_time() < end:
                 await anyio.sleep(0.2)
                 pauses.append(await overwrite())

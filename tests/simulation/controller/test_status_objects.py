@@ -63,7 +63,8 @@ async def writes_in(made, seconds):
 
 @pytest.mark.parametrize("before_the_status", [False, True])
 def test_deleted_objects_back_off_but_no_new_decision_waits(tmp_path, monkeypatch, before_the_status):
-    patch, fought = ApiClient.patch, set()
+    patch = ApiClient.patch
+    fought = set()
 
     async def deleting(client, path, *arguments):
         name = path.split("/")[-2]

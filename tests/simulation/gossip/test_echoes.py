@@ -25,7 +25,8 @@ def rings(seed, members=5, **options):
 
 
 def found_after(simulation, names, victim):
-    began, living = simulation.elapsed, set(names) - {victim}
+    began = simulation.elapsed
+    living = set(names) - {victim}
     assert simulation.run_until(
         lambda: all(simulation.views()[each] == living for each in living), within_s=3
     )
@@ -87,7 +88,8 @@ def test_without_echoes_it_is_one(seed):
 
 @BOTH
 def test_a_kernel_that_answers_keeps_no_hung_or_killed_member_alive(seed, config):
-    hung, killed = [], []
+    hung = []
+    killed = []
     for simulation, names, victim in rings(seed, config=config):
         simulation.stall(victim, 60, whole=True)
         hung.append(found_after(simulation, names, victim))

@@ -363,7 +363,9 @@ def test_those_that_watch_each_other_tick_together(seed: int, members: int) -> N
     simulation, names = ring(members, seed, loss=0.0, echoes=False)
     simulation.run(8.0)
     watchers = min(3, members - 1)
-    moments, packets, slice_s = 0, 0, 0.005
+    moments = 0
+    packets = 0
+    slice_s = 0.005
     before = {name: simulation.node(name).counters.packets_in for name in names}
     for _ in range(1000):
         simulation.run(slice_s)

@@ -44,7 +44,8 @@ def test_a_declaration_goes_to_all_members_only_if_too_few_partners_forward_it(
     simulation, names = ring(48, 1, loss=0)
     for name in names[:older]:
         monkeypatch.setattr(simulation.node(name)._lane.flooding, "received", lambda *_, **__: None)
-    sizes, send = [], Direct.send
+    sizes = []
+    send = Direct.send
     monkeypatch.setattr(
         Direct, "send", lambda self, to, *rest: sizes.append(len(to)) or send(self, to, *rest)
     )
@@ -57,7 +58,8 @@ def test_a_declaration_goes_to_all_members_only_if_too_few_partners_forward_it(
 def test_a_reply_to_an_accusation_is_not_forwarded(monkeypatch):
     monkeypatch.setattr(flooding, "FLOOD_ABOVE", 32)
     simulation, (own, replier, target, *_) = ring(34, 1, loss=0)
-    node, forwarded = simulation.node(own), []
+    node = simulation.node(own)
+    forwarded = []
     monkeypatch.setattr(Direct, "forward", lambda *arguments: forwarded.append(arguments))
     message = Dead(node.members()[target].incarnation, target, replier, fast=True)
     for accused in (True, False):

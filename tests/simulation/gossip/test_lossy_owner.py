@@ -25,8 +25,10 @@ class Cluster:
     def __init__(self, nodes, seed):
         self.simulation, self.names = ring(nodes, seed, loss=0.0)
         self.links = {name: LossyLink(name) for name in self.names}
-        self.gateway, self.probes = Link(), {name: GatewayLoss() for name in self.names}
-        self.owners, self.yielded = ["n0"], set()
+        self.gateway = Link()
+        self.probes = {name: GatewayLoss() for name in self.names}
+        self.owners = ["n0"]
+        self.yielded = set()
         self.run(5)
 
     def lose(self, share, *names):
@@ -44,7 +46,9 @@ class Cluster:
             self.owners += [owner] * (owner != self.owners[-1])
 
     def probe_gateway(self, name):
-        simulation, probes, link = self.simulation, self.probes[name], self.simulation.host(name).link
+        simulation = self.simulation
+        probes = self.probes[name]
+        link = self.simulation.host(name).link
         if simulation.node(name).doubts():
             probes.sent()
             if not simulation.loses(link, self.gateway) and not simulation.loses(self.gateway, link):
@@ -52,9 +56,13 @@ class Cluster:
         return probes.path(simulation.now)
 
     def decide(self, name):
-        node, link, now = self.simulation.node(name), self.links[name], self.simulation.now
-        views, before = node.members(), (link.yields, link.lossy_peer)
-        lossy, members = self.probe_gateway(name) is GatewayPath.LOSSY, MemberTable(name, views.values())
+        node = self.simulation.node(name)
+        link = self.links[name]
+        now = self.simulation.now
+        views = node.members()
+        before = (link.yields, link.lossy_peer)
+        lossy = self.probe_gateway(name) is GatewayPath.LOSSY
+        members = MemberTable(name, views.values())
         link.update(node.path_qualities(now), members, lambda: True, now, gateway_lossy=lossy)
         if (link.yields, link.lossy_peer) != before:
             meta = replace(Meta.decode(views[name].meta), lossy=link.yields, lossy_peer=link.lossy_peer)
@@ -115,7 +123,8 @@ def outage(cluster):
 
 def shared_uplink(cluster):
     """Only n0 is on the gateway's side of a lossy link."""
-    simulation, rng = cluster.simulation, random.Random(cluster.simulation.now)
+    simulation = cluster.simulation
+    rng = random.Random(cluster.simulation.now)
     behind = {id(simulation.host(name).link) for name in cluster.names[1:]}
     simulation._calm = False
     simulation.loses = lambda near, far: (id(near) in behind) != (id(far) in behind) and rng.random() < 0.3

@@ -206,7 +206,8 @@ def test_a_deaf_member_hears_nothing_and_sends_on(seed: int) -> None:
     simulation = formed(seed, 3)
     simulation.set_loss("n1", loss_in=1.0)
     before = simulation.node("n1").counters
-    received, sent = before.packets_in, before.packets_out
+    received = before.packets_in
+    sent = before.packets_out
     simulation.run(10.0)
     after = simulation.node("n1").counters
     assert after.packets_in == received

@@ -26,7 +26,9 @@ def idle_rings(seed, members):
 
 def note_echoes(monkeypatch, simulation, seconds):
     """The times of each member's ticks, and of the echoes that it got."""
-    sent, got, send = defaultdict(set), defaultdict(list), Icmp.echo
+    sent = defaultdict(set)
+    got = defaultdict(list)
+    send = Icmp.echo
 
     def note(icmp, host, target, nonce):
         sent[host.name].add(simulation.now)

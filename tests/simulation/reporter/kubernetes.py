@@ -91,7 +91,8 @@ class Kubernetes:
         self._version += 1
         new = replace(new, metadata=replace(new.metadata, resource_version=str(self._version)))
         key = key_of(new.metadata.namespace, new.metadata.name)
-        old, self.stored[kind][key] = self.stored[kind].get(key), new
+        old = self.stored[kind].get(key)
+        self.stored[kind][key] = new
         for watcher in self.watchers:
             watcher(kind, new, old)
 
@@ -167,7 +168,8 @@ class Kubernetes:
 
     def set_boot(self, node, boot):
         """Returns whether it is new."""
-        stored, info = self.stored["node"][node], NodeInfo(boot)
+        stored = self.stored["node"][node]
+        info = NodeInfo(boot)
         if stored.status.node_info != info:
             self.put("node", replace(stored, status=replace(stored.status, node_info=info)))
         return stored.status.node_info != info

@@ -24,7 +24,8 @@ def items(data):
 
 class PublicationReferee:
     def __init__(self, world, faults):
-        self.world, self.faults = world, faults
+        self.world = world
+        self.faults = faults
         self.versions = []
         """When each was stored."""
         self._marked_in = {}
@@ -47,7 +48,8 @@ class PublicationReferee:
             else:
                 self._marked_in.setdefault(uid, self._boot(new.spec.node_name))
         if kind != "configmap" and (self._marked_in or self._true):
-            before, self._true = self._true, set(self._truth())
+            before = self._true
+            self._true = set(self._truth())
             self._true_until |= dict.fromkeys(before - self._true, self.world.clock.now)
 
     def _truth(self):
@@ -55,7 +57,8 @@ class PublicationReferee:
         pods = kubernetes.stored["pod"]
         addresses = [pod.status.pod_ips[0].ip for pod in pods.values()]
         for uid, boot in self._marked_in.items():
-            node, address = pods[uid].spec.node_name, pods[uid].status.pod_ips[0].ip
+            node = pods[uid].spec.node_name
+            address = pods[uid].status.pod_ips[0].ip
             if boot != self._boot(node) or not KINDS[kubernetes.kinds[uid]][0]:
                 continue
             if pods[uid].spec.host_network:

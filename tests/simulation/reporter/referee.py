@@ -49,7 +49,8 @@ class Referee:
             self._unready_since[new.metadata.uid] = self.world.clock.now
 
     def note(self):
-        world, nodes = self.world, list(self.world.machines)
+        world = self.world
+        nodes = list(self.world.machines)
         pairs = [(one, other) for one in {each.node for each in world.replicas} for other in nodes]
         self._truths.append(
             Truth(
@@ -80,7 +81,9 @@ class Referee:
         self._paused[replica.core] = self.world.clock.now + seconds
 
     def sent(self, replica, write):
-        world, node, own = self.world, write.node, replica.node
+        world = self.world
+        node = write.node
+        own = replica.node
 
         def require(holds, rule):
             self._require(holds, replica, write, rule)
@@ -125,7 +128,8 @@ class Referee:
         )
 
     def applied(self, replica, write):
-        now, kubernetes = self.world.clock.now, self.world.kubernetes
+        now = self.world.clock.now
+        kubernetes = self.world.kubernetes
         if write.kind == "configmap":
             self.publication.applied(replica)
         if write.kind == "pod":

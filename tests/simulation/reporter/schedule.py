@@ -85,7 +85,8 @@ def ring_cut(world, node):
 
 def partition(world, _node):
     """Both sides reach the API server, and often the gateway."""
-    side, nodes = world.rng.randrange(1, 1000), list(world.machines)
+    side = world.rng.randrange(1, 1000)
+    nodes = list(world.machines)
     if world.rng.random() < 0.7:
         world.sides_with_gateway.add(side)
     undo = [
@@ -115,7 +116,8 @@ def reporter_restart(world, _node):
 
 
 def reporter_stall(world, _node):
-    replica, now = world.rng.choice(world.replicas), world.clock.now
+    replica = world.rng.choice(world.replicas)
+    now = world.clock.now
     replica.stalled_since = replica.stalled_since if now < replica.stalled_until else now
     replica.stalled_until = now + world.rng.uniform(0.1, 3.0)
     return lambda: None
@@ -184,7 +186,9 @@ FAULTS = [
 def play(seed, faults=FAULTS):
     """The world after all faults have ended and every kubelet has reported, with the broken rules in its referee."""
     world = cluster(seed)
-    rng, clock, end = world.rng, world.clock, 0.0
+    rng = world.rng
+    clock = world.clock
+    end = 0.0
     for _ in range(rng.randint(1, 5)):
         fault, node = rng.choice(faults), rng.choice(list(world.machines))
         lasts_s = rng.choice([0.3, 0.8, 1.0, 3.0, 3.0, 10.0, 20.0]) * rng.uniform(0.8, 1.2)

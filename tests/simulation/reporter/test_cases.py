@@ -264,7 +264,8 @@ def test_endpoints_return_without_their_controller_although_a_write_fails(websit
     world.kubernetes.controller_runs = False
     heal = schedule.cable_cut(world, "n3")
     world.clock.run(2)
-    patch, failures = world.kubernetes.patch, iter([HTTPStatus.INTERNAL_SERVER_ERROR] * 2)
+    patch = world.kubernetes.patch
+    failures = iter([HTTPStatus.INTERNAL_SERVER_ERROR] * 2)
     world.kubernetes.patch = lambda write: (write.kind == "slice" and next(failures, None)) or patch(write)
     heal()
     world.clock.run(2)
@@ -293,7 +294,8 @@ def test_replicas_that_disagree_for_good_do_not_undo_each_other_in_a_loop(
     if not stops:
         monkeypatch.setattr(NodeReport, "overrule", lambda *_: None)
     world = website(9)
-    core, receive = world.replicas[0].core, world.replicas[0].core.receive_member_list
+    core = world.replicas[0].core
+    receive = world.replicas[0].core.receive_member_list
 
     def misled(ask, _opinion, now):
         member_list = world.member_list(replace(world.machines[ask.node], lies=frozenset({"n9"})))
@@ -360,7 +362,8 @@ def test_a_return_is_told_once_although_the_watch_overtakes_the_answer_to_a_remo
     (replica,) = world.replicas
     heal = schedule.cable_cut(world, "n3")
     world.clock.run(3)
-    ended, delays_s = replica.core.write_ended, iter([0.0, 0.0, 0.0, 1.5])
+    ended = replica.core.write_ended
+    delays_s = iter([0.0, 0.0, 0.0, 1.5])
 
     def late(write, status, _now, **more):
         delay_s = next(delays_s) if write.is_removal else 0.0

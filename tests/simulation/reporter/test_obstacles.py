@@ -130,7 +130,8 @@ def play(seed):
 @pytest.mark.usefixtures("_real_grace")
 @pytest.mark.parametrize("clusters", [100, pytest.param(1000, marks=pytest.mark.slow(seconds=240))])
 def test_a_death_is_reported_unless_an_obstacle_has_named_its_node(clusters):
-    first, unhindered = chosen_seed(), 0
+    first = chosen_seed()
+    unhindered = 0
     for seed in range(first, first + clusters):
         reported, named, case = play(seed)
         assert reported or named, case
@@ -242,13 +243,15 @@ def test_a_pod_without_a_tcp_port_may_refuse_by_tcp_but_not_by_icmp(website, rej
 @pytest.mark.parametrize("status", [None, HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.INTERNAL_SERVER_ERROR])
 def test_writes_that_keep_failing_are_an_obstacle_until_one_succeeds(website, status):
     world = website(5, reporters=["n1"])
-    world.api_answer, world.held_s = status, 0.0 if status else 10.0
+    world.api_answer = status
+    world.held_s = 0.0 if status else 10.0
     schedule.power_cut(world, "n3")
     world.clock.run(4)
     assert obstacles(world.replicas[0]) == {}
     world.clock.run(REPORTED_S - 4)
     assert obstacles(world.replicas[0]) == {Obstacle.WRITES_FAIL: ()}
-    world.api_answer, world.held_s = None, 0.0
+    world.api_answer = None
+    world.held_s = 0.0
     world.clock.run(20)
     assert (world.kubernetes.marked(), obstacles(world.replicas[0])) == (["app-n3"], {})
 

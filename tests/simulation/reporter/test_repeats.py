@@ -124,7 +124,8 @@ def test_the_error_of_a_repeat_does_not_end_the_first_attempt(website, status):
     world.held_s = 4.2
     schedule.power_cut(world, "n3")
     until_the_first_attempt(world)
-    world.held_s, world.api_answer = 0, status
+    world.held_s = 0
+    world.api_answer = status
     world.clock.run(4)
     world.api_answer = None
     world.clock.run(0.3)

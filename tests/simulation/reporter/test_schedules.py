@@ -28,7 +28,10 @@ def first_fault(seeds, faults, rule=""):
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("schedules", [200, pytest.param(2000, marks=pytest.mark.slow(seconds=150))])
 def test_no_rule_is_broken(schedules):
-    first, marking, removing, publishing = chosen_seed(), 0, 0, 0
+    first = chosen_seed()
+    marking = 0
+    removing = 0
+    publishing = 0
     for seed in range(first, first + schedules):
         referee = play(seed).referee
         assert not referee.faults, f"VIPRING_SEED={seed}"

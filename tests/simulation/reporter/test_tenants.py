@@ -43,13 +43,11 @@ class Tenant:
     """
 
     def __init__(self, world, rng, node, foreign):
-        self.world, self.kubernetes, self.rng, self.node, self.foreign = (
-            world,
-            world.kubernetes,
-            rng,
-            node,
-            foreign,
-        )
+        self.world = world
+        self.kubernetes = world.kubernetes
+        self.rng = rng
+        self.node = node
+        self.foreign = foreign
 
     def _pods(self, name, count, kind="opted-in"):
         """On the node that will fail, behind a Service that has one more on n1."""
@@ -118,7 +116,8 @@ def play(seed, acts):
     rng = random.Random(seed)
     size = rng.choice([2, 3, 3, 5])
     world = World(seed, size, reporters=["n1", "n2"][: rng.randint(1, 2)], dice=Even)
-    kubernetes, node = world.kubernetes, f"n{size}"
+    kubernetes = world.kubernetes
+    node = f"n{size}"
     kind = rng.choice(["plain", "plain", "opted-in", "host"])
     fault = rng.choice([schedule.cable_cut] * 3 + [schedule.power_cut, schedule.management_link_cut])
     if kind == "host":
@@ -189,7 +188,8 @@ def test_one_act_of_a_tenant_changes_nothing_for_another_namespace(act):
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("seeds", [20, pytest.param(300, marks=pytest.mark.slow(seconds=60))])
 def test_several_acts_change_nothing_either(seeds):
-    first, compared = chosen_seed(), 0
+    first = chosen_seed()
+    compared = 0
     for seed in range(first, first + seeds):
         rng = random.Random(-seed)
         compared += bool(compare(seed, rng.sample(ACTS, rng.randint(2, 5))))

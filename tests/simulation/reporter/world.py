@@ -88,7 +88,8 @@ class World:
         self.rng = self.clock.rng
         self.machines = {f"n{number}": Machine(f"n{number}") for number in range(1, size + 1)}
         self.kubernetes = Kubernetes(self.clock, list(self.machines))
-        self.spread_s, self.latency_s = spread_s, latency_s
+        self.spread_s = spread_s
+        self.latency_s = latency_s
         self.sides_with_gateway = {0}
         self.blocked = set()
         """Pairs of nodes that do not reach each other, although they are on one side."""
@@ -219,10 +220,13 @@ class Replica:
     """What reporter/main.py does with a core. Whatever an earlier life has scheduled is dropped."""
 
     def __init__(self, world, node):
-        self.world, self.node, self.clock = world, node, world.clock
+        self.world = world
+        self.node = node
+        self.clock = world.clock
         self.core = None
         self.news = []
-        self.stalled_since = self.stalled_until = 0.0
+        self.stalled_since = 0.0
+        self.stalled_until = 0.0
         world.kubernetes.watchers.append(self._watched)
 
     def start(self):
@@ -236,7 +240,8 @@ class Replica:
         self.core = ReporterCore(self.node, port=7472, rng=rng, wall=lambda at: f"t{at:.3f}")
         self.connection_dead = False
         self._backlog = {kind: [] for kind in self.world.kubernetes.stored}
-        self._deliveries, self._timer = {}, math.inf
+        self._deliveries = {}
+        self._timer = math.inf
         for kind, stored in self.world.kubernetes.stored.items():
             for each in stored.values():
                 self._tell(kind, each, None)
@@ -266,7 +271,8 @@ class Replica:
         self._turn()
 
     def _turn(self):
-        core, now = self.core, self.clock.now
+        core = self.core
+        now = self.clock.now
         core.handle_timer(now)
         for delivery in list(self._deliveries):
             self._follow(delivery)
@@ -295,7 +301,8 @@ class Replica:
     # The network
 
     def _probe(self, probe):
-        world, machine = self.world, self.world.machines[probe.node]
+        world = self.world
+        machine = self.world.machines[probe.node]
 
         def answer(delay_s, kind):
             self._later(delay_s, lambda: self.core.receive_answer(probe, self.clock.now, kind))
@@ -312,7 +319,10 @@ class Replica:
             answer(machine.round_trip_s, Answer.ACCEPTED if probe.listens else Answer.RESET)
 
     def _ask(self, ask):
-        world, machine, core, ended = self.world, self.world.machines[ask.node], self.core, []
+        world = self.world
+        machine = self.world.machines[ask.node]
+        core = self.core
+        ended = []
         boot = machine.boot
 
         def end(call, argument):
@@ -432,7 +442,8 @@ class Replica:
             )
 
     def _arrives(self, core, delivery, held_s, sent_at):
-        world, write = self.world, delivery.write
+        world = self.world
+        write = delivery.write
         if held_s and delivery.over:
             return  # The API server drops a held request whose client has gone.
         status = world.api_answer or world.kubernetes.patch(write)

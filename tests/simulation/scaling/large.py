@@ -57,13 +57,15 @@ class StubRing:
     """Its first join brings all members at once, as an exchange of state does."""
 
     queue_depth = 0
-    doubts = path_qualities = dict
+    doubts = dict
+    path_qualities = doubts
 
     def __init__(self, nodes):
         self._unmet = [member(node) for node in nodes if node != OWN]
         self._members = {OWN: member(OWN)}
         self.sender, self.events = anyio.create_memory_object_stream(4096)
-        self.counters, self.not_exchanging = Counters(), set()
+        self.counters = Counters()
+        self.not_exchanging = set()
 
     def emit(self, event):
         self._members[event.view.name] = event.view
@@ -94,8 +96,11 @@ class StubProbes:
     """The relay's probe socket. Every address answers at once, unless it is `silent`."""
 
     def __init__(self, reader, writer):
-        self.silent, self._replies = set(), []
-        self._reader, self._writer, self.fileno = reader, writer, reader.fileno
+        self.silent = set()
+        self._replies = []
+        self._reader = reader
+        self._writer = writer
+        self.fileno = reader.fileno
 
     def send(self, probe):
         if probe.address not in self.silent:
@@ -106,7 +111,8 @@ class StubProbes:
     def receive(self):
         if self._replies:
             self._reader.recv(1)
-        replies, self._replies = self._replies, []
+        replies = self._replies
+        self._replies = []
         return replies
 
 
@@ -114,7 +120,9 @@ class LargeCluster:
     """The speaker of OWN, and the changes that it can be told of. `running` makes one."""
 
     def __init__(self, speaker, ring, probes):
-        self.speaker, self.ring, self.probes = speaker, ring, probes
+        self.speaker = speaker
+        self.ring = ring
+        self.probes = probes
         self._watches = speaker._watches
 
     def _give(self, handler, *arguments):
@@ -217,7 +225,9 @@ async def running(nodes):
         arp, ndp, rules, replies = (
             list(map(stack.enter_context, socket.socketpair(socket.AF_UNIX, kind))) for _ in range(4)
         )
-        ring, probes, own = StubRing(nodes), StubProbes(*replies), ip_interface((address_of(OWN), 16))
+        ring = StubRing(nodes)
+        probes = StubProbes(*replies)
+        own = ip_interface((address_of(OWN), 16))
         stack.enter_context(ring.sender)
         stack.enter_context(ring.events)
         for name, stub in _stubs(ring, probes, own).items():

@@ -88,7 +88,8 @@ HISTORY = {
 @contextmanager
 def counted_lines(exempt=()):
     """Yields a Counter that has each function's executed lines afterwards, including those of nested functions."""
-    lines, found = Counter(), Counter()
+    lines = Counter()
+    found = Counter()
     paused = False
 
     def until_return(_frame, event, _value):
@@ -135,7 +136,8 @@ def add_services(cluster):
 
 def play(size, steps, configured=CONFIG):
     """The work of each step, and the owner of MOVING after it."""
-    work, owners = {}, {}
+    work = {}
+    owners = {}
 
     async def main():
         async with running(sorted({VICTIM, *(f"n{number}" for number in range(size))})) as cluster:

@@ -99,7 +99,8 @@ class Speaker:
 
     def set_service(self, name, addresses, policy="Cluster", spread=False, gold=False):
         plain = service(name, *addresses, policy=policy)
-        annotations, labels = {SPREAD: "true"} if spread else {}, {"class": "gold"} if gold else {}
+        annotations = {SPREAD: "true"} if spread else {}
+        labels = {"class": "gold"} if gold else {}
         metadata = replace(plain.metadata, annotations=annotations, labels=labels)
         spec = replace(plain.spec, ports=[ServicePort(ord(name[0]))])
         self._give(("service", name), Decider.set_service, replace(plain, metadata=metadata, spec=spec))

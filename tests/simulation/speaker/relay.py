@@ -48,7 +48,9 @@ class FaultyCluster(Cluster):
         fresh = FaultyCluster()
         for name, node in self.nodes.items():
             fresh.set_node(name, node.metadata.labels)
-        fresh.config, fresh.services, fresh.slices = self.config, self.services, self.slices
+        fresh.config = self.config
+        fresh.services = self.services
+        fresh.slices = self.slices
         fresh.start_speakers()
         return fresh
 
@@ -84,7 +86,8 @@ class FaultyCluster(Cluster):
         self[node].powered, self[node].kernel = False, Kernel()
 
     def kill_speaker(self, node, seconds):
-        self[node].core = self[node].decider = None
+        self[node].core = None
+        self[node].decider = None
         self.silence_in_ring(node, seconds)
         self._later(seconds, self._start_again, node)
 
@@ -206,7 +209,8 @@ def map_checksum(kernel, entry):
 
 
 def results(machine):
-    decider, core = machine.decider, machine.core
+    decider = machine.decider
+    core = machine.core
     yield "table", decider.table
     yield "gauge of unowned addresses", decider.unowned
     yield "gauge of neighbours", Counter(each.state for each in core.neighbours())
@@ -232,9 +236,11 @@ class Draw:
     )
 
     def __init__(self, seed):
-        rng = self.rng = random.Random(seed)
+        rng = random.Random(seed)
+        self.rng = rng
         self.nodes = [f"n{number}" for number in range(1, rng.choice([3, 3, 4, 5]) + 1)]
-        self.favourite_node, self.favourite_addresses = rng.choice(self.nodes), rng.choice(ADDRESSES[:-1])
+        self.favourite_node = rng.choice(self.nodes)
+        self.favourite_addresses = rng.choice(ADDRESSES[:-1])
         self.spreads = self.chance(0.5)
 
     def history(self):

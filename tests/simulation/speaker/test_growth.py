@@ -22,7 +22,9 @@ REST_S = 700
 
 def sizes(roots):
     """How many items the product's objects hold, with those of nested containers, by class and attribute."""
-    found, seen, todo = Counter(), set(), [("", each) for each in roots]
+    found = Counter()
+    seen = set()
+    todo = [("", each) for each in roots]
     while todo:
         name, value = todo.pop()
         if id(value) in seen:
@@ -68,7 +70,9 @@ class DecisionChurn:
         self.speaker.set_node("n1")
 
     def cycle(self, number):
-        speaker, name, node = self.speaker, f"s{number}", f"n{number + 10}"
+        speaker = self.speaker
+        name = f"s{number}"
+        node = f"n{number + 10}"
         speaker.set_node(node)
         speaker.set_members(["n1", node])
         speaker.set_service(name, addresses(number), policy="Cluster" if number % 3 else "Local")
@@ -90,7 +94,8 @@ class RelayChurn:
     """Only n1 has a speaker. Each new node hosts a Pod, and dies before it is deleted."""
 
     def __init__(self):
-        cluster = self.cluster = FaultyCluster()
+        cluster = FaultyCluster()
+        self.cluster = cluster
         cluster.add_nodes(1)
         for node in ("n2", "n3"):
             self.join(node)
@@ -103,7 +108,9 @@ class RelayChurn:
         self.cluster.report(node, ALIVE)
 
     def cycle(self, number):
-        cluster, name, node = self.cluster, f"s{number}", f"n{number + 10}"
+        cluster = self.cluster
+        name = f"s{number}"
+        node = f"n{number + 10}"
         self.join(node)
         cluster.set_service(
             name,
@@ -136,7 +143,8 @@ class ControllerChurn:
         self.cluster = Cluster(builders.resources(), builders.service())
 
     def cycle(self, number):
-        cluster, name = self.cluster, f"s{number}"
+        cluster = self.cluster
+        name = f"s{number}"
         cluster.core.set_namespace(builders.team(name, name))
         cluster.apply(builders.resources(builders.pool(name, f"198.18.1.{2 * number}/31")))
         wish = {POOL_ANNOTATIONS[0]: "missing"} if number % 3 == 0 else {}

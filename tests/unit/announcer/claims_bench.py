@@ -67,9 +67,11 @@ class Bench:
 
     def take(self) -> None:
         self.outputs += self.book.take_outputs()
-        frames, self.neighbours.sender.frames = self.neighbours.sender.frames, []
+        frames = self.neighbours.sender.frames
+        self.neighbours.sender.frames = []
         for _, frame in frames:
-            heard, trailer = arp.parse(frame), signed.read(arp.trailer(frame))
+            heard = arp.parse(frame)
+            trailer = signed.read(arp.trailer(frame))
             assert isinstance(heard, Said)
             if trailer is not None and trailer.kind is Kind.QUESTION and heard.destination == arp.BROADCAST:
                 self.order.append(heard.target_ip)
@@ -147,9 +149,11 @@ class TwoLinks(Bench):
         raise AssertionError("the timer spins")
 
     def take(self) -> None:
-        frames, self.neighbours.sender.frames = self.neighbours.sender.frames, []
+        frames = self.neighbours.sender.frames
+        self.neighbours.sender.frames = []
         for index, raw in frames:
-            frame, signature = arp.parse(raw), signed.read(arp.trailer(raw))
+            frame = arp.parse(raw)
+            signature = signed.read(arp.trailer(raw))
             assert isinstance(frame, Said)
             assert signature is not None
             self.sent.append(Sent(self.now, index, signature.kind, frame))
@@ -164,7 +168,8 @@ class TwoLinks(Bench):
 
         The outputs themselves are tuples, so an Announce equals a Silence.
         """
-        self.outputs, self.sent = [], []
+        self.outputs = []
+        self.sent = []
         self.run(seconds)
         return [type(output) for output in self.outputs]
 

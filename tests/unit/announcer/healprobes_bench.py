@@ -48,6 +48,7 @@ class Bench:
                 break
             self.now = max(self.now, due)
             self.reunion.handle_timer(self.now)
-        frames, self.neighbours.sender.frames = self.neighbours.sender.frames, []
+        frames = self.neighbours.sender.frames
+        self.neighbours.sender.frames = []
         assert all(signed.read(arp.trailer(frame)) is not None for _, frame in frames)
         return [frame[:6] for _, frame in frames]

@@ -25,13 +25,17 @@ class Limited(Bench):
     """n1 owns VIP, and the kernels of n2 and n3 answer. `load` is an address that clients ask for 20 times a second."""
 
     def __init__(self):
-        self.load, self.kernels, self.control = None, {}, []
+        self.load = None
+        self.kernels = {}
+        self.control = []
         super().__init__(interfaces=(HOME,))
         self.tell(LimitArp, LIMIT)
         self.tell(Introduce, "n1", (b"key",))
         for number in (2, 3):
-            signer, address = Signer(f"n{number}", [b"key"]), bytes([198, 18, 0, 10 + number])
-            mac = self.kernels[address] = bytes([2, 0, 0, 0, 1, number])
+            signer = Signer(f"n{number}", [b"key"])
+            address = bytes([198, 18, 0, 10 + number])
+            mac = bytes([2, 0, 0, 0, 1, number])
+            self.kernels[address] = mac
             self.say(signer.sign(request(address, address, mac), Kind.HELLO))
             self.tell(Members, True, (signer.hash,), False)
         self.tell(Add, (VIP,))

@@ -42,7 +42,8 @@ def test_interfaces_with_one_mac_share_a_port(second, replies):
 
 def test_every_address_is_announced_within_the_limit_also_periodically():
     addresses = [bytes([198, 18, 1, number]) for number in range(40)]
-    bench, times = alone(*addresses), []
+    bench = alone(*addresses)
+    times = []
     bench.core.receive_command(RepeatEvery(0, bench.now, 1), now=bench.now)
     for _ in range(150):
         bench.run(0.1)
@@ -92,7 +93,9 @@ def test_an_offer_is_accepted_only_with_room_for_the_announcement_which_then_nev
 
 
 def test_a_new_member_is_greeted_while_claims_wait():
-    bench, mac, address = Limited(), bytes([2, 0, 0, 0, 1, 4]), bytes([198, 18, 0, 14])
+    bench = Limited()
+    mac = bytes([2, 0, 0, 0, 1, 4])
+    address = bytes([198, 18, 0, 14])
     bench.tell(Add, tuple(bytes([198, 18, 2, number]) for number in range(20)))
     bench.run(0.5)
     bench.say(Signer("n4", [b"key"]).sign(request(address, address, mac), Kind.HELLO))

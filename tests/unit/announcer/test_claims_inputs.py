@@ -165,7 +165,8 @@ def test_a_change_of_links_ends_every_back_off_but_hurries_no_running_probes():
 
 @pytest.mark.parametrize("go", [False, True])
 def test_a_reply_for_another_address_ends_the_back_off_on_its_interface(go):
-    bench, another = backing_off(), bytes([198, 18, 1, 2])
+    bench = backing_off()
+    another = bytes([198, 18, 1, 2])
     bench.neighbours.selection.confine(another, frozenset(["eth0"]))
     bench.enter(State.ASKING, (another,))
     for index in (2, 3):

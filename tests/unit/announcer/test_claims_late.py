@@ -48,11 +48,13 @@ def test_a_frame_between_the_deadline_and_the_timer_causes_one_defence() -> None
     bench = Bench()
     bench.meet()
     bench.own()
-    rival, start = trailer(Kind.ANNOUNCEMENT), bench.now + 1
+    rival = trailer(Kind.ANNOUNCEMENT)
+    start = bench.now + 1
     bench.book.announced(VIP, rival, start)
     bench.book.announced(VIP, rival, start + 0.1)
     bench.take()
-    before, late = bench.reannounced(), start + REANNOUNCE_S + 0.001
+    before = bench.reannounced()
+    late = start + REANNOUNCE_S + 0.001
     bench.book.announced(VIP, rival, late)
     bench.book.handle_timer(late)
     bench.take()
@@ -77,7 +79,8 @@ def test_a_reply_to_a_probe_before_a_stall_is_foreign_only_with_another_secret(
 ) -> None:
     """The member's hello has not arrived, so only the signature identifies it."""
     bench = responder.Bench()
-    core = bench.core = ResponderCore(entropy=random.Random(1).randbytes, now=bench.now)
+    core = ResponderCore(entropy=random.Random(1).randbytes, now=bench.now)
+    bench.core = core
     core.set_interfaces((HOME,), now=bench.now)
     core.receive_command(Introduce(0, bench.now, "n1", (b"key",)), now=bench.now)
     core.receive_command(Add(0, bench.now, (VIP,), known=True), now=bench.now)

@@ -30,7 +30,8 @@ LISTED = {(old, new, reason) for old, row in TRANSITIONS.items() for new in row 
 def play(rng, inputs):
     """Give one claim random inputs, and return the bench."""
     bench = Bench()
-    book, neighbours = bench.book, bench.neighbours
+    book = bench.book
+    neighbours = bench.neighbours
 
     def flip():
         return rng.random() < 0.5
@@ -86,7 +87,8 @@ def play(rng, inputs):
 @pytest.fixture
 def made(monkeypatch):
     """The transitions that claims have made."""
-    seen, set_state = set(), ClaimMachine.set_state
+    seen = set()
+    set_state = ClaimMachine.set_state
 
     def record(machine, address, claim, state, reason, **details):
         seen.add((claim.state, state, reason))

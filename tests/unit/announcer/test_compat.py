@@ -11,7 +11,8 @@ from announcer.layer2 import messages as m
 
 encoding = import_module("announcer.layer2.process.encoding")
 lines = import_module("announcer.bfd.messages")
-FOUR, NETWORK = b"abcd", IPv4Network("198.18.0.0/16")
+FOUR = b"abcd"
+NETWORK = IPv4Network("198.18.0.0/16")
 
 
 @pytest.mark.parametrize(

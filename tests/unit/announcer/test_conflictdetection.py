@@ -45,7 +45,8 @@ class Segment:
             ]
 
     def _hear(self, data: bytes) -> None:
-        heard, trailer = arp.parse(data), signed.read(arp.trailer(data))
+        heard = arp.parse(data)
+        trailer = signed.read(arp.trailer(data))
         assert isinstance(heard, Said)
         if trailer is not None and trailer.kind is Kind.ANNOUNCEMENT:
             self.defended.append(self.bench.now)
@@ -223,7 +224,8 @@ def test_an_owner_that_finds_another_member_with_its_address_settles_it_by_rank(
     """Both were owners, unheard by each other; nobody comes back in the ring to tell."""
     for name in ("n2", "n3", "n4", "n5"):
         segment = Segment()
-        segment.signer, segment.has = Signer(name, (b"key",)), (VIP,)
+        segment.signer = Signer(name, (b"key",))
+        segment.has = (VIP,)
         segment.run(2 * ROUND_S)
         first = signed.rank(name, VIP) < signed.rank("n1", VIP)
         assert (segment.bench.ask() is None) is first

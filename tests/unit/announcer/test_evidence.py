@@ -65,7 +65,8 @@ def test_who_proved_the_link_is_not_asked_again_beside_the_second_question(known
         if answers:
             known.link_probes.hear(2, hello(n3, N3_ADDRESS)._replace(operation=REPLY), now + 0.001)
         questions.handle_timer(now + 0.031)
-        frames, known.sender.frames = known.sender.frames, []
+        frames = known.sender.frames
+        known.sender.frames = []
         return [frame[:6] for _, frame in frames]
 
     assert asked(101.0, answers=True) == [n2, n3, n2]
@@ -73,7 +74,8 @@ def test_who_proved_the_link_is_not_asked_again_beside_the_second_question(known
 
 
 def test_a_gateway_that_answers_proves_the_link_in_place_of_a_member(known: Neighbours) -> None:
-    gateway, mac = bytes([198, 18, 0, 1]), b"\x02" + bytes(4) + b"\xfe"
+    gateway = bytes([198, 18, 0, 1])
+    mac = b"\x02" + bytes(4) + b"\xfe"
     known.link_probes.set_gateways({2: Gateway(gateway, mac)}, 101.0)
     known.link_probes.hear(2, hello(mac, gateway)._replace(operation=REPLY, destination=ETH0.mac), 101.0)
 
@@ -144,7 +146,8 @@ def test_hellos_go_out_at_link_up_and_every_thirty_seconds(known: Neighbours) ->
 
 
 def test_who_is_heard_for_the_first_time_is_greeted_and_may_have_announced_unheard(known: Neighbours) -> None:
-    mac, n9 = b"\x02" + bytes(4) + b"\x09", name_hash("n9")
+    mac = b"\x02" + bytes(4) + b"\x09"
+    n9 = name_hash("n9")
     known.ring.set_alive([n9], alive=True)
 
     def heard(index: int, name: bytes) -> bool:
@@ -158,7 +161,8 @@ def test_who_is_heard_for_the_first_time_is_greeted_and_may_have_announced_unhea
 
 def test_who_was_away_for_long_is_greeted_again(known: Neighbours) -> None:
     """It may have started anew behind a cut, and says plain hellos only by now."""
-    mac, n9 = b"\x02" + bytes(4) + b"\x09", name_hash("n9")
+    mac = b"\x02" + bytes(4) + b"\x09"
+    n9 = name_hash("n9")
     greeted = []
     for now in (102.0, 132.0, 193.0):
         known.sender.frames.clear()

@@ -45,7 +45,8 @@ def test_an_announced_address_is_not_forgotten():
 
 def test_a_forgotten_member_leaves_no_name_address_or_mac():
     bench = owner()
-    places, neighbours = bench.core._places, bench.core._neighbours
+    places = bench.core._places
+    neighbours = bench.core._neighbours
     at = bytes([198, 18, 0, 12])
     command(bench, Locate, True, (("n2", at), ("n3", bytes([198, 18, 0, 13]))))
     frame = Said(arp.BROADCAST, ASKER, arp.REQUEST, ASKER, at, bytes(6), VIP)

@@ -11,7 +11,9 @@ from tests.unit.announcer.bench import HOME
 from tests.unit.announcer.limited import N2, N2_ADDRESS, Limited
 
 GATEWAY, GATEWAY_MAC = bytes([198, 18, 0, 1]), bytes([2, 0, 0, 0, 1, 254])
-CLEAN, LOSSY, UNKNOWN = GatewayPath.CLEAN, GatewayPath.LOSSY, GatewayPath.UNKNOWN
+CLEAN = GatewayPath.CLEAN
+LOSSY = GatewayPath.LOSSY
+UNKNOWN = GatewayPath.UNKNOWN
 
 
 @pytest.mark.parametrize(

@@ -37,7 +37,8 @@ class Told:
         """The last bytes of the groups that are reported at a time."""
         due = self.groups.next_deadline()
         self.groups.handle_timer(now)
-        frames, self.neighbours.sender.frames = self.neighbours.sender.frames, []
+        frames = self.neighbours.sender.frames
+        self.neighbours.sender.frames = []
         assert not frames or (due is not None and due <= now)
         self.frames = [frame for _, frame in frames]
         # The last byte of a report of MLDv1 is that of its group too.

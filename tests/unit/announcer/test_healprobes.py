@@ -129,7 +129,8 @@ def test_questions_keep_their_distance(bench: Bench) -> None:
 def test_whether_the_join_of_an_unheard_member_shows_a_healed_partition(
     bench: Bench, history: list[str | float], healed: bool
 ) -> None:
-    probes, name = bench.reunion, name_hash("n99")
+    probes = bench.reunion
+    name = name_hash("n99")
     events = {
         "starts": lambda: probes.started(name, bench.now),
         "dies": lambda: probes.gone([name], bench.now),
@@ -154,7 +155,8 @@ def test_a_member_that_left_long_ago_and_is_still_probed_does_not_count_as_new(b
 
 
 def test_the_records_of_leaves_starts_and_deaths_are_bounded(bench: Bench) -> None:
-    probes, names = bench.reunion, [number.to_bytes(4, "big") for number in range(MAX_LEFT + 1)]
+    probes = bench.reunion
+    names = [number.to_bytes(4, "big") for number in range(MAX_LEFT + 1)]
     probes.gone(names, bench.now, left=True)
     assert [probes.back([name], bench.now) for name in names[-2:]] == [False, True]
     for name in names:

@@ -106,7 +106,8 @@ def test_each_of_three_keys_is_heard_in_the_rounds_of_one_announcement() -> None
         announces.core.handle_timer(now)
         for due, frame in announces.core.take_frames(now):
             announces.core.frame_sent(due, success=True, now=now)
-            heard, trailer = arp.parse(frame), signed.read(arp.trailer(frame))
+            heard = arp.parse(frame)
+            trailer = signed.read(arp.trailer(frame))
             if trailer is not None and trailer.kind is Kind.ANNOUNCEMENT and isinstance(heard, Said):
                 trailers.append((heard, trailer))
     for key in keys:

@@ -43,7 +43,8 @@ class Bench:
         if gateway:
             self.neighbours.link_probes.set_gateways({2: Gateway(GATEWAY, hint)}, self.now)
             self.answering.add(GATEWAY_MAC)
-        self.greeting, self.neighbours.sender.frames = self.neighbours.sender.frames, []
+        self.greeting = self.neighbours.sender.frames
+        self.neighbours.sender.frames = []
         self.proof = LinkCheck(
             self.neighbours.selection,
             self.neighbours.members,
@@ -58,7 +59,8 @@ class Bench:
             self.now += STEP_S
             self.proof.handle_timer(self.now)
             self.changes += [(self.now, change) for change in self.proof.take_changes()]
-            frames, self.neighbours.sender.frames = self.neighbours.sender.frames, []
+            frames = self.neighbours.sender.frames
+            self.neighbours.sender.frames = []
             for _, frame in frames:
                 self._answer(frame)
 
@@ -88,7 +90,8 @@ def test_silence_of_all_is_a_lost_link_and_one_answer_finds_it_again(
 ) -> None:
     bench = Bench(*members, gateway=gateway)
     bench.run(5.0)
-    answering, bench.answering = bench.answering, set()
+    answering = bench.answering
+    bench.answering = set()
     cut = bench.now
     bench.run(3.0)
     assert [change for _, change in bench.changes] == [LinkChanged(2, proven=False)]
@@ -206,7 +209,8 @@ def test_members_that_die_are_not_missed() -> None:
 def test_what_was_not_heard_during_a_stall_means_nothing() -> None:
     bench = Bench(2, 3)
     bench.run(5.0)
-    answering, bench.answering = bench.answering, set()
+    answering = bench.answering
+    bench.answering = set()
     bench.run(1.7)
     bench.answering = answering
     bench.proof.restart(bench.now)
@@ -438,7 +442,8 @@ def test_a_gateway_that_is_gone_for_good_is_asked_in_its_turn_again() -> None:
 
 
 def test_a_gateway_is_asked_from_the_address_beside_it() -> None:
-    neighbours, gateway = Neighbours(), bytes([198, 19, 0, 1])
+    neighbours = Neighbours()
+    gateway = bytes([198, 19, 0, 1])
     addresses = IPv4Interface("198.18.0.11/16"), IPv4Interface("198.19.0.11/16")
     neighbours.hellos.introduce(Signer("n1", [b"key"]), 100.0)
     neighbours.set_interfaces({2: ETH0._replace(addresses=addresses)}, 100.0)

@@ -158,7 +158,8 @@ def renewals(bench: Bench, count: int) -> None:
 
 def test_most_renewals_at_rest_run_no_timers_and_keep_the_lease(bench: Bench) -> None:
     renewals(bench, 100)
-    timers = bench.loop._core.handle_timer = Mock(wraps=bench.loop._core.handle_timer)
+    timers = Mock(wraps=bench.loop._core.handle_timer)
+    bench.loop._core.handle_timer = timers
     renewals(bench, 55)
     assert timers.call_count == 5
     assert not bench.expired()
@@ -166,7 +167,8 @@ def test_most_renewals_at_rest_run_no_timers_and_keep_the_lease(bench: Bench) ->
 
 def test_a_renewal_at_rest_hides_no_stall(bench: Bench) -> None:
     renewals(bench, 100)
-    resume = bench.loop._core.resume = Mock(wraps=bench.loop._core.resume)
+    resume = Mock(wraps=bench.loop._core.resume)
+    bench.loop._core.resume = resume
     bench.now += GAP_S + 0.01
     bench.renew(bench.now)
     bench.turn()
@@ -208,7 +210,8 @@ def test_a_filtered_port_is_skipped_unless_no_other_is_left(bench, monkeypatch, 
 
 @pytest.mark.parametrize("length", [24, 32])
 def test_the_subnet_of_a_link_that_was_never_up_is_left_to_other_nodes(bench, monkeypatch, length) -> None:
-    own, subnet = IPv4Interface(f"198.19.5.2/{length}"), IPv4Network("198.19.5.0/24")
+    own = IPv4Interface(f"198.19.5.2/{length}")
+    subnet = IPv4Network("198.19.5.0/24")
     route = routing.Route((subnet.network_address.packed, 24), (3,))
     monkeypatch.setattr(routetable, "read_routes", lambda _version: [route])
     bench.loop._routes.monitor.table.down_views = lambda: [InterfaceView(3, "eth1", ASKER, (own,))]

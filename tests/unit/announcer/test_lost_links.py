@@ -285,7 +285,8 @@ def test_clients_of_a_port_that_goes_are_called_to_the_other() -> None:
 
 
 def test_a_member_with_two_ports_is_probed_at_the_one_of_the_ring() -> None:
-    bench, signer = among(HOME, heard_on=[HOME]), Signer("n2", [b"key"])
+    bench = among(HOME, heard_on=[HOME])
+    signer = Signer("n2", [b"key"])
     wifi, address = bytes([2, 0, 0, 0, 9, 2]), bytes([198, 18, 2, 12])
     hello = Said(arp.BROADCAST, wifi, arp.REQUEST, wifi, address, bytes(6), address)
     bench.core.receive_frame(HOME.index, signer.sign(hello, Kind.HELLO), now=bench.now)

@@ -42,7 +42,8 @@ class Segment:
 
     def __init__(self, others: int) -> None:
         self.bench = owner()
-        self.core, self.say = self.bench.core, self.bench.say
+        self.core = self.bench.core
+        self.say = self.bench.say
         for number in range(others):
             self.set_alive(number)
             self.say(hello(number))
@@ -62,7 +63,8 @@ class Segment:
         for _ in range(round(seconds * 10)):
             self.bench.run(0.1)
             for _, frame in self.core.take_control_frames():
-                said, trailer = arp.parse(frame), signed.read(arp.trailer(frame))
+                said = arp.parse(frame)
+                trailer = signed.read(arp.trailer(frame))
                 to = said.destination
                 sent[trailer.kind, to] += 1
                 if trailer.kind is Kind.QUESTION and to != BROADCAST:
@@ -73,7 +75,8 @@ class Segment:
 
     def reannounces(self) -> bool:
         self.run(2)
-        sent, self.bench.sent = self.bench.sent, []
+        sent = self.bench.sent
+        self.bench.sent = []
         return any(frame.destination == BROADCAST for frame in sent)
 
 
@@ -149,7 +152,8 @@ def test_only_a_new_speaker_without_addresses_says_that_it_starts(addresses, aft
 
 
 def test_greetings_are_spread_on_a_large_segment():
-    segment, delays = Segment(1_000), set()
+    segment = Segment(1_000)
+    delays = set()
     for number in range(20):
         segment.say(hello(number, FLAG_GO))
         assert segment.core.busy
@@ -160,7 +164,8 @@ def test_greetings_are_spread_on_a_large_segment():
 
 
 def test_few_members_of_a_large_segment_search_for_a_member_elsewhere():
-    segment, searches = Segment(100), 0
+    segment = Segment(100)
+    searches = 0
     segment.run(YOUNG_S)
     for number in range(NEW, NEW + 100):
         segment.set_alive(number)
@@ -186,7 +191,8 @@ CHANGES = {
 
 @pytest.mark.parametrize("change", CHANGES)
 def test_a_repeated_hello_is_verified_again_only_after_a_change(monkeypatch, change):
-    segment, verified = Segment(MANY + 1), []
+    segment = Segment(MANY + 1)
+    verified = []
     segment.say(hello(0))
     CHANGES[change](segment)
     monkeypatch.setattr(Signer, "verifies", lambda *arguments: verified.append(arguments))
@@ -228,10 +234,13 @@ def test_the_work_of_a_join_a_death_and_the_timers_does_not_grow():
 
 
 def test_the_indexes_follow_every_change():
-    rng, neighbours = random.Random(chosen_seed()), Neighbours()
-    table, ring = neighbours.members, neighbours.ring
+    rng = random.Random(chosen_seed())
+    neighbours = Neighbours()
+    table = neighbours.members
+    ring = neighbours.ring
     for now in range(0, 20_000, 10):
-        name, yes = name_hash(f"m{rng.randrange(6)}"), rng.random() < 0.6
+        name = name_hash(f"m{rng.randrange(6)}")
+        yes = rng.random() < 0.6
         match rng.randrange(8):
             case 0:
                 neighbours.set_interfaces({one.index: one for one in (HOME, ETH1) if rng.random() < 0.7}, now)
@@ -246,7 +255,8 @@ def test_the_indexes_follow_every_change():
                 table.record(rng.choice(used), name, member, welcome=False)
         assert table.misses_members() == any(not table.find(name) for name in ring.alive)
         for interface in (HOME.index, ETH1.index):
-            index, members = table.index(interface), table.on(interface)
+            index = table.index(interface)
+            members = table.on(interface)
             assert index.alive == sorted(members.keys() & ring.alive)
             assert index.by_address == sorted((members[name].address, name) for name in index.alive)
             assert index.signing == sum(members[name].signs for name in index.alive)

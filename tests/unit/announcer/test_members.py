@@ -32,7 +32,8 @@ def test_a_member_proves_the_link_whether_or_not_it_has_an_address_there(
     asker.set_interfaces({2: HERE}, START)
     asker.ring.set_alive([N1], alive=True)
     for _, data in bench.core.take_control_frames():
-        heard, trailer = arp.parse(data), signed.read(arp.trailer(data))
+        heard = arp.parse(data)
+        trailer = signed.read(arp.trailer(data))
         assert isinstance(heard, Said)
         if trailer is not None and trailer.kind is Kind.HELLO:
             asker.hellos.receive(2, trailer.name, heard, welcome=False, now=START)
@@ -66,7 +67,8 @@ def test_only_a_member_that_has_no_address_answers_for_none_and_only_where_it_al
 def test_a_member_lives_where_its_network_is_not_at_what_a_load_balancer_left_behind(
     left_behind: str,
 ) -> None:
-    home, vip = HOME.addresses[0], IPv4Interface(left_behind)
+    home = HOME.addresses[0]
+    vip = IPv4Interface(left_behind)
     bench = Bench(interfaces=(HOME._replace(addresses=tuple(sorted((home, vip)))),))
     bench.core.receive_command(Introduce(0, bench.now, "n1", (b"key",)), now=bench.now)
     bench.core.receive_command(Renew(0, bench.now), now=bench.now)

@@ -21,10 +21,8 @@ from announcer.layer2.wire.frame import BROADCAST, REPLY, REQUEST, DropReason, S
 from announcer.layer2.wire.signed import Kind, Signer, read
 
 MAC, ASKER = bytes.fromhex("020000000001"), bytes.fromhex("0200000000aa")
-VIP, HOST = (
-    bytes.fromhex("20010002000000010000000000010001"),
-    bytes.fromhex("20010002000000010000000000000002"),
-)
+VIP = bytes.fromhex("20010002000000010000000000010001")
+HOST = bytes.fromhex("20010002000000010000000000000002")
 OWN = bytes.fromhex("fe800000000000000000000000000001")
 VIP_TEXT, HOST_TEXT = "2001:2:0:1::1:1", "2001:2:0:1::2"
 GROUP, GROUP_MAC = "ff02::1:ff01:1", "33:33:ff:01:00:01"

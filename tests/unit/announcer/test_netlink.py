@@ -187,7 +187,8 @@ def test_a_long_dump_is_not_taken_in_at_once() -> None:
             self.given += size // 2
             return link().ljust(size // 2, b"\0"), (0, 0)
 
-    routes, kernel = RouteSocket(None), Kernel()
+    routes = RouteSocket(None)
+    kernel = Kernel()
     routes.close()
     routes._socket = cast("socket.socket", kernel)
     routes.read()

@@ -55,10 +55,8 @@ def test_no_notice_makes_a_speaker_wait_for_a_metallb_member():
 
 
 def test_an_ipv6_notice_is_a_probe_that_reaches_all_nodes():
-    link_local, address = (
-        bytes.fromhex("fe80" + "00" * 13 + "01"),
-        bytes.fromhex("20010002" + "00" * 11 + "07"),
-    )
+    link_local = bytes.fromhex("fe80" + "00" * 13 + "01")
+    address = bytes.fromhex("20010002" + "00" * 11 + "07")
     request = Said(BROADCAST, MEMBER_MAC, REQUEST, MEMBER_MAC, link_local, BROADCAST, address)
     (frame,) = Signer("n2", (b"key",), ndp).notices(request, Notice.WAITING, set())
     assert frame[:6] == ndp.ALL_NODES_MAC

@@ -30,7 +30,8 @@ from announcer.layer2.wire.signed import Kind, Signer
 from tests.unit.announcer.bench import ASKER, ETH0, ETH1, HOME, OTHER, START, VIP, Bench, owner
 
 SEGMENT = (IPv4Network("198.18.0.0/16"),)
-GATEWAY, GATEWAY_MAC = bytes([198, 18, 0, 1]), bytes.fromhex("0200000000fe")
+GATEWAY = bytes([198, 18, 0, 1])
+GATEWAY_MAC = bytes.fromhex("0200000000fe")
 
 
 def test_announces_and_answers() -> None:

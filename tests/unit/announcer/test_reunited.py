@@ -9,7 +9,8 @@ from announcer.layer2.wire.signed import Kind, Signer
 from tests.unit.announcer.bench import HOME, OTHER, VIP, Bench, owner
 
 N2 = Signer("n2", (b"key",))
-N2_MAC, N2_ADDRESS = bytes.fromhex("0200000000b2"), bytes([198, 18, 0, 22])
+N2_MAC = bytes.fromhex("0200000000b2")
+N2_ADDRESS = bytes([198, 18, 0, 22])
 HELLO = N2.sign(
     Said(arp.BROADCAST, N2_MAC, arp.REQUEST, N2_MAC, N2_ADDRESS, bytes(6), N2_ADDRESS), Kind.HELLO
 )
@@ -31,7 +32,8 @@ def bench() -> Bench:
 
 
 def announced(bench: Bench) -> set[bytes]:
-    sent, bench.sent = bench.sent, []
+    sent = bench.sent
+    bench.sent = []
     return {frame.sender_ip for frame in sent if frame.destination == arp.BROADCAST}
 
 
@@ -48,7 +50,8 @@ def test_a_hello_of_a_member_that_was_given_up_has_everything_announced_once_mor
 
 def test_who_is_answered_by_such_a_member_says_hello_to_all(bench: Bench) -> None:
     questions = [data for _, data in bench.core.take_control_frames() if data[:6] == N2_MAC]
-    asked, trailer = arp.parse(questions[-1]), signed.read(arp.trailer(questions[-1]))
+    asked = arp.parse(questions[-1])
+    trailer = signed.read(arp.trailer(questions[-1]))
     assert isinstance(asked, Said)
     assert trailer is not None
     answer = Said(HOME.mac, N2_MAC, arp.REPLY, N2_MAC, N2_ADDRESS, HOME.mac, asked.sender_ip)

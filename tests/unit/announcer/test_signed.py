@@ -73,7 +73,8 @@ def test_ranks_differ_by_address_so_that_owners_spread() -> None:
 
 def said() -> dict[str, bytes]:
     """A frame of each kind as n1 (198.18.0.11) sends it; n2 is at PEER_IP."""
-    neighbours, signer = Neighbours(), Signer("n1", [b"key"])
+    neighbours = Neighbours()
+    signer = Signer("n1", [b"key"])
     view = InterfaceView(1, "eth0", MAC, (IPv4Interface("198.18.0.11/16"),))
     neighbours.set_interfaces({1: view}, 0.0)
     neighbours.hellos.introduce(signer, 0.0)
@@ -109,7 +110,8 @@ SAID = {
 @pytest.mark.parametrize("kind", SAID)
 def test_scapy_reads_ordinary_arp_with_the_trailer_as_padding(kind: str) -> None:
     frame = said()[kind]
-    trailer, heard = signed.read(arp.trailer(frame)), arp.parse(frame)
+    trailer = signed.read(arp.trailer(frame))
+    heard = arp.parse(frame)
     assert trailer is not None
     assert trailer.kind is Kind[kind.split(maxsplit=1)[0].upper()]
     assert isinstance(heard, Said)

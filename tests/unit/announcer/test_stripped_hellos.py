@@ -5,7 +5,8 @@ import pytest
 from announcer.layer2.segment.strippedhellos import StrippedHellos
 from announcer.layer2.wire.frame import BROADCAST, REQUEST, Said
 
-MAC, OWN = b"\x02\x00\x00\x00\x00\x01", bytes((198, 18, 0, 1))
+MAC = b"\x02\x00\x00\x00\x00\x01"
+OWN = bytes((198, 18, 0, 1))
 HELLO = Said(BROADCAST, MAC, REQUEST, MAC, OWN, bytes(6), OWN)
 
 

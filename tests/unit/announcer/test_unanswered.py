@@ -4,7 +4,8 @@ import pytest
 
 from announcer.layer2.claims.unanswered import AT_ONCE, RETRY_S, Unanswered
 
-ETH0, ETH1 = (2,), (3,)
+ETH0 = (2,)
+ETH1 = (3,)
 
 
 def test_the_more_ask_unanswered_on_an_interface_the_longer_each_waits() -> None:

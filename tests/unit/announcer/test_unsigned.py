@@ -26,7 +26,8 @@ from announcer.layer2.wire.signed import name_hash
 from tests.unit.announcer.bench import VIP
 
 STEP_S = 0.01
-ROUTER, ROUTER_MAC = bytes([198, 18, 0, 1]), bytes.fromhex("0200000000fe")
+ROUTER = bytes([198, 18, 0, 1])
+ROUTER_MAC = bytes.fromhex("0200000000fe")
 
 
 class Member:
@@ -182,7 +183,8 @@ def test_a_switch_may_begin_to_clear_the_padding_while_members_know_each_other()
     segment.tell(first, Add(0, segment.now, (VIP,)))
     segment.run(2.0)
     segment.clears = True
-    starts = segment.members[1] = Member(2, segment.now)
+    starts = Member(2, segment.now)
+    segment.members[1] = starts
     segment.starts(starts)
     segment.run(0.1)
     segment.tell(starts, Add(0, segment.now, (VIP,)))
@@ -198,7 +200,8 @@ def test_a_member_that_the_ring_has_elsewhere_is_a_stranger_whose_death_costs_tw
     """Its address in the ring is on another network, and tells nothing of where it is here."""
     segment = owned_by_first()
     first = segment.members[0]
-    second = segment.members[1] = Member(2, segment.now)
+    second = Member(2, segment.now)
+    segment.members[1] = second
     segment.tell(second, Introduce(0, segment.now, "n2", (b"key",)))
     segment.tell(second, Members(0, segment.now, True, (name_hash("n1"),)))
     segment.tell(second, Add(0, segment.now, (VIP,)))
@@ -243,7 +246,8 @@ def test_of_two_owners_one_stays() -> None:
     second.cut = True
     segment.tell(first, Add(0, segment.now, (VIP,)))
     segment.run(0.5)
-    second.cut, first.cut = False, True
+    second.cut = False
+    first.cut = True
     segment.tell(second, Add(0, segment.now, (VIP,), known=True))
     segment.run(0.5)
     assert segment.owners() == ["n1", "n2"]

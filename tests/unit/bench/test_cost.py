@@ -50,7 +50,8 @@ def nodes(*, mb=50.0, core=0.01):
 @pytest.mark.parametrize("speed", [0.5, 1, 2])
 @pytest.mark.parametrize(("added", "status"), [(0.0022, 0), (0.0044, 1)])
 def test_the_relay_may_not_double_its_cpu_time_on_any_machine(speed, added, status) -> None:
-    off, on = nodes(core=0.0125 / speed), nodes(core=(0.0125 + added) / speed)
+    off = nodes(core=0.0125 / speed)
+    on = nodes(core=(0.0125 + added) / speed)
     assert (
         failures(speaker_rest.relay_limits(speaker_rest.Row(10, off.speakers, (), (), with_relay=on)))
         == status

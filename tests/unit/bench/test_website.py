@@ -97,7 +97,8 @@ def test_a_failure_is_the_result_of_its_case_and_the_later_cases_get_a_new_lab(m
 
     labs = []
     monkeypatch.setattr(website, "running_site", lambda *_: labs.append(1) or contextlib.nullcontext())
-    cases, results = tuple(replace(OWNER_DIES, act=act) for act in (well, failing, well)), []
+    cases = tuple(replace(OWNER_DIES, act=act) for act in (well, failing, well))
+    results = []
     anyio.run(website.play, (Layout(), cases), None, None, lambda _, result: results.append(result))
     assert (results, len(labs)) == ([Result(), Result(error="no speaker"), Result()], 2)
 

@@ -28,7 +28,8 @@ def played(name, *connections):
 
 @pytest.mark.parametrize("name", ["owner-dies", "owner-dies-no-api", "spread-owner-dies"])
 def test_no_connection_may_hang_after_the_owners_death(name):
-    reset, hung = ("dead", "alive", "ECONNRESET"), ("alive", "dead", "timeout")
+    reset = ("dead", "alive", "ECONNRESET")
+    hung = ("alive", "dead", "timeout")
     figures, broken = played(name, reset, reset)
     assert (figures.reset, figures.hung, broken) == (2, 0, [])
     figures, (line,) = played(name, reset, reset, hung)

@@ -20,7 +20,8 @@ from cluster.objects import ConfigMap
 
 pytestmark = pytest.mark.slow(seconds=1)
 
-VIP, HOPS = "198.19.200.0", ("198.18.0.200", "198.18.0.201")
+VIP = "198.19.200.0"
+HOPS = ("198.18.0.200", "198.18.0.201")
 NODES = {f"n{number}": str(node_plan(number).address) for number in range(1, 5)}
 CLIENT = ProbeStart("udp", VIP, 7, 0.004, 0.0, 0.0, (4001, 4002))
 

@@ -237,7 +237,8 @@ def test_addresses_of_any_node_count_as_moved() -> None:
 
 @pytest.mark.parametrize("comes_back", [False, True])
 def test_who_announced_last_is_compared_with_the_election(comes_back: bool) -> None:
-    owned, right = {VIP: "n2", "198.18.1.1": "n3"}, {VIP: "n1", "198.18.1.1": "n3"}
+    owned = {VIP: "n2", "198.18.1.1": "n3"}
+    right = {VIP: "n1", "198.18.1.1": "n3"}
     moved = (1.99, "announcement", "n1", VIP)
     fields = {"victims": ("n2",), "owned": owned, "right": right, "comes_back": comes_back}
     assert power_off(frames=tapped(moved), **fields).misplaced == 0

@@ -207,7 +207,8 @@ def test_flows_of_living_nodes_that_lose_something_are_counted() -> None:
 def test_each_of_all_addresses_is_asked_for_until_somebody_answers(
     answers: list[dict[str, int]], broken: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    left, open_ones = list(answers), {VIP, OTHER, THIRD}
+    left = list(answers)
+    open_ones = {VIP, OTHER, THIRD}
 
     async def ask_once(_run: object, _path: Path, vips: Sequence[str]) -> dict[str, frozenset[str]]:
         assert set(vips) == open_ones

@@ -133,7 +133,8 @@ def tables(**sets):
 
 
 def test_rules_are_compared_without_what_depends_on_history():
-    one, two = ("198.18.1.1",), ("198.18.1.2",)
+    one = ("198.18.1.1",)
+    two = ("198.18.1.2",)
     old = tables(client_lists={(*one, "clients_01")}, neighbours={("1", "198.18.0.12")})
     assert not old.differences(tables(client_lists={(*one, "clients_02")}, neighbours={("2", "198.18.0.12")}))
     new = tables(service_addresses={one}, iif_spread={("eth0", *two)})

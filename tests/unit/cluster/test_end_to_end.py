@@ -74,7 +74,8 @@ async def following(
     client: ApiClient, page_limit: int = 250
 ) -> AsyncIterator[tuple[Reflector[Service], Told]]:
     """A reflector of the labelled Services, synced."""
-    told, rng = Told(), random.Random(1)
+    told = Told()
+    rng = random.Random(1)
     reflector = Reflector(
         client,
         "/api/v1/services",

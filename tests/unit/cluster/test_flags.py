@@ -24,7 +24,8 @@ def test_every_form_and_repetition_is_read_as_the_speaker_reads_it():
     cordon, order = forms("cordon-is-maintenance", "true", "false"), forms("order", "v0.9", alone=False)
     for parts in itertools.product(ignore[:4], cordon, ignore, order):
         words = [word for part in parts for word in part]
-        options, read = parse_speaker(words, {"METALLB_NODE_NAME": "n1"}), program("speaker", *words)
+        options = parse_speaker(words, {"METALLB_NODE_NAME": "n1"})
+        read = program("speaker", *words)
         assert (read.told_to_ignore, read.always_ignores, read.heeds_cordon, read.order or "") == (
             options.ignore_exclude_lb,
             options.always_ignore_exclude_lb,

@@ -13,15 +13,20 @@ class Server:
     """`steps` are all that the reconciler took, and `writes` the names of the Services that it wrote."""
 
     def __init__(self, config, *services, namespaces=()):
-        self.config, self.namespaces = config, namespaces
-        self.objects, self.steps, self.writes = {}, [], []
-        self.revision, self._seconds = 0, count()
+        self.config = config
+        self.namespaces = namespaces
+        self.objects = {}
+        self.steps = []
+        self.writes = []
+        self.revision = 0
+        self._seconds = count()
         for each in services:
             self.store(each)
         self.restart()
 
     def restart(self):
-        self.core, self._watched = Reconciler(), {}
+        self.core = Reconciler()
+        self._watched = {}
         self.core.take_config(self.config)
         for each in self.namespaces:
             self.core.set_namespace(each)
@@ -49,7 +54,8 @@ class Server:
         return dict(self.objects), self.revision
 
     def restore(self, backup):
-        self.objects, self.revision = dict(backup[0]), backup[1]
+        self.objects = dict(backup[0])
+        self.revision = backup[1]
 
     def relist(self, between=lambda: None):
         """Hand over the differences as a watch does: the deleted first, and nothing for an object that is the same."""

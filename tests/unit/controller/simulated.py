@@ -9,7 +9,10 @@ class Cluster:
     """A controller whose writes arrive at once."""
 
     def __init__(self, config, *services):
-        self.core, self.now, self.services, self.events = Reconciler(grace_s=GRACE_S), 0.0, {}, []
+        self.core = Reconciler(grace_s=GRACE_S)
+        self.now = 0.0
+        self.services = {}
+        self.events = []
         for each in services:
             self.put(each)
         self.core.set_synced()

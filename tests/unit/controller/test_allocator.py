@@ -287,7 +287,8 @@ def test_only_an_address_that_a_space_has_given_out_returns_to_it() -> None:
 
 
 def test_a_service_that_comes_and_goes_takes_no_more_memory() -> None:
-    made, sizes = allocator(pool("p", "198.18.1.0/30")), set()
+    made = allocator(pool("p", "198.18.1.0/30"))
+    sizes = set()
     take(made, "a", "b")
     for _ in range(5):
         made.release("a")

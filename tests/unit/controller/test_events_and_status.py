@@ -156,7 +156,8 @@ async def test_events_out_of_reach_hold_up_no_address(bench: Bench, monkeypatch:
 async def test_an_undone_annotation_is_left_in_peace_and_a_hostname_stays(bench: Bench) -> None:
     await bench.config("198.18.1.0/31")
     await bench.service("web")
-    path, rounds = f"{SERVICES}/web", 0
+    path = f"{SERVICES}/web"
+    rounds = 0
     async with controller(bench):
         await bench.addresses_become({"web": ["198.18.1.0"]})
         named = {"ingress": [{"ip": "198.18.1.0", "hostname": "web.example"}]}

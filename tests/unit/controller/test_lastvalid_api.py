@@ -93,7 +93,8 @@ async def test_a_start_does_not_hang_on_the_copy(bench, monkeypatch, refused):
     async with controller(bench):
         await copy_has(bench, ["a"])
     await create(bench, pool(name="0"))
-    list_page, allowed = type(bench.admin).list_page, anyio.Event()
+    list_page = type(bench.admin).list_page
+    allowed = anyio.Event()
 
     async def hindered(client, *arguments, **named):
         if NAME in named.get("field_selector", "") and not allowed.is_set():

@@ -26,7 +26,8 @@ from controller.lease import (
 from tests.seed import chosen_seed, given_seed
 
 TICK_S = 0.125
-AWAY, FORBIDDEN = UnreachableError("away"), ApiError(403, "Forbidden", "no")
+AWAY = UnreachableError("away")
+FORBIDDEN = ApiError(403, "Forbidden", "no")
 IDLE_RENEWAL_S, TAKEOVER_S = 9, 17
 SLOW = [(4, 0), (2, 2), (0, 4), (0, 0)]
 
@@ -57,7 +58,9 @@ class Race:
 
     def __init__(self, rng: random.Random | None = None, watches: str = "working") -> None:
         self.watches = watches
-        self.rng, self.now, self.requests = rng, 0.0, 0
+        self.rng = rng
+        self.now = 0.0
+        self.requests = 0
         self.record = Record()
         self.pods: dict[str, Candidate] = {}
         self.errors: dict[str, ClusterError] = {}
@@ -100,7 +103,8 @@ class Race:
             record = self.record
             if self.watches == "working" and name not in self.errors and record.version != version:
                 yield from self.delay()
-                version, heard = record.version, self.now
+                version = record.version
+                heard = self.now
                 if not each.receive_watched(record, self.now):
                     break
         each.watch_ended(self.now)
@@ -145,7 +149,8 @@ def test_a_holder_that_is_cut_off_stops_before_the_other_begins(race):
 
 
 def test_the_term_outlasts_an_outage_of_the_server_and_requests_are_bounded(race):
-    race.errors, race.requests = {"a": AWAY, "b": AWAY}, 0
+    race.errors = {"a": AWAY, "b": AWAY}
+    race.requests = 0
     assert race.run(600) == []
     assert race.requests <= 2 * (600 / RENEW_S + 5)
     for name in "ba":
@@ -176,7 +181,8 @@ def test_a_busy_leader_renews_every_two_seconds_and_does_not_hurry_its_retries()
     race.busy = ["a"]
     race.run(1)
     for errors, most in (({}, 30), ({"a": AWAY}, 35)):
-        race.errors, race.requests = errors, 0
+        race.errors = errors
+        race.requests = 0
         race.run(60)
         assert 30 <= race.requests <= most
 
@@ -205,7 +211,8 @@ def test_a_crashed_holder_is_replaced_once_its_last_renewal_has_run_out(watches,
 @pytest.mark.parametrize("slow", SLOW)
 def test_slow_renewals_cancel_no_write_and_a_cut_ends_all_before_an_earlier_standby_begins(release, slow):
     race = Race().start("a", release=release)
-    race.busy, race.slow = ["a"], {"a": slow}
+    race.busy = ["a"]
+    race.slow = {"a": slow}
     race.run(5)
     race.start("b", release=Earlier)
     for _ in range(400):
@@ -240,9 +247,11 @@ def test_a_lease_that_was_given_up_is_taken_at_the_next_look(race):
 
 def test_a_deleted_lease_is_made_again_by_its_holder_or_later_by_the_other(race):
     for busy, terms in ((["a"], 1), ([], 2)):
-        race.record, race.busy = Record(), busy
+        race.record = Record()
+        race.busy = busy
         assert (race.run(30), len(race.terms)) == (["a"], terms)
-    race.record, race.errors = Record(), {"a": AWAY}
+    race.record = Record()
+    race.errors = {"a": AWAY}
     assert race.run(TAKEOVER_S + 2 * POLL_S) == ["b"]
 
 
@@ -273,7 +282,9 @@ def test_never_two_write_whatever_is_late_lost_or_restarted(releases):
             race.errors = dict.fromkeys(rng.sample("abc", rng.randint(0, 2)), rng.choice([AWAY, FORBIDDEN]))
             if rng.random() < 0.3:
                 race.start(rng.choice("abc"), release=rng.choice(releases))
-        race.rng, race.errors, race.slow = None, {}, {}
+        race.rng = None
+        race.errors = {}
+        race.slow = {}
         assert len(race.run(60)) == 1
 
 
@@ -316,7 +327,8 @@ def test_a_term_ends_once_another_may_have_written_and_the_next_has_the_next_num
 
 @pytest.mark.parametrize("status", [403, 404, 409, 500])
 def test_only_a_renewal_that_was_not_refused_is_repeated_without_a_read(status):
-    leader, other = lead(Candidate("a", "1", required=True)), Candidate("b", "1", required=True)
+    leader = lead(Candidate("a", "1", required=True))
+    other = Candidate("b", "1", required=True)
     other.receive_read(Record(), sent(other)[0])
     for each in (leader, other):
         pause_after(ApiError(status, "", ""), each)

@@ -26,7 +26,8 @@ def made(name, year, port, key="k", ingress=IPS, **rest):
 
 def losers(web, *holders, writing=False):
     """The names of the holders that lose both addresses. The others must keep both."""
-    allocator, writes = Allocator(), Writes()
+    allocator = Allocator()
+    writes = Writes()
     allocator.set_pools([pool("p", *IPS)])
     services = {each.metadata.key: each for each in holders}
     for key, each in services.items():

@@ -16,7 +16,8 @@ A, B, C = pool("a", f"{A0}/31"), pool("b", f"{B0}/31"), pool("c", f"{C0}/31")
 MANUAL, V6, BOTH = pool("b", B0, auto=False), pool("six", SIX), pool("both", C0, SIX)
 POOL, IPS, FROM = "metallb.io/address-pool", "metallb.io/loadBalancerIPs", "metallb.io/ip-allocated-from-pool"
 OLD_POOL = "metallb.universe.tf/address-pool"
-WEB, IN_B = service(), service(annotations={POOL: "b"})
+WEB = service()
+IN_B = service(annotations={POOL: "b"})
 CLOSED = "pool b not compatible for ip assignment"
 
 
@@ -36,7 +37,8 @@ class Cluster:
 
     def settle(self):
         """The addresses of Service web afterwards."""
-        self.events, self.writes = [], 0
+        self.events = []
+        self.writes = 0
         while (step := self.core.step()) is not None:
             assert step.others is None
             key = step.service.metadata.key

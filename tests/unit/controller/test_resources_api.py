@@ -96,7 +96,8 @@ async def test_a_pool_that_nobody_has_counted_shows_no_counts(bench):
 
 async def test_a_pool_status_is_abandoned_when_the_lease_expires_and_written_later(bench, monkeypatch):
     await create(bench, pool(), l2())
-    patch, abandoned = ApiClient.patch, anyio.Event()
+    patch = ApiClient.patch
+    abandoned = anyio.Event()
 
     async def stalled(client, path, *arguments, **params):
         if path == f"{POOL.path(SYSTEM)}/a/status" and not abandoned.is_set():
@@ -143,7 +144,9 @@ async def test_the_only_pool_may_be_deleted_and_made_anew_at_once(bench, monkeyp
 
 
 async def test_a_late_status_does_not_land_on_the_object_of_the_heir(bench, monkeypatch):
-    client, path, patched = bench.admin, L2_STATUS.path(SYSTEM), anyio.Event()
+    client = bench.admin
+    path = L2_STATUS.path(SYSTEM)
+    patched = anyio.Event()
     patch = client.patch
 
     async def overtaken(*arguments):

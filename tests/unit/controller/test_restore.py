@@ -112,7 +112,8 @@ def test_a_write_that_the_restore_dropped_before_the_watch_showed_it_is_repeated
 
 
 def test_a_write_that_no_watch_shows_is_repeated_rarely():
-    server, repeated = Server(LAN), 0
+    server = Server(LAN)
+    repeated = 0
     server.store(service("web"))
     server.relist()
     server.work()
@@ -180,11 +181,13 @@ def act(rng, server):
 def test_any_restore_ends_without_a_duplicate_and_with_nothing_pending(hasty):
     first = chosen_seed()
     for seed in range(first, first + 60):
-        rng, server = random.Random(seed), Server(LAN)
+        rng = random.Random(seed)
+        server = Server(LAN)
         for _ in range(rng.randint(3, 12)):
             act(rng, server)
         server.settle()
-        backup, before = server.backup(), server.addresses()
+        backup = server.backup()
+        before = server.addresses()
         for _ in range(rng.randint(1, 12)):
             act(rng, server)
         server.restore(backup)

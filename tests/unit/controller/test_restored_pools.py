@@ -14,8 +14,10 @@ ADDRESS = "198.18.2.5"
 async def test_restored_services_wait_for_the_restored_config_map(bench, monkeypatch):
     monkeypatch.setattr("cluster.api.outages.OUTAGE_S", 0.0)
     monkeypatch.setattr("cluster.api.backoff.SPREAD", 0.1)
-    list_page, caught_up = ApiClient.list_page, ConfigWatch.caught_up
-    restored, waiting = anyio.Event(), anyio.Event()
+    list_page = ApiClient.list_page
+    caught_up = ConfigWatch.caught_up
+    restored = anyio.Event()
+    waiting = anyio.Event()
 
     async def services_are_in():
         return waiting.is_set() or await bench.addresses() != {"shop": [ADDRESS]}
@@ -54,7 +56,8 @@ async def test_the_restored_pools_do_not_judge_the_services_from_before_the_rest
     monkeypatch.setattr("cluster.api.outages.OUTAGE_S", 0.0)
     monkeypatch.setattr("cluster.api.backoff.SPREAD", 0.1)
     backup = {"a": ["198.18.2.1"], "b": ["198.18.2.0"]}
-    list_page, restored = ApiClient.list_page, anyio.Event()
+    list_page = ApiClient.list_page
+    restored = anyio.Event()
     await bench.config("198.18.1.0/32")
     await bench.service("first")
     async with controller(bench) as made:

@@ -32,7 +32,9 @@ POOLS = [
     kept(pool("closed", CLOSED4, CLOSED6), names="other"),
     kept(pool("team", TEAM4), teams="red"),
 ]
-IPS, POOL, HOST = "metallb.io/loadBalancerIPs", "metallb.io/address-pool", {"hostname": "lb.example"}
+IPS = "metallb.io/loadBalancerIPs"
+POOL = "metallb.io/address-pool"
+HOST = {"hostname": "lb.example"}
 
 
 @pytest.fixture

@@ -34,7 +34,8 @@ def intercept(monkeypatch, instead):
 
     Returns the list of calls.
     """
-    real, calls = StatusWriter.write, []
+    real = StatusWriter.write
+    calls = []
 
     async def write(writer, *what):
         calls.append(what)
@@ -104,7 +105,8 @@ async def test_the_pause_of_the_writes_ends_when_the_watch_reaches_the_server_ag
 
     class LongPause:
         def __init__(self, *_, **__):
-            self.next_delay, self.reset = lambda _: 3600.0, lambda: None
+            self.next_delay = lambda _: 3600.0
+            self.reset = lambda: None
 
     monkeypatch.setattr("controller.workqueue.Backoff", LongPause)
     intercept(monkeypatch, fail_first)

@@ -157,7 +157,8 @@ async def test_each_service_with_an_address_gets_one_event_when_the_fault_has_la
 
 async def test_a_fault_that_passes_gets_no_event():
     fault = await why_no_speaker(Api([pod("a", "ErrImagePull")]), "lb", WALL)
-    services, unserved = [service(ingress=["198.18.1.1"])], Unserved("")
+    services = [service(ingress=["198.18.1.1"])]
+    unserved = Unserved("")
     for now, present in ((0, fault), (LASTING_S - 1, None), (LASTING_S, fault)):
         assert unserved.due(services, present, now) == []
 
@@ -185,7 +186,8 @@ def test_a_class_whose_load_balancer_has_served_another_service_is_not_mentioned
 async def test_a_fault_that_comes_and_goes_gets_one_event_and_the_next_fault_its_own():
     crash = await why_no_speaker(Api([pod("a", "CrashLoopBackOff")]), "lb", WALL)
     image = await why_no_speaker(Api([pod("a", "ErrImagePull")]), "lb", WALL)
-    services, unserved = [service(ingress=["198.18.1.1"])], Unserved("")
+    services = [service(ingress=["198.18.1.1"])]
+    unserved = Unserved("")
     assert posted(unserved, services, crash, 0, 60) == [(60, "web", "noSpeaker")]
     assert posted(unserved, services, None, 120) + posted(unserved, services, crash, 180, 240) == []
     assert posted(unserved, services, image, 300, 360) == [(360, "web", "noSpeaker")]

@@ -164,7 +164,8 @@ def test_a_shared_address_is_joined_only_if_no_stranger_uses_it(user, expected):
 @each_use
 @pytest.mark.parametrize("rule", [{"names": "shop"}, {"teams": "red"}, {"apps": "web"}], ids=str)
 def test_a_use_counts_only_in_a_pool_that_is_open_to_the_service(use, rule):
-    config, namespaces = resources(kept(ONE.pools[0], **rule)), (team("shop", "red"), team("tenant", "blue"))
+    config = resources(kept(ONE.pools[0], **rule))
+    namespaces = (team("shop", "red"), team("tenant", "blue"))
     admitted = {"namespace": "shop", "labels": {"app": "web"}}
     for where, expected in ((admitted, ""), ({"namespace": "tenant"}, A)):
         server = Server(
@@ -176,10 +177,8 @@ def test_a_use_counts_only_in_a_pool_that_is_open_to_the_service(use, rule):
 
 @each_use
 def test_labels_of_a_namespace_begin_and_end_a_use(use):
-    config, namespaces = (
-        resources(kept(ONE.pools[0], teams="red")),
-        (team("shop", "red"), team("tenant", "blue")),
-    )
+    config = resources(kept(ONE.pools[0], teams="red"))
+    namespaces = (team("shop", "red"), team("tenant", "blue"))
     server = Server(config, service("user", namespace="tenant", **use), namespaces=namespaces)
     server.core.set_namespace(team("tenant", "red"))
     server.put(service("new", namespace="shop"))

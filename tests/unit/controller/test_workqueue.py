@@ -34,7 +34,8 @@ def test_a_key_added_while_it_is_worked_on_comes_again(queue: WorkQueue) -> None
 
 
 def test_a_failing_key_waits_longer_each_time_and_holds_up_no_other(queue: WorkQueue) -> None:
-    now, ceilings = 1000.0, []
+    now = 1000.0
+    ceilings = []
     queue.add("bad")
     for _ in range(12):
         assert queue.take(now) == "bad"

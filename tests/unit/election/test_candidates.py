@@ -203,7 +203,8 @@ def test_a_death_hashes_only_for_the_dead_nodes_addresses(
             f"d/s{index}", (ip_address(base + index),), False, (EndpointView(None, True, True),)
         )
         made.set_service(view)
-    hashes, sha256 = [], hashlib.sha256
+    hashes = []
+    sha256 = hashlib.sha256
 
     def counting(data: bytes) -> object:
         hashes.append(data)

@@ -11,7 +11,8 @@ from election.order import Order
 from election.relay import GroupRule, Shortlist
 from election.spread import Pods, spread_of
 
-VIP, SEGMENT = ip_address("198.18.1.1"), ip_network("198.18.1.0/24")
+VIP = ip_address("198.18.1.1")
+SEGMENT = ip_network("198.18.1.0/24")
 NODES = tuple(f"n{each}" for each in range(1, 9))
 
 

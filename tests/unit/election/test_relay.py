@@ -9,7 +9,8 @@ from election.model import EndpointView, Reason, Scope, ServiceView
 from election.order import Order
 from election.relay import LARGE, SMALL, group_rule, next_hop
 
-VIP, NODES = ip_address("198.18.1.1"), frozenset("abcd")
+VIP = ip_address("198.18.1.1")
+NODES = frozenset("abcd")
 ENDPOINTS = tuple(EndpointView(node, False, False) for node in ("a", "b", None))
 WEB = ServiceView("default/web", (VIP,), False, ENDPOINTS, {"a": 1}, routed=frozenset("ad"))
 SCOPED = replace(WEB, scope=Scope(frozenset("bc"), Reason.NO_MATCHING_ADVERTISEMENT))

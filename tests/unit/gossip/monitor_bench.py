@@ -42,7 +42,10 @@ class MonitorBench(Bench):
         self.numbers = {f"n{number}": number for number in range(10, 10 + others)}
         self.after = in_order_after("me", self.numbers)
         self.before = self.after[::-1]
-        self.down, self.hung, self.filtered, self.wire = set(), set(), set(), None
+        self.down = set()
+        self.hung = set()
+        self.filtered = set()
+        self.wire = None
         states = [NodeState(name, address(n), PORT, META, 1, 0, VSN) for name, n in self.numbers.items()]
         self.node.assume(states, now=self.now)
         while not self.step():
@@ -56,7 +59,8 @@ class MonitorBench(Bench):
         return self.answer(self.node.take_outputs())
 
     def run(self, intervals):
-        log, end = Log(), self.now + intervals * PACE_S
+        log = Log()
+        end = self.now + intervals * PACE_S
         while self.node.next_deadline() <= end:
             log += self.step()
         self.now = end

@@ -16,11 +16,14 @@ class Table:
     """The members `me`, `b`, `c` and `d`. `calls` names the callbacks of the latest message."""
 
     def __init__(self, *history, **settings):
-        self.context, self.queue = Context(SwimConfig(**settings), random.Random(1)), BroadcastQueue(1)
-        self.now, self.calls = START, []
-        self.ring = ring = Membership(
+        self.context = Context(SwimConfig(**settings), random.Random(1))
+        self.queue = BroadcastQueue(1)
+        self.now = START
+        self.calls = []
+        ring = Membership(
             self.context, self.queue, Awareness(8), name="me", advertise=at(1), meta=b"", now=START
         )
+        self.ring = ring
         self.first_gossip = self.gossip()
         ring.on_met = lambda *_: self.calls.append("met")
         ring.on_change = lambda *_: self.calls.append("change")

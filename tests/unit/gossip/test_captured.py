@@ -83,7 +83,8 @@ def nonce_of(sealed: bytes, at: int) -> bytes:
 
 def expected(theirs: bytes) -> tuple[bytes, set[str]]:
     """What we should send in place of a message, and in what that differs."""
-    ours, differing = theirs, set()
+    ours = theirs
+    differing = set()
     for name, (before, after) in DIFFERENCES.items():
         if before in theirs:
             ours = ours.replace(before, after)
@@ -103,7 +104,8 @@ def check(message: bytes) -> set[str]:
             return check(inner)
         case 7:
             lengths = [int.from_bytes(message[2 + 2 * i : 4 + 2 * i], "big") for i in range(message[1])]
-            start, parts = 2 + 2 * message[1], []
+            start = 2 + 2 * message[1]
+            parts = []
             for length in lengths:
                 parts.append(message[start : start + length])
                 start += length
@@ -145,7 +147,8 @@ def test_every_datagram_is_understood_and_made_anew(program: str) -> None:
 
 @pytest.mark.parametrize("program", KNOWN)
 def test_every_stream_is_understood_and_made_anew(program: str) -> None:
-    kinds, differing = set(), set()
+    kinds = set()
+    differing = set()
     for exchange in capture(program).streams:
         for plain in (bytes.fromhex(exchange.sent), bytes.fromhex(exchange.answered)):
             if not plain:
@@ -181,7 +184,10 @@ def test_encryption_is_the_same_under_the_same_nonce(program: str) -> None:
 @pytest.mark.parametrize("program", KNOWN)
 def test_what_tells_the_programs_apart(program: str) -> None:
     found = capture(program)
-    sources, forms, versions, lengths = set(), set(), set(), set()
+    sources = set()
+    forms = set()
+    versions = set()
+    lengths = set()
     for datagram in found.datagrams:
         for message in (
             PacketCodec(SwimConfig.lan(), None, bytes).unpack(bytes.fromhex(datagram.plain)).messages

@@ -33,7 +33,8 @@ def test_an_echo_ends_no_doubt_and_answers_no_signed_ping():
 
 
 def test_a_filtering_member_gets_ten_echoes_a_minute_at_most():
-    watch, sent = Watch("a"), 0
+    watch = Watch("a")
+    sent = 0
     for tick in range(6000):
         watch.echoes.count(tick / 10, signed_answered=True)
         sent += asked(watch, b"nonce", tick / 10)

@@ -14,7 +14,9 @@ from tests.unit.gossip.helpers import PORT, address
 from tests.unit.gossip.lane_bench import PACE_S
 from tests.unit.gossip.monitor_bench import MonitorBench
 
-ACK_WITHIN, GAP, PAUSE = _ACK_WITHIN_S / PACE_S, _GAP_S / PACE_S, _PAUSE_S / PACE_S
+ACK_WITHIN = _ACK_WITHIN_S / PACE_S
+GAP = _GAP_S / PACE_S
+PAUSE = _PAUSE_S / PACE_S
 
 
 def ranking(ring):
@@ -28,7 +30,8 @@ def ranking(ring):
 
 
 def kill(ring, count=1, until=MemberDead):
-    ring.down, ring.wire = set(ring.before[:count]), WireAnswer.SILENT
+    ring.down = set(ring.before[:count])
+    ring.wire = WireAnswer.SILENT
     return next(log for _ in range(20) if (log := ring.step()).of(until))
 
 
@@ -53,7 +56,8 @@ def test_in_a_smaller_or_mixed_ring_a_declaration_goes_to_all_in_batches(others,
 )
 def test_a_declaration_goes_to_all_only_if_too_few_partners_acknowledge_it(deaths, missing, refuted, to_all):
     ring = MonitorBench(FLOOD_ABOVE + deaths - 1, agreement=1)
-    log, name = kill(ring, deaths), ring.before[deaths - 1]
+    log = kill(ring, deaths)
+    name = ring.before[deaths - 1]
     partners = ranking(ring)[:PARTNERS]
     assert recipients(log, name) == sorted([*partners, name])
     for partner in partners[missing:]:
@@ -77,7 +81,8 @@ def test_a_declaration_goes_to_all_only_if_too_few_partners_acknowledge_it(death
 )
 def test_only_a_likely_partner_answers_a_declarations_author(others, rank, accused, acknowledged, forwarded):
     ring = MonitorBench(others)
-    ranked, name = ranking(ring), ring.before[0]
+    ranked = ranking(ring)
+    name = ring.before[0]
     if accused:
         kill(ring, until=MemberSuspect)
     log = ring.tell(ranked[rank], Dead(1, name, ranked[rank], fast=True))
@@ -93,7 +98,8 @@ def test_a_declaration_goes_to_all_even_if_no_packet_arrives():
 def test_forwarded_declarations_reach_each_partner_twice_in_rounds():
     ring = MonitorBench(FLOOD_ABOVE)
     ranked = ranking(ring)
-    partners, (sender, author, *dead) = sorted(ranked[:PARTNERS]), ranked[-50:]
+    partners = sorted(ranked[:PARTNERS])
+    (sender, author, *dead) = ranked[-50:]
     log = ring.tell(sender, *(Dead(1, name, author, fast=True) for name in dead))
     log += ring.run(0.9 * GAP)
     assert log.names(Dead) == partners

@@ -18,7 +18,8 @@ def declare(ring, *names):
 
 
 def pinged_dead(ring, periods=1.1):
-    pings, members = ring.run(periods * PERIOD).of(Ping), ring.node.members()
+    pings = ring.run(periods * PERIOD).of(Ping)
+    members = ring.node.members()
     return [each.node for each in pings if not (each.node in members and members[each.node].state.present)]
 
 
@@ -63,7 +64,8 @@ def test_other_programs_share_the_pings_only_if_no_other_member_runs_vipring(our
 
 
 def test_only_the_latest_dead_are_pinged_until_a_live_member_has_their_address():
-    ring, names = MonitorBench(1), [f"old{number}" for number in range(_MAX + 1)]
+    ring = MonitorBench(1)
+    names = [f"old{number}" for number in range(_MAX + 1)]
     ring.down = {"n77"}
     for name in names:
         ring.hear(alive(name, 77))

@@ -86,7 +86,8 @@ def test_who_is_told_of_in_an_exchange_of_state_is_spoken_to_in_its_key() -> Non
     asked = frame(encode_push_pull([told], join=True), Keyring([SHORT]), entropy, 2)
     member.node.receive_stream(number, asked, now=member.now)
     member.node.take_outputs()
-    said, to = member.wait(0.3), Endpoint("198.18.0.60", PORT)
+    said = member.wait(0.3)
+    to = Endpoint("198.18.0.60", PORT)
     assert read(said, SHORT, to)
     assert read(said, LONG, to) == []
 

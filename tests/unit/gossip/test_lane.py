@@ -422,7 +422,8 @@ def test_who_accuses_a_member_that_is_gone_is_told() -> None:
 
 
 def test_own_link_can_be_proven_however_long_a_member_was_silent() -> None:
-    made, silent = bench("a", "b", "c"), {"a", "b", "c"}
+    made = bench("a", "b", "c")
+    silent = {"a", "b", "c"}
     live(made, 1.0, set())
     live(made, 3.0, silent)
     doubtful = of(MemberDoubtful, live(made, 0.5, silent))
@@ -582,7 +583,9 @@ def test_many_are_told_in_batches_and_again() -> None:
 def test_ordinary_probes_go_out_with_the_ticks_of_the_lane() -> None:
     made = bench("b", "c", "d")
     live(made, 3.0, set())
-    wakes, moments, probes = 0, 0, made.node.counters.probes
+    wakes = 0
+    moments = 0
+    probes = made.node.counters.probes
     end = made.now + 20.0
     last = made.now
     while made.now < end:

@@ -90,7 +90,8 @@ class Sent(Transmitter):
 
 @pytest.mark.parametrize("members", [65, 5000])
 def test_all_are_told_directly_and_each_of_them_four_times(members: int) -> None:
-    context, sent = Context(SwimConfig(), random.Random(1)), Sent()
+    context = Context(SwimConfig(), random.Random(1))
+    sent = Sent()
     direct = Direct(context, sent, PACE_S)
     everyone = [
         Member(f"n{number}", address(1), PORT, Versions.decode(VSN), 0.0) for number in range(members)
@@ -147,7 +148,8 @@ def died_ago(seconds: float) -> list[float]:
     made.now += seconds - 0.1
     made.node.handle_timer(made.now)
     made.node.take_outputs()
-    began, asked = made.now, []
+    began = made.now
+    asked = []
     while made.now < began + 10.0:
         if "a" in pings(made, step(made, {"a"}, None)):
             asked.append(made.now - began)

@@ -14,8 +14,11 @@ from tests.unit.gossip.helpers import SOURCE, START, alive, of, state
 from tests.unit.gossip.lane_bench import META, at
 from tests.unit.gossip.table_bench import Table
 
-SUSPECTED, DIED, LEFT = Suspect(1, "b", "c"), Dead(1, "b", "c"), Dead(1, "b", "b")
-DECLARED, RENEWED = Dead(1, "b", "c", fast=True), alive("b", 10, 2)
+SUSPECTED = Suspect(1, "b", "c")
+DIED = Dead(1, "b", "c")
+LEFT = Dead(1, "b", "b")
+DECLARED = Dead(1, "b", "c", fast=True)
+RENEWED = alive("b", 10, 2)
 
 
 @pytest.mark.parametrize(
@@ -42,8 +45,10 @@ DECLARED, RENEWED = Dead(1, "b", "c", fast=True), alive("b", 10, 2)
 )
 def test_a_message_about_another_member(history, message, word, told, gossiped, suspicions):
     table = Table(*history)
-    before, counters = table.ring.views().get("b"), table.context.counters
-    counters.deaths = counters.suspicions = 0
+    before = table.ring.views().get("b")
+    counters = table.context.counters
+    counters.deaths = 0
+    counters.suspicions = 0
     assert table.apply(message) == told
     member = table.ring.members["b"]
     assert (member.state.word, member.incarnation) == (word, message.incarnation)
@@ -76,7 +81,8 @@ def test_a_message_about_another_member(history, message, word, told, gossiped, 
 )
 def test_a_doubtful_message_changes_no_other_member(history, message, told):
     table = Table(*history)
-    before, refutations = table.ring.views().get("b"), table.context.counters.refutations
+    before = table.ring.views().get("b")
+    refutations = table.context.counters.refutations
     assert table.apply(message) == told
     assert (table.ring.views().get("b"), len(table.context.timers)) == (before, 0)
     assert table.context.counters.refutations == refutations + ("Refuted" in told)
@@ -162,7 +168,8 @@ def test_truncated_versions_count_as_zero(left, kind, vsn, fits):
 
 
 def test_an_assumed_member_is_passed_on_as_it_came():
-    ring, assumed = Table().ring, state("e", 20, incarnation=7)
+    ring = Table().ring
+    assumed = state("e", 20, incarnation=7)
     ring.assume([assumed], START)
     assert assumed in ring.states()
 
@@ -212,7 +219,8 @@ def test_an_accusation_concerns_an_earlier_life_if_it_is_early_or_ahead(age_s, i
 
 @pytest.mark.parametrize("withdrawn", [False, True])
 def test_metadata_that_is_advertised_already_costs_no_incarnation_and_no_wait(withdrawn):
-    table, meta = Table(), bytes(META_MAX_SIZE)
+    table = Table()
+    meta = bytes(META_MAX_SIZE)
     assert table.first_gossip == [encode(alive("me", 1))]
     table.ring.set_meta(meta, START)
     assert table.gossip() == [encode(alive("me", 1, 2, meta))]
@@ -227,7 +235,8 @@ def test_metadata_that_is_advertised_already_costs_no_incarnation_and_no_wait(wi
 
 
 def test_only_the_latest_expired_members_are_remembered_and_this_node_never_expires():
-    table, names = Table(), [f"n{number}" for number in range(_FORMER_MAX + 1)]
+    table = Table()
+    names = [f"n{number}" for number in range(_FORMER_MAX + 1)]
     table.ring.leave(START)
     for batch in (names[:1], *(names[first::16] for first in range(1, 17))):
         table.ring.assume([state(name, 20) for name in batch], table.now)
@@ -240,7 +249,8 @@ def test_only_the_latest_expired_members_are_remembered_and_this_node_never_expi
 
 @pytest.mark.parametrize("count", [2, 10])
 def test_random_members_are_distinct_and_wanted(count):
-    ring, names = Table().ring, [f"n{number}" for number in range(12)]
+    ring = Table().ring
+    names = [f"n{number}" for number in range(12)]
     ring.assume([state(name, 20) for name in names], START)
     assert [each.name for each in ring.order] != list(ring.members), "the probe order is random"
     draws = [[each.name for each in ring.pick(count, lambda each: each.name in names)] for _ in range(100)]

@@ -22,7 +22,8 @@ RETRY = QUICK_RETRY_S / PACE_S
 def power_cut(ring):
     """Cut the third monitored member's power. Return its name when its first heartbeat is unanswered."""
     name = ring.before[:WATCHERS][-1]
-    ring.down, ring.wire = {name}, WireAnswer.SILENT
+    ring.down = {name}
+    ring.wire = WireAnswer.SILENT
     while name not in ring.step().names(SendEcho | Ping):
         pass
     ring.run(RETRY / 2)
@@ -96,7 +97,8 @@ def test_the_first_two_misses_alert_the_other_monitors_and_check_further_members
     ring = MonitorBench()
     name = power_cut(ring)
     for misses in (1, 2, 3):
-        log, early = ring.run(1), misses <= 2
+        log = ring.run(1)
+        early = misses <= 2
         assert log.names(SendEcho) == sorted(ring.before[: WATCHERS + early * _BEYOND])
         assert set(log.names(Ping)) >= set(log.names(SendEcho | IndirectPing))
         assert len(log.of(IndirectPing)) == _RELAYS + early * (WATCHERS - 1)
@@ -317,7 +319,8 @@ def test_a_node_rests_only_if_it_is_punctual_and_everything_is_answered(trouble,
 @pytest.mark.parametrize("rests", [False, True])
 def test_an_alert_counts_towards_a_stall_only_if_the_node_sends_every_heartbeat(rests):
     ring = resting() if rests else MonitorBench()
-    ring.hung, ring.wire = {ring.before[1]}, WireAnswer.SILENT
+    ring.hung = {ring.before[1]}
+    ring.wire = WireAnswer.SILENT
     ring.run(0.13)
     ring.alert(ring.before[1])
     assert ring.run(1).names(SendEcho) == sorted([ring.before[0], ring.before[2]])
@@ -353,7 +356,8 @@ def test_skipped_heartbeats_count_as_missed_once_another_monitor_accuses(early):
 def test_quick_accuses_every_silent_member_after_its_punctual_retries(late):
     ring = MonitorBench(3, quick=True, misses=3)
     silent = sorted(ring.before[:2])
-    ring.down, ring.wire = set(silent), WireAnswer.SILENT
+    ring.down = set(silent)
+    ring.wire = WireAnswer.SILENT
     ring.step()
     log = ring.step(late=late * 1.1 * RETRY)
     assert log.names(MemberDoubtful) == sorted({each.node for each in log.of(IndirectPing)}) == silent
@@ -378,7 +382,8 @@ def test_quick_accuses_at_the_arp_result_unless_the_node_is_isolated(others, cut
         pass
     ring.run(2)
     name = ring.before[0]
-    ring.down, ring.wire = {name}, WireAnswer.NO_WIRE
+    ring.down = {name}
+    ring.wire = WireAnswer.NO_WIRE
     ring.run(1.4)
     assert bool(ring.probed(name, WireAnswer.SILENT).of(MemberSuspect)) == accused
 
@@ -424,7 +429,8 @@ def test_each_new_incarnation_goes_once_to_every_member_and_at_most_one_in_an_in
 @pytest.mark.parametrize("doubting", [False, True])
 def test_a_node_that_has_left_is_quiet_and_comes_back_without_doubts(doubting):
     ring = MonitorBench()
-    sender, dead = ring.after[0], ring.before[0]
+    sender = ring.after[0]
+    dead = ring.before[0]
     ring.tell(sender, Dead(1, dead, sender, fast=True))
     ring.run(1)
     ring.step()

@@ -14,7 +14,8 @@ from gossip.wire.packet import PacketCodec, compound, compress, with_crc
 from gossip.wire.sealing import seal
 from tests.unit.gossip.helpers import Bench, alive, entropy, of
 
-KEY, OTHER = bytes(32), bytes([1]) * 32
+KEY = bytes(32)
+OTHER = bytes([1]) * 32
 ACK = encode(Ack(1))
 
 
@@ -24,14 +25,16 @@ def codec(keyring: Keyring | None = None, config: SwimConfig | None = None) -> P
 
 def reasons(data: bytes, keyring: Keyring | None = None) -> list[RejectReason]:
     decoded = codec(keyring).unpack(data)
-    messages, faults = decoded.messages, decoded.faults
+    messages = decoded.messages
+    faults = decoded.faults
     assert not messages
     return [fault.reason for fault in faults]
 
 
 @pytest.mark.parametrize("size", [16, 24, 32])
 def test_every_key_decrypts_and_the_first_encrypts(size: int) -> None:
-    first, second = bytes([1]) * size, bytes([2]) * size
+    first = bytes([1]) * size
+    second = bytes([2]) * size
     both = codec(Keyring([first, second]))
     assert both.unpack(codec(Keyring([second])).pack([ACK], crc=True)).messages == [Ack(1)]
     assert codec(Keyring([first])).unpack(both.pack([ACK], crc=True)).messages == [Ack(1)]
@@ -77,14 +80,16 @@ def test_wrappers_that_belong_outside_are_not_taken_inside() -> None:
 
 def test_a_bad_part_does_not_spoil_the_others() -> None:
     decoded = codec().unpack(compound([ACK, b"\x63", b"", encode(Nack(2))]))
-    messages, faults = decoded.messages, decoded.faults
+    messages = decoded.messages
+    faults = decoded.faults
     assert messages == [Ack(1), Nack(2)]
     assert [fault.reason for fault in faults] == [RejectReason.UNSUPPORTED, RejectReason.TRUNCATED]
 
 
 def test_the_parts_that_came_count_when_the_tail_is_missing() -> None:
     decoded = codec().unpack(compound([ACK, encode(Nack(2))])[:-1])
-    messages, faults = decoded.messages, decoded.faults
+    messages = decoded.messages
+    faults = decoded.faults
     assert messages == [Ack(1)]
     assert [fault.reason for fault in faults] == [RejectReason.TRUNCATED]
 
@@ -102,7 +107,8 @@ def test_nested_wrappers_are_bounded() -> None:
     for _ in range(2):
         packet = compound([packet] * 20)
     decoded = codec().unpack(packet)
-    messages, faults = decoded.messages, decoded.faults
+    messages = decoded.messages
+    faults = decoded.faults
     assert len(messages) < 1100
     assert {fault.reason for fault in faults} == {RejectReason.TOO_LARGE}
 

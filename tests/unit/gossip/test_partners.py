@@ -24,7 +24,8 @@ OURS = Meta(software="vipring", version="1").encode()
 
 def member(name: str, state: MemberState = MemberState.ALIVE, meta: bytes = OURS) -> Member:
     made = Member(name, bytes([198, 18, 0, 1]), 7946, CONFIG.versions, 0.0)
-    made.state, made.meta = state, meta
+    made.state = state
+    made.meta = meta
     return made
 
 
@@ -69,8 +70,10 @@ def test_names_are_sorted_as_in_the_circle(first):
 
 
 def test_a_member_among_1000_sends_to_few_others_through_a_death():
-    rng, versions = random.Random(chosen_seed()), CONFIG.versions.encode()
-    codec, own = PacketCodec(CONFIG, None, rng.randbytes), Endpoint("198.18.9.1", 7946)
+    rng = random.Random(chosen_seed())
+    versions = CONFIG.versions.encode()
+    codec = PacketCodec(CONFIG, None, rng.randbytes)
+    own = Endpoint("198.18.9.1", 7946)
     node = SwimNode(
         name="own",
         advertise=own,

@@ -96,7 +96,8 @@ def test_queue_keeps_compounds_short_enough_for_old_members() -> None:
 
 def test_timers_fire_in_order_and_forget_what_was_moved() -> None:
     timers = Timers()
-    first, second = (TimerKind.RELAY, 1), (TimerKind.RELAY, 2)
+    first = (TimerKind.RELAY, 1)
+    second = (TimerKind.RELAY, 2)
     timers.set(first, 5.0)
     timers.set(second, 3.0)
     timers.set(first, 2.0)

@@ -425,7 +425,8 @@ def prober_of(table):
 @pytest.mark.parametrize(("share", "shift"), [(1, _MOVED), (-2 / _MOVED, 0)])
 def test_shifts_towards_a_heartbeat_do_not_add_up_or_reach_into_the_past(share, shift):
     table = Table(*(Dead(1, name, name) for name in "bcd"), probe_interval_s=2.0)
-    prober, due = prober_of(table), table.now
+    prober = prober_of(table)
+    due = table.now
     prober.tick_near = lambda at, within_s: at + share * within_s
     for ticks in (1, 2, 3):
         prober.tick(due, due)
@@ -439,7 +440,9 @@ def test_a_large_ring_probes_partners_suspects_and_rarely_anybody_else():
     table = Table(*joins, fast_lane=FAST.fast_lane, disable_tcp_pings=True)
     *_, suspect = ranked = table.ring.partners.names(len(names))
     table.apply(Suspect(2, suspect, "b"))
-    prober, probed, rounds = prober_of(table), [], 6
+    prober = prober_of(table)
+    probed = []
+    rounds = 6
     for _ in range(rounds * len(names)):
         prober.tick(table.now, table.now)
         probed.append(prober.target)

@@ -20,7 +20,8 @@ def ticks(rhythms: list[Rhythm], starts: list[float], seconds: float, travel_s: 
     dues = [rhythm.begin(start) for rhythm, start in zip(rhythms, starts, strict=True)]
     pings: list[tuple[float, int]] = []
     while min(dues) < seconds:
-        now, who = min(dues), dues.index(min(dues))
+        now = min(dues)
+        who = dues.index(min(dues))
         if pings and pings[0][0] <= now:
             now, who = heapq.heappop(pings)
             if rhythms[who].met(now) is None:
@@ -61,7 +62,8 @@ def test_no_ping_makes_a_member_hurry_or_fall_asleep() -> None:
             if last > 0.0:
                 assert 0.849 * PACE_S < now - last < 1.151 * PACE_S, seed
             assert 0.899 * PACE_S < after - due < 1.101 * PACE_S, seed
-            due, last = after, now
+            due = after
+            last = now
 
 
 def test_a_tick_is_done_early_only_when_it_is_near() -> None:

@@ -182,7 +182,8 @@ async def test_a_compressed_table_is_answered_however_long_it_takes_to_expand() 
     states = [NodeState(f"n{n}", bytes((198, 18, 0, n)), 7946, b"m" * 60, 1, 0, vsn) for n in range(200)]
     async with ring("a", key=None, config=config) as a, await anyio.connect_tcp(*a.endpoint) as stream:
         await stream.send(compress(encode_push_pull(states, join=True, user_state=b"")))
-        reader, answer = StreamReader(config, None, reply=True), None
+        reader = StreamReader(config, None, reply=True)
+        answer = None
         with anyio.fail_after(PATIENCE_S):
             while answer is None:
                 answer = reader.feed(await stream.receive())

@@ -194,7 +194,8 @@ def test_the_table_is_bounded() -> None:
 
 def test_an_unconfirmed_suspicion_takes_six_times_as_long_as_a_confirmed_one() -> None:
     names = ["b", "c", "d", "e"]
-    slow, quick = Bench(members=names), Bench(members=names)
+    slow = Bench(members=names)
+    quick = Bench(members=names)
     for bench in (slow, quick):
         bench.hear(Suspect(1, "b", "c"))
     quick.hear(Suspect(1, "b", "d"))

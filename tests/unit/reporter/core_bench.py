@@ -25,11 +25,16 @@ class Bench:
         self.core = ReporterCore("n1", port=7472, rng=random.Random(seed), wall=str)
         self.now = 100.0
         self.nodes = [f"n{number + 1}" for number in range(size)]
-        self.stored, self.outputs = {}, []
-        self.dead, self.silent, self.mute = set(), set(), set()
+        self.stored = {}
+        self.outputs = []
+        self.dead = set()
+        self.silent = set()
+        self.mute = set()
         """The nodes that the ring calls dead, that answer no probe, and whose speakers do not answer."""
         self.delay_s = defaultdict(lambda: ROUND_TRIP_S)
-        self._polls, self._queue, self._numbers = [], [], count()
+        self._polls = []
+        self._queue = []
+        self._numbers = count()
         for name in self.nodes:
             self.add_node(name)
             self.core.set_speaker(Pod(Meta(uid=name), name), None, self.now)
@@ -41,7 +46,8 @@ class Bench:
         new = replace(
             new, metadata=replace(new.metadata, uid=name, resource_version=str(next(self._numbers)))
         )
-        old, self.stored[name] = self.stored.get(name), new
+        old = self.stored.get(name)
+        self.stored[name] = new
         getattr(self.core, f"set_{type(new).__name__.lower()}")(new, old, self.now)
         return name
 
@@ -80,12 +86,15 @@ class Bench:
 
     def cut(self, *nodes):
         """These nodes fail, and all others work. The ring knows it at once."""
-        self.dead, self.silent, self.mute = set(nodes), set(nodes), set(nodes)
+        self.dead = set(nodes)
+        self.silent = set(nodes)
+        self.mute = set(nodes)
         return self
 
     def run(self, seconds, until=lambda: None):
         """Wake the core only for answers and at its deadlines. Return the first true result of `until`."""
-        end, self.outputs = self.now + seconds, []
+        end = self.now + seconds
+        self.outputs = []
         while True:
             self.core.handle_timer(self.now)
             self._send()

@@ -103,7 +103,8 @@ def test_of_the_nodes_address_only_the_ports_count_that_no_unmarked_pod_serves()
 
 def test_both_addresses_of_a_node_get_the_ports_of_its_pods_with_host_network():
     both = OWN, "2001:2::1"
-    one, own = marked("a", *both, hostNetwork=True), replace(node("n1", OWN), addresses=both)
+    one = marked("a", *both, hostNetwork=True)
+    own = replace(node("n1", OWN), addresses=both)
     forwarded = replace(marked("f", OWN), addresses=(), host_ports=(81,))
     found = published(own, one, forwarded, serving(one, 80, 81))
     assert found == tuple(MarkedAddress(each, (80,), True) for each in both)
@@ -147,7 +148,8 @@ def test_no_namespace_takes_all_addresses_of_a_node_and_the_order_of_the_objects
 
 @pytest.mark.parametrize(("greedy", "complete"), [(100, True), (500, False)])
 def test_forty_full_nodes_fit_and_beyond_that_only_the_largest_namespace_loses(greedy, complete):
-    objects, modest = [], set()
+    objects = []
+    modest = set()
     for number in range(40):
         name = f"{number:0253}"
         own = many("z", 10, 1000 * number + 1, name)
@@ -162,6 +164,7 @@ def test_forty_full_nodes_fit_and_beyond_that_only_the_largest_namespace_loses(g
 @pytest.mark.parametrize(("nodes", "each"), [(1, 1000), (100, 1)])
 def test_keys_and_values_stay_within_the_size_limit(monkeypatch, nodes, each):
     monkeypatch.setattr(addresses, "MAX_BYTES", 20_000)
-    names, address = [f"{number:0253}" for number in range(nodes)], MarkedAddress(OWN, (80,))
+    names = [f"{number:0253}" for number in range(nodes)]
+    address = MarkedAddress(OWN, (80,))
     found = addresses.data({name: [addresses.Entry(name, "b", "d", address)] * each for name in names})
     assert 0 < sum(len(key + text) for key, text in found.items()) <= addresses.MAX_BYTES

@@ -62,7 +62,8 @@ def filler(number, namespace="d"):
 
 
 def test_a_namespace_past_its_limit_is_named_and_alone_loses_its_marks_until_it_shrinks():
-    one, foreign = pod(), moved(pod("c"), "e")
+    one = pod()
+    foreign = moved(pod("c"), "e")
     known = view_of([one, OTHER, foreign], [piece("s-1", one, OTHER), moved(piece("s-1", foreign), "e")])
     slices = [filler(number) for number in range(view.MAX_ENDPOINTS // 1000)]
     for each in slices[:-1]:
@@ -94,7 +95,8 @@ def test_a_large_service_is_searched_once_for_all_pods_of_a_node():
 
 
 def test_a_pod_of_another_namespace_is_not_a_services_other_endpoint():
-    one, foreign = pod(), moved(OTHER, "e")
+    one = pod()
+    foreign = moved(OTHER, "e")
     known = view_of([one, foreign], [piece("s-1", one, foreign)])
     assert Selection(known, "n1", ()).spared(one) is Spared.LAST_ENDPOINT
 
@@ -107,7 +109,8 @@ def test_a_namespace_that_is_costly_to_plan_waits_alone():
 
 
 def test_all_namespaces_together_have_a_limit_too():
-    limits, sent = Throttle(), 0
+    limits = Throttle()
+    sent = 0
     while limits.is_open(0.0):
         limits.sent(unmark(moved(OTHER, f"n{sent}")), 0.0)
         sent += 1
@@ -131,7 +134,8 @@ def test_many_pods_of_one_namespace_take_neither_the_search_nor_the_known_places
 async def test_a_flood_of_probes_displaces_only_those_of_its_own_namespace(monkeypatch):
     monkeypatch.setattr(network, "MAX_PROBES", 5)
     monkeypatch.setattr(network, "FAST_S", 600.0)
-    answered, done = [], anyio.Event()
+    answered = []
+    done = anyio.Event()
     prober = network.Prober(
         lambda probe, _: (answered.append(probe.group), probe.group == "other" and done.set())
     )
@@ -160,7 +164,8 @@ async def test_which_probes_are_kept_when_there_are_too_many(monkeypatch, fresh_
     monkeypatch.setattr(network, "MAX_PROBES", 6)
     monkeypatch.setattr(network, "NODES_SHARE", 0.7)
     monkeypatch.setattr(network, "FAST_S", fresh_s)
-    answered, done = [], anyio.Event()
+    answered = []
+    done = anyio.Event()
     prober = network.Prober(lambda probe, _: (answered.append(probe.node), len(answered) == 6 and done.set()))
     with socket.create_server(("127.0.0.1", 0)) as server:
         for name in sent:

@@ -371,7 +371,8 @@ def test_only_the_other_replicas_dissent_stops_the_marks(size, changes, overrule
 
 
 def test_each_undone_mark_doubles_the_pause_of_its_pod():
-    report, (first_s, longest_s) = NodeReport("n1", 0.0, "", {}), PAUSE_S
+    report = NodeReport("n1", 0.0, "", {})
+    (first_s, longest_s) = PAUSE_S
     for times in range(10):
         report.mark_removed("a", now := 1000.0 * times, by_reporter=False)
         pause_s = min(longest_s, first_s * 2**times)

@@ -68,7 +68,8 @@ def test_the_speakers_must_agree_again_after_the_last_probe():
 
 def test_a_suspect_that_answers_is_probed_ever_more_rarely_and_costs_one_reconnect():
     bench = Bench().start()
-    bench.dead, bench.delay_s["n3"] = {"n3"}, FAST_S / 4
+    bench.dead = {"n3"}
+    bench.delay_s["n3"] = FAST_S / 4
     bench.run(8 * PATIENT_S)
     found = [round(each, 6) for each in pauses(bench, "n3")]
     assert (found[0], found[-1], found) == (SLOW_S, PATIENT_S, sorted(found))

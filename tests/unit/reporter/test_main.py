@@ -58,8 +58,10 @@ class Bench:
             node_name="n1", pod_name="own", namespace="ns", speaker_port=server.port, kubeconfig=kubeconfig
         )
         self.reporter = Reporter(options)
-        self.core = core = self.reporter.core
-        self.outputs, self.writes = [], {"take_write": [], "take_publication": []}
+        core = self.reporter.core
+        self.core = core
+        self.outputs = []
+        self.writes = {"take_write": [], "take_publication": []}
         core.take_outputs = lambda real=core.take_outputs: [*real(), *self._added_outputs()]
         for name, added in self.writes.items():
             setattr(core, name, lambda _now, added=added: added.pop() if added else None)
@@ -67,7 +69,8 @@ class Bench:
         core.receive_answer, core.receive_member_list, core.ask_failed = Mock(), Mock(), Mock()
 
     def _added_outputs(self):
-        taken, self.outputs = self.outputs, []
+        taken = self.outputs
+        self.outputs = []
         return taken
 
     def watches(self):

@@ -22,8 +22,12 @@ from reporter.probes import (
 from reporter.status import Spared
 from tests.unit.reporter.core_bench import Bench
 
-ACCEPTED, RESET, REJECTED = Answer.ACCEPTED, Answer.RESET, Answer.REJECTED
-NOTHING, NODE, PODS = ([], []), (["n1"], []), ([], ["n1"])
+ACCEPTED = Answer.ACCEPTED
+RESET = Answer.RESET
+REJECTED = Answer.REJECTED
+NOTHING = ([], [])
+NODE = (["n1"], [])
+PODS = ([], ["n1"])
 
 
 class Node(Bench):

@@ -32,7 +32,8 @@ def take(bench, seconds=2 * OVERRULE_S[1]):
 
 
 def take_after(bench, seconds):
-    began, write = bench.now, take(bench, seconds + 1)
+    began = bench.now
+    write = take(bench, seconds + 1)
     assert bench.now - began == pytest.approx(seconds)
     return write
 
@@ -48,9 +49,12 @@ def doubling(first_s, longest_s):
 
 
 def test_after_any_changes_the_data_equals_a_fresh_computation(bench):
-    rng, view = random.Random(chosen_seed()), bench.core.view
+    rng = random.Random(chosen_seed())
+    view = bench.core.view
     for _ in range(1000):
-        name, node, found = rng.choice("abc"), rng.choice(["n1", "n2"]), (rng.choice("wxyz"),)
+        name = rng.choice("abc")
+        node = rng.choice(["n1", "n2"])
+        found = (rng.choice("wxyz"),)
         match rng.choice(["pod", "pod", "slice", "node", "delete"]):
             case "pod":
                 bench.add_pod(name, node, addresses=found, **rng.choice([MARKED, MARKED, RESTORED]))

@@ -49,7 +49,8 @@ def test_the_kind_of_pod_decides(fields, reason):
 
 
 def test_another_endpoint_counts_in_any_slice_of_the_family_while_it_is_ready_and_its_node_lives():
-    one, unready = pod(label="true"), pod("b", "n2", ready={"type": "Ready", "status": "False"})
+    one = pod(label="true")
+    unready = pod("b", "n2", ready={"type": "Ready", "status": "False"})
 
     def reason(other, its_slice, suspected=()):
         return spared(view_of([one, other], [piece("s-1", one), its_slice]), one, suspected)
@@ -105,7 +106,8 @@ def test_a_terminating_endpoint_is_not_made_ready_again():
 
 
 def test_the_view_keeps_nothing_of_deleted_objects():
-    one, its_slice = marked(), piece("s-1", pod())
+    one = marked()
+    its_slice = piece("s-1", pod())
     view = view_of([one], [its_slice])
     view.set_pod(None, one)
     view.set_slice(None, its_slice)

@@ -82,7 +82,8 @@ async def test_work_begins_on_the_first_connection_that_answers_and_again_after_
         # Of every three connections, two lead to a dead server.
         await (answer.status(403, "Forbidden") if len(server.requests) % 3 == 0 else anyio.sleep_forever())
 
-    began, errors = [], []
+    began = []
+    errors = []
 
     async def work(_client):
         began.append(len(server.requests))
@@ -100,7 +101,8 @@ async def test_work_begins_on_the_first_connection_that_answers_and_again_after_
 
 async def test_only_a_few_connections_are_opened_at_once(monkeypatch):
     monkeypatch.setattr("cluster.api.connections.STAGGER_S", (600.0, 600.0))
-    opening, began = [], []
+    opening = []
+    began = []
 
     def new_client():
         opening.append(len(opening) + 1 - len(began))
@@ -156,7 +158,9 @@ class Owner:
 async def test_attempts_go_on_beside_each_other_until_one_is_answered(monkeypatch, answered, reusable):
     monkeypatch.setattr(delivery, "FIRST_PAUSE_S", 0.01)
     monkeypatch.setattr(delivery, "TIMEOUT_S", 600.0)
-    patches, owner, began = [], Owner(), time.monotonic()
+    patches = []
+    owner = Owner()
+    began = time.monotonic()
     owner.response_time = Mock(wraps=owner.response_time)
 
     async def api(request, answer):

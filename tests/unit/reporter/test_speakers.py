@@ -42,7 +42,8 @@ def test_speakers_that_agree_share_one_set_of_live_nodes(speakers):
 
 
 def ring(size):
-    made, names = Speakers("n1"), [f"n{number + 1}" for number in range(size)]
+    made = Speakers("n1")
+    names = [f"n{number + 1}" for number in range(size)]
     made.set_nodes(dict.fromkeys(names, "a"))
     made.follow(0.0)
     return made, names

@@ -17,13 +17,15 @@ WEB = ("198.18.1.250", "Cluster", EVERYWHERE)
 LOCAL = ("198.18.1.250", "Local", EVERYWHERE)
 RUNNING = Meta.decode(meta("0", eligible=True))
 WAITING, GAVE_UP = replace(RUNNING, waiting=True), replace(RUNNING, gave_up=True)
-ALL, NOTHING = None, frozenset()
+ALL = None
+NOTHING = frozenset()
 
 
 class Relay:
     """What the relay says of kube-proxy."""
 
-    missing, blocked = None, False
+    missing = None
+    blocked = False
 
     def is_prepared(self):
         return True
@@ -45,7 +47,9 @@ class Booted:
     """n1 after it has joined the ring. `others` is what the other members say."""
 
     def __init__(self, made: Decider, *, booted=True, **others):
-        self.others, self.now, self.lines = others, 0.0, []
+        self.others = others
+        self.now = 0.0
+        self.lines = []
         self.relay = Relay()
         peers = SpeakerPods(own_address="198.18.0.1")
         self.ring = RingKeeper(

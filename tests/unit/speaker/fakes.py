@@ -65,7 +65,8 @@ class Told:
         return hashed.decode()
 
     def take(self) -> list[tuple[object, ...]]:
-        calls, self.calls = self.calls, []
+        calls = self.calls
+        self.calls = []
         return calls
 
 

@@ -110,7 +110,8 @@ def test_who_has_no_link_or_no_configuration_owns_no_addresses(speaker: Speaker)
 
 
 def test_the_event_names_the_former_owner_and_the_cause(speaker: Speaker) -> None:
-    recorder, state = Recorder(), speaker.state
+    recorder = Recorder()
+    state = speaker.state
     speaker._events.recorder = cast("EventRecorder", recorder)
     state.decider.set_node(node("n2"))
     state.decider.set_members(["n2"], "memberJoined")

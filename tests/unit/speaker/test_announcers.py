@@ -32,7 +32,8 @@ class Observer(Quiet, Listener, ReadinessCheck):
     """Has no protocol: it follows decisions and members, and has status, metrics and readiness."""
 
     def __init__(self):
-        self.addresses, self.members = set(), set()
+        self.addresses = set()
+        self.members = set()
 
     def decided(self, decisions):
         self.addresses.update(decisions.touched)
@@ -139,7 +140,8 @@ def test_the_speaker_has_an_announcer_for_each_protocol_that_plans_count_on():
 
 
 async def test_an_announcer_needs_no_protocol():
-    made, observer = Speaker(SpeakerOptions(node_name="n1"), Process()), Observer()
+    made = Speaker(SpeakerOptions(node_name="n1"), Process())
+    observer = Observer()
     made.state.announcers[0].facts.interfaces = ("eth0",)
     made.state.announcers += (observer,)
     made.state.joined = True
@@ -168,7 +170,8 @@ async def test_a_leaving_speaker_waits_longer_for_a_takeover_under_an_arp_limit(
     monkeypatch, arp_limit, waits
 ):
     monkeypatch.setattr("speaker.main.HANDOVER_S", 0)
-    made, holder = Speaker(SpeakerOptions(node_name="n1", arp_limit=arp_limit), Process()), Holder()
+    made = Speaker(SpeakerOptions(node_name="n1", arp_limit=arp_limit), Process())
+    holder = Holder()
     made.state.announcers = made.state.responders = (holder,)
     with capture_logs() as lines:
         for number in (1, 2):

@@ -26,9 +26,15 @@ class Node:
     """A wait on a virtual clock. The endpoints in `answering` reply."""
 
     def __init__(self, found=TARGETS, *, booted=True, proxy=True):
-        self.found, self.answering, self.others = found, (), OTHERS
-        self.lacks_kube_proxy, self.now, self.probes, self.lines = False, 0.0, [], []
-        self.listed, self.refusing = set(), ()
+        self.found = found
+        self.answering = ()
+        self.others = OTHERS
+        self.lacks_kube_proxy = False
+        self.now = 0.0
+        self.probes = []
+        self.lines = []
+        self.listed = set()
+        self.refusing = ()
         self.wait = BootWait("n1", lambda: self.found, lambda: self.listed, booted=booted)
         if proxy:
             self.wait.proxy_works()
@@ -54,7 +60,8 @@ class Node:
 def test_a_booted_node_waits_until_the_pods_of_every_node_answer():
     booted = Node(None)
     assert (booted.run(1), booted.wait.leaves_to) == (WaitStatus(POD_NETWORK), OTHERS)
-    booted.found, booted.answering = TARGETS, [ON_N2]
+    booted.found = TARGETS
+    booted.answering = [ON_N2]
     assert booted.run(REST_S) == WaitStatus(POD_NETWORK, ("n3",))
     booted.answering = [ON_N3]
     assert (booted.run(1), booted.wait.leaves_to, booted.wait.probing) == (None, frozenset(), False)
@@ -137,7 +144,8 @@ def test_in_a_cold_start_a_node_announces_until_another_one_can_serve():
 def test_without_remote_endpoints_a_node_waits_only_when_later_ones_stay_silent(answering):
     booted = Node({})
     assert booted.run(5) is None
-    booted.found, booted.answering = TARGETS, answering
+    booted.found = TARGETS
+    booted.answering = answering
     assert booted.run(0.75) is None
     assert (booted.run(1) is None) == bool(answering)
 
@@ -161,7 +169,9 @@ OWN = EndpointAddress(ip_address("198.19.1.2").packed, 80)
 @pytest.mark.parametrize("found", [{}, TARGETS], ids=["only Local Services", "Pods answer"])
 def test_a_booted_node_waits_until_its_old_pods_have_left_its_service_proxy(found):
     booted = Node(found)
-    booted.listed, booted.answering, booted.refusing = {(OWN,)}, [ON_N2, ON_N3], [OWN]
+    booted.listed = {(OWN,)}
+    booted.answering = [ON_N2, ON_N3]
+    booted.refusing = [OWN]
     assert (booted.run(60), booted.wait.leaves_to) == (WaitStatus(POD_NETWORK, ("n1",)), OTHERS)
     booted.listed = {(OWN._replace(port=81),)}
     assert booted.run(5) == WaitStatus(POD_NETWORK, ("n1",))
@@ -170,14 +180,16 @@ def test_a_booted_node_waits_until_its_old_pods_have_left_its_service_proxy(foun
 
 def test_the_wait_for_old_pods_leaves_no_address_to_a_node_whose_pods_never_answered():
     booted = Node()
-    booted.listed, booted.answering = {(OWN,)}, [ON_N2]
+    booted.listed = {(OWN,)}
+    booted.answering = [ON_N2]
     assert (booted.run(60), booted.wait.leaves_to) == (WaitStatus(POD_NETWORK, ("n1",)), {"n2"})
 
 
 def test_own_pods_that_accept_a_syn_on_any_port_end_the_wait():
     booted = Node({})
     pods = [OWN._replace(address=bytes([198, 19, 1, each])) for each in range(2 * PODS_A_ROUND)]
-    booted.listed, booted.answering = {(each._replace(port=1), each) for each in pods}, pods[PODS_A_ROUND:]
+    booted.listed = {(each._replace(port=1), each) for each in pods}
+    booted.answering = pods[PODS_A_ROUND:]
     assert booted.run(2) is not None
     assert {each.endpoint for each in booted.probes} >= set(pods)
     booted.answering = pods

@@ -75,7 +75,8 @@ def test_a_returning_node_leaves_its_addresses_to_one_that_gave_up_earlier():
 
 def test_a_late_configuration_does_not_make_the_node_eligible():
     made = decider(WEB)
-    config, made.config = made.config, None
+    config = made.config
+    made.config = None
     booted = Booted(made, n2=RUNNING)
     assert booted.withholds() == ALL
     made.set_config(config)
@@ -86,7 +87,8 @@ def test_a_late_configuration_does_not_make_the_node_eligible():
 
 def test_a_cluster_without_a_configuration_has_ready_speakers():
     made = decider()
-    config, made.config = made.config, None
+    config = made.config
+    made.config = None
     booted = Booted(made, n2=WAITING)
     booted.withholds()
     assert booted.state.why_not_ready() is None

@@ -102,7 +102,8 @@ def test_a_cordoned_node_with_the_only_pod_keeps_the_address():
 
 @pytest.mark.parametrize(("names", "sharing"), [(["n1"], {"n2", "n3"}), (NODES, set(NODES))])
 def test_a_cordoned_node_gets_no_share_while_another_can(names, sharing):
-    made, web = layer2(names), service("web", str(VIP), policy="Local")
+    made = layer2(names)
+    web = service("web", str(VIP), policy="Local")
     metadata = msgspec.structs.replace(web.metadata, annotations={"vipring.io/spread": "true"})
     made.set_service(msgspec.structs.replace(web, metadata=metadata))
     assert dict(planned_shares(settle(made), [VIP]))[VIP].keys() == sharing
@@ -133,7 +134,8 @@ def test_the_cordon_counts_for_all_speakers_of_a_ring_or_for_none(kinds):
 
 
 def test_a_speaker_follows_the_ring_through_a_rolling_update_and_back():
-    own, members = state(), MemberTable("n1")
+    own = state()
+    members = MemberTable("n1")
     ring = SimpleNamespace(table=members, set_order=lambda *_, **__: None)
     handler = RingEventHandler(SpeakerOptions(node_name="n1", cordon_is_maintenance=True), own, print, ring)
     own.decider.set_node(cordoned(builders.node("n1")))

@@ -63,7 +63,8 @@ def test_of_many_that_are_due_together_a_few_are_told_at_a_time() -> None:
 
 def test_a_matter_that_had_ended_when_it_was_due_is_told_when_it_stands_again() -> None:
     standing: Debouncer[str] = Debouncer()
-    answers, asked = [None, True], []
+    answers = [None, True]
+    asked = []
     for now in (0.0, SETTLED_S, SETTLED_S + 1, 2 * SETTLED_S + 1):
         standing.tick({"a": None}, now, lambda _, now=now: asked.append(now) or answers.pop(0))
     assert asked == [SETTLED_S, 2 * SETTLED_S + 1]

@@ -147,7 +147,8 @@ def test_a_second_new_pod_does_not_but_the_death_of_its_node_does():
 
 
 async def owners_after_asking(port):
-    made, answered = with_new_pod(port=port), anyio.Event()
+    made = with_new_pod(port=port)
+    answered = anyio.Event()
     checks = HealthChecks(made, lambda call: (call(), answered.set()))
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(checks.run)

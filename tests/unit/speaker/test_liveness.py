@@ -87,7 +87,9 @@ def test_the_boot_is_one_word_that_does_not_change():
 
 
 async def test_a_request_waits_for_a_death_and_then_for_the_gateway():
-    members, probed, answers = table(view("n2", "198.18.0.2")), [], []
+    members = table(view("n2", "198.18.0.2"))
+    probed = []
+    answers = []
     page = MembersPage(Liveness("n1", "b"), members, probed.append)
 
     async def follow():
@@ -113,7 +115,9 @@ async def test_a_request_waits_for_a_death_and_then_for_the_gateway():
 async def test_all_requests_share_one_document_for_each_change(monkeypatch):
     clock = SimpleNamespace(monotonic=lambda: 0.0)
     monkeypatch.setattr("speaker.memberspage.time", clock)
-    members, read, answers = table(view("n2", "198.18.0.2")), [], set()
+    members = table(view("n2", "198.18.0.2"))
+    read = []
+    answers = set()
     document = Liveness.document
     monkeypatch.setattr(Liveness, "document", lambda *given: read.append(1) or document(*given))
     page = MembersPage(Liveness("n1", "b"), members, lambda _: None)

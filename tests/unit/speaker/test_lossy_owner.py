@@ -18,7 +18,8 @@ from tests.unit.speaker.boot_builders import EVERYWHERE, ONLY_HERE, decider, set
 from tests.unit.speaker.booted import RUNNING, Booted
 from tests.unit.speaker.builders import view
 
-CLEAN, LOSSY = PathQuality.CLEAN, PathQuality.LOSSY
+CLEAN = PathQuality.CLEAN
+LOSSY = PathQuality.LOSSY
 ALONE = ip_address("198.18.1.204")
 YIELDING = replace(RUNNING, lossy=True)
 
@@ -57,7 +58,10 @@ class Owner:
         self.decider = decider(*shared, (str(ALONE), policy, ONLY_HERE))
         self.address = min(self.decider.owned())
         self.others = {"n2": RUNNING, "n3": naming("n1"), **others}
-        self.now, self.lines, self.relay, self.link = 0.0, [], Relay(), Link()
+        self.now = 0.0
+        self.lines = []
+        self.relay = Relay()
+        self.link = Link()
         booted = Booted(self.decider, booted=False)
         self.ring = booted.ring
         self.keeper = LossYield(
@@ -149,7 +153,8 @@ def test_many_addresses_with_their_only_pods_do_not_prevent_a_yield():
     ("pods", "yields"), [(ONLY_HERE, False), (EVERYWHERE, True), ({"n2": "198.19.2.2"}, True)]
 )
 def test_it_does_not_begin_to_yield_for_an_address_that_stays(pods, yields):
-    booted, lines = Booted(decider((str(ALONE), "Cluster", pods)), booted=False), []
+    booted = Booted(decider((str(ALONE), "Cluster", pods)), booted=False)
+    lines = []
     booted.ring.path_qualities = lambda: {"n2": LOSSY, "n3": LOSSY}
     booted.ring.table.replace(view(name, "198.18.0.1", meta=naming("n1").encode()) for name in ("n1", "n2"))
     keeper = LossYield(replace(booted.state, relay=Relay(), responders=[Link()]), booted.ring, lines.append)

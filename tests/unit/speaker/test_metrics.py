@@ -77,7 +77,8 @@ def test_a_relay_that_is_switched_off_is_not_unavailable():
 
 def test_a_conflict_has_a_series_while_it_lasts():
     made = state()
-    claims, named = layer2(made).claims, [{"ip": str(VIP), "service": "default/web"}]
+    claims = layer2(made).claims
+    named = [{"ip": str(VIP), "service": "default/web"}]
     claims.changed(ClaimChanged(VIP, State.CONFLICTED, Reason.STRANGER_ANSWERS, b"", MAC), 1.0)
     assert series(made, "vipring_address_conflict") == named
     # A gap during each new probe would restart the alert's timer.

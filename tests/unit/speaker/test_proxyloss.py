@@ -104,7 +104,8 @@ def test_kube_proxys_answer_in_another_ip_version_proves_nothing(cluster_ip):
 
 def test_a_speaker_that_restarts_after_the_flush_does_not_take_the_addresses_back(cluster_ip):
     node = Booted(decider(WEB), booted=False, n2=RUNNING)
-    node.relay.missing, node.relay.blocked = NEVER_HAD, True
+    node.relay.missing = NEVER_HAD
+    node.relay.blocked = True
     node.withholds()
     node.withholds()
     assert node.state.wait == WaitStatus(KUBE_PROXY)

@@ -92,7 +92,8 @@ async def test_status_metrics_events_and_the_journal_still_show_the_interruption
         series = [name for name, _ in samples(bench.speaker.state) if name == "metallb_speaker_announced"]
         return sum(vip["announcing"] for vip in vips), len(series)
 
-    recorder = bench.speaker._events.recorder = Recorder()
+    recorder = Recorder()
+    bench.speaker._events.recorder = recorder
     bench.lines(expiry())
     assert await shown() == (0, 0)
     bench.lines(*announcing(*ADDRESSES))

@@ -179,7 +179,8 @@ def test_what_a_restart_brings_about_is_no_warning(earlier_life: bool, level: st
 def test_a_refutation_has_the_addresses_announced_again_unless_it_follows_a_restart(
     earlier_life, monkeypatch
 ):
-    stage, calls = Stage(), []
+    stage = Stage()
+    calls = []
     monkeypatch.setattr(layer2(stage.state), "refuted", lambda: calls.append("refuted"))
     stage.news.heard(Refuted(2, "n2", earlier_life))
     assert calls == ["refuted"] * (not earlier_life)
@@ -225,7 +226,8 @@ def test_the_exclude_label_counts_when_the_last_speaker_that_ignores_it_is_gone(
 def test_a_lost_heartbeat_does_not_date_a_later_death(in_ring, doubts, caught_up, signs):
     stage = Stage()
     stage.put(view("n2", "198.18.0.12", in_ring))
-    stage.doubts, stage.news.ring.caught_up = doubts, caught_up
+    stage.doubts = doubts
+    stage.news.ring.caught_up = caught_up
     stage.news.heard(MemberDoubtful(stage.members["n2"], 1, 5.0))
     stage.news.tick(5.3)
     stage.news.heard(MemberDead(view("n2", "198.18.0.12", MemberState.DEAD), "n3"))

@@ -135,7 +135,8 @@ def warnings(steps) -> list[str]:
 
     Returns the Events' remedies.
     """
-    made, now = Cluster(), 0.0
+    made = Cluster()
+    now = 0.0
     for conditions, seconds in steps:
         endpoints = (
             [Endpoint(["10.0.0.1"], EndpointConditions(ready=False, **conditions), "node-a")]
@@ -205,7 +206,8 @@ def test_a_new_service_gets_time_to_start_its_pods() -> None:
 
 
 def test_each_of_many_unannounced_services_gets_its_event() -> None:
-    made, count = Cluster(), 3 * SERVICES_PER_TICK
+    made = Cluster()
+    count = 3 * SERVICES_PER_TICK
     for decider in made.deciders:
         decider.set_config(Config(pools=(Pool("lan", networks=(ip_network("198.18.1.0/24"),)),)))
         for number in range(2, count + 1):
@@ -239,7 +241,8 @@ def test_a_node_in_maintenance_says_when_its_addresses_have_moved() -> None:
             for name in names:
                 decider.set_node(Node(metadata=ObjectMeta(name=name, labels={MAINTENANCE_LABEL: ""})))
 
-    made.hands_over, made.answering = owner, {VIP}
+    made.hands_over = owner
+    made.answering = {VIP}
     label(owner)
     for now in (1.0, 1.0 + MOVED_S):
         made.look(now)

@@ -16,7 +16,8 @@ class Taker(Quiet):
 
 
 class Rules(Taker):
-    prepared = blocked = False
+    prepared = False
+    blocked = False
 
     def is_blocked(self):
         return self.blocked
@@ -54,9 +55,11 @@ def test_the_gate_closes_again_when_the_first_configuration_needs_rules():
 def test_the_wait_does_not_run_out_while_the_relay_is_blocked():
     announcers = (Taker(), rules := Rules())
     gate = StartGate(rules)
-    rules.prepared = rules.blocked = True
+    rules.prepared = True
+    rules.blocked = True
     gate.decided(announcers, 1)
     assert gate.try_open(announcers, 0) == gate.try_open(announcers, 20) == []
-    rules.prepared = rules.blocked = False
+    rules.prepared = False
+    rules.blocked = False
     assert gate.try_open(announcers, 20 + MAX_WAIT_S / 2) == []
     assert gate.try_open(announcers, 20 + MAX_WAIT_S) == [1]

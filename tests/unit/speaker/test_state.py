@@ -113,7 +113,9 @@ def test_what_is_missing_before_it_is_ready() -> None:
 
 def test_a_speaker_without_configuration_is_ready_only_while_no_service_has_an_address() -> None:
     made = state()
-    made.synced, made.joined, layer2(made).facts.interfaces = {"nodes", "services"}, True, ("eth0",)
+    made.synced = {"nodes", "services"}
+    made.joined = True
+    layer2(made).facts.interfaces = ("eth0",)
     made.decider.config = None
     assert made.lacks_config()
     assert (
@@ -134,7 +136,9 @@ def test_a_speaker_without_configuration_is_ready_only_while_no_service_has_an_a
 
 def test_a_link_that_is_gone_is_missed_while_an_address_belongs_behind_it() -> None:
     made = state()
-    made.synced, made.joined, layer2(made).facts.interfaces = {"nodes", "services"}, True, ("eth0",)
+    made.synced = {"nodes", "services"}
+    made.joined = True
+    layer2(made).facts.interfaces = ("eth0",)
     layer2(made).facts.lost_links = {"eth0.100": (IPv4Network("198.18.1.0/24"),)}
     assert made.why_not_ready() == "nobody is heard on eth0.100: its link may be cut"
     made.decider.remove_service("default/web")
@@ -313,7 +317,8 @@ def test_a_speaker_that_cannot_be_reached_is_on_status_and_metrics() -> None:
 def test_a_speaker_whose_labels_select_no_pod_is_not_ready() -> None:
     made = state()
     made.synced.update(made.awaited)
-    made.joined, made.ring_selector = True, "app=typo in metallb-system"
+    made.joined = True
+    made.ring_selector = "app=typo in metallb-system"
     assert "app=typo in metallb-system" in (made.why_not_ready() or "")
     made.peers.set_pod(pod("speaker-1", "n1", "198.18.0.11"))
     assert "app=typo" not in (made.why_not_ready() or "")

@@ -12,7 +12,9 @@ from tests.unit.speaker.states import layer2, state
 
 
 async def test_a_batch_follows_each_change_and_none_comes_without_one(monkeypatch):
-    made, wanted, came = state(), [], anyio.Event()
+    made = state()
+    wanted = []
+    came = anyio.Event()
     made.joined = True
     came.set()
     monkeypatch.setattr(anyio, "sleep", lambda _: anyio.lowlevel.checkpoint())
@@ -39,7 +41,8 @@ async def test_a_batch_follows_each_change_and_none_comes_without_one(monkeypatc
 
 
 async def test_a_conflict_shows_in_the_state_until_the_membership_changes(monkeypatch):
-    made, came = state(), anyio.Event()
+    made = state()
+    came = anyio.Event()
     made.joined = True
     came.set()
     monkeypatch.setattr(anyio, "sleep", lambda _: anyio.lowlevel.checkpoint())

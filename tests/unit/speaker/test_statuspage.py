@@ -31,7 +31,8 @@ def busy() -> SpeakerState:
         decider.set_node(node(name))
     decider.set_members(NODES, "joined")
     for number in range(2, 42):
-        name, policy = f"web-{number}", "Local" if number % 3 else "Cluster"
+        name = f"web-{number}"
+        policy = "Local" if number % 3 else "Cluster"
         decider.set_service(service(name, f"198.18.{1 + number % 2}.{number}", policy=policy))
         decider.set_slice(piece(name, *NODES[: number % 7]))
     decider.set_service(service("pending"))

@@ -35,14 +35,16 @@ def test_an_input_is_followed_by_one_tick():
 
 
 def test_after_a_change_it_ticks_at_every_renewal_for_as_long_as_it_may_wait_for_kube_proxy():
-    schedule, renewals = TickSchedule(), round(LAG_S / RENEW_S) + 2
+    schedule = TickSchedule()
+    renewals = round(LAG_S / RENEW_S) + 2
     schedule.changed(0.0)
     assert ticks(schedule, 0.0, renewals) == [*range(renewals)]
     assert ticks(schedule, BUSY_S + IDLE_TICK_S, 5) == [0]
 
 
 async def test_leases_are_renewed_only_while_the_main_loop_sleeps():
-    wake, renewals = anyio.Event(), []
+    wake = anyio.Event()
+    renewals = []
 
     def renew():
         renewals.append(None)

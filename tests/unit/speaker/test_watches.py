@@ -213,7 +213,8 @@ def test_a_new_resource_version_alone_causes_no_work(kind) -> None:
         on_pods=speaker.on_pods,
     )
     speaker.responders = []
-    handle, old = feed._node if kind is Node else feed._pod, kind(ObjectMeta("n2", resource_version="1"))
+    handle = feed._node if kind is Node else feed._pod
+    old = kind(ObjectMeta("n2", resource_version="1"))
     handle(Upserted(kind(ObjectMeta("n2", resource_version="2")), old))
     assert not speaker.mock_calls
     handle(Upserted(kind(ObjectMeta("n2", resource_version="2", labels={"rack": "a"})), old))

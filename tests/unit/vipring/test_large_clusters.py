@@ -66,7 +66,8 @@ def answering(answer, delay_s=0.0):
         client.open -= 1
         return answer(node)
 
-    server, client.get = anyio.Lock(), get
+    server = anyio.Lock()
+    client.get = get
     return client
 
 
@@ -94,7 +95,8 @@ def test_the_checks_do_not_read_all_answers_again_for_each_node_that_has_left(mo
         overview(known)
         return len(calls)
 
-    calls, heard = [], Snapshot.heard
+    calls = []
+    heard = Snapshot.heard
     monkeypatch.setattr(Snapshot, "heard", lambda self: calls.append(1) or heard(self))
     assert passes(25) == passes(1)
 
@@ -274,7 +276,9 @@ def test_the_headline_names_an_address_with_two_owners():
 
 def test_the_speakers_are_asked_while_a_list_hangs():
     async def collect():
-        began, steps, cluster = anyio.current_time(), {}, Cluster(100)
+        began = anyio.current_time()
+        steps = {}
+        cluster = Cluster(100)
         client = answering(cluster.status)
         client.shown, client.list = "lab", lambda *_, **__: anyio.sleep_forever()
         async with anyio.create_task_group() as tasks:

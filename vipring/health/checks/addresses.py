@@ -191,7 +191,8 @@ def address_rows(snapshot: Snapshot) -> list[AddressRow]:
         return []
     words = _Words(snapshot)
     unserved = {each.service: each for each in table.unserved if each.problem}
-    rows, shares = [], shares_by_address(snapshot)
+    rows = []
+    shares = shares_by_address(snapshot)
     for each in table.addresses:
         row = _by_layer2(each, words, table) if each.elected else _by_bgp(each, words, table)
         if problem := next((unserved[key] for key in each.services if key in unserved), None):
@@ -214,7 +215,8 @@ def _by_layer2(row: AddressStatus, words: _Words, table: SpeakerStatus) -> Addre
     if len(announcing) > 1:
         state, reason = ("conflict", _TWO_OWNERS) if words.are_settled(announcing) else ("moving", "")
     elif view is not None and view.claim is not None and view.claim.mac:
-        state, reason = "conflict", BOTH_ANSWER if view.announcing else _FOREIGN_HOST
+        state = "conflict"
+        reason = BOTH_ANSWER if view.announcing else _FOREIGN_HOST
     else:
         state, reason = _state(owner, view, words, ring=table.ring.enabled)
     return replace(
@@ -285,7 +287,8 @@ def check_addresses(snapshot: Snapshot) -> Iterator[Finding]:
             services=(key for row in rows.values() for key in row.services),
         )
         return
-    views, unserved = _Words(snapshot).of, {each.service for each in snapshot.table.unserved if each.problem}
+    views = _Words(snapshot).of
+    unserved = {each.service for each in snapshot.table.unserved if each.problem}
 
     def found(kind: str, addresses: list[str], cause: str, remedy: str, nodes: list[str]) -> Finding:
         keys = [key for address in addresses for key in rows[address].services]
@@ -352,7 +355,8 @@ def _of_two_owners(nodes: list[str], views: list[dict[str, VipStatus]]) -> tuple
 
 def check_services(snapshot: Snapshot) -> Iterator[Finding]:
     """Report Services that no node announces, except those that the allocation and configuration checks cover."""
-    table, leader = snapshot.table, snapshot.leader()
+    table = snapshot.table
+    leader = snapshot.leader()
     if table is None or not table.unserved or not snapshot.heard():
         return
     created = {each.key: each.created for each in snapshot.services}
@@ -377,7 +381,8 @@ def check_services(snapshot: Snapshot) -> Iterator[Finding]:
         alike.setdefault((problem, empty, detail if problem else ""), []).append(each)
     for (problem, empty, _), services in alike.items():
         keys = [each.service for each in services]
-        what, first = named("Service", keys), replace(services[0], problem=problem)
+        what = named("Service", keys)
+        first = replace(services[0], problem=problem)
         if not problem:
             cause = "it is new, and waits for its address or a ready Pod"
             yield finding("ServiceStarting", what, cause, WAIT, services=keys)

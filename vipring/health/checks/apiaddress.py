@@ -55,7 +55,8 @@ def api_address_row(snapshot: Snapshot, rows: Iterable[AddressRow] = ()) -> ApiA
 
 def check_api_class(snapshot: Snapshot) -> Iterator[Finding]:
     """Report the Service of the API servers' address if ServiceLB would claim it, now or when it is turned on."""
-    row, seen = api_address_row(snapshot), snapshot.inspection
+    row = api_address_row(snapshot)
+    seen = snapshot.inspection
     if row is None or seen is None:
         return
     if not any(each.key == row.service and each.lb_class is None for each in snapshot.services):

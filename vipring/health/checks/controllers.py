@@ -36,7 +36,8 @@ def controller_conditions(snapshot: Snapshot) -> dict[str, Condition]:
 
 
 def _condition(snapshot: Snapshot, controller: Controller, *, down: bool) -> Condition:
-    pod, status = controller.pod, controller.status
+    pod = controller.pod
+    status = controller.status
     if status is not None:
         if status.ready:
             return Condition("leader" if status.at_work else "standby")
@@ -85,7 +86,8 @@ def _absent(snapshot: Snapshot, known: dict[str, Condition]) -> Finding:
     For a Pod on a dead node, the remedy is forced deletion: its log cannot be read, it lingers for minutes, and it
     blocks an update with the Recreate strategy.
     """
-    pods, namespace = [each.pod for each in snapshot.controllers], snapshot.namespace
+    pods = [each.pod for each in snapshot.controllers]
+    namespace = snapshot.namespace
     cause = f"none runs, so {_NO_ADDRESS}"
     if not pods:
         remedy = f"Give the controller's Deployment in namespace {namespace} at least one replica. If it has, correct what the Event FailedCreate in `kubectl describe replicaset -n {namespace}` names."
@@ -165,7 +167,8 @@ def check_cancelled_writes(snapshot: Snapshot) -> Iterator[Finding]:
 
 def check_staleness(snapshot: Snapshot) -> Iterator[Finding]:
     """Report a leader whose cached Services differ from the API server's. `check_api` covers read errors."""
-    compared, leader = snapshot.compared(), snapshot.leader()
+    compared = snapshot.compared()
+    leader = snapshot.leader()
     if not compared.differences or leader is None or "services" in leader.api_errors:
         return
     faults = grouped((_fault(each), each.service) for each in compared.differences)
@@ -184,7 +187,8 @@ def check_staleness(snapshot: Snapshot) -> Iterator[Finding]:
 
 def _fault(difference: Difference) -> str:
     """Describe how the controller's cache differs, as a template with {} for the Services' names."""
-    listed, known = difference.listed, difference.known
+    listed = difference.listed
+    known = difference.known
     if listed is None:
         return "it still has {}, which the API server does not list as a LoadBalancer"
     if known is not None and known.uid == listed.uid:

@@ -108,7 +108,8 @@ def _with_dead_endpoints(connections: Iterable[Connection], snapshot: Snapshot) 
     A single attempt would probably reach a live Pod and miss the fault.
     """
     dead = {key: set(each.nodes) for each in check_dead_endpoints(snapshot) for key in each.services}
-    endpoints, thorough = {each.service: each for each in snapshot.endpoints}, 0
+    endpoints = {each.service: each for each in snapshot.endpoints}
+    thorough = 0
     for each in connections:
         ready = endpoints.get(each.service)
         nodes = [node for node, _ in ready.suspect if node in dead.get(each.service, ())] if ready else []
@@ -124,7 +125,8 @@ def _with_dead_endpoints(connections: Iterable[Connection], snapshot: Snapshot) 
 def _with_shares(
     connections: Sequence[Connection], shares: Mapping[str, Mapping[str, float]], hosts: Mapping[str, str]
 ) -> Iterator[Connection]:
-    thorough, tried = 0, set[str]()
+    thorough = 0
+    tried = set[str]()
     for each in connections:
         parts = {node: part for node, part in sorted(shares.get(each.address, {}).items()) if part > 0}
         if parts.keys() <= {each.owner}:
@@ -133,7 +135,8 @@ def _with_shares(
         testable = parts.keys() & hosts.keys() if each.node_port else set()
         repeats = 0
         if thorough < THOROUGH or testable - tried:
-            thorough, tried = thorough + 1, tried | testable
+            thorough = thorough + 1
+            tried = tried | testable
             repeats = _tries(min(parts.values())) - 1
         else:
             testable = set()
@@ -199,7 +202,8 @@ class _Evidence:
 
     def fault(self, failed: Connection) -> _Fault:
         """Locate the cause of a failed connection."""
-        failure, suspects = self.failures[failed], self.suspects[failed]
+        failure = self.failures[failed]
+        suspects = self.suspects[failed]
         arrives = failure.pool_answers
         if failed.outcome == "noRoute":
             cause = "it has no route to {}, or forbids the connection"
@@ -222,7 +226,8 @@ class _Evidence:
 
     def _by_suspect(self, failure: Failure, suspects: tuple[Suspect, ...]) -> _Fault:
         """Locate a failure where its likeliest cause is, which needs no working address to compare with."""
-        failed, first = failure.connection, suspects[0]
+        failed = failure.connection
+        first = suspects[0]
         if first is Suspect.ROUTER_FILTER and failed.reported_by in failure.routers:
             cause = "its BGP session is established and the nodes advertise the address, but it does not forward to {}"
             return _Fault(f"router {failed.reported_by}", cause, suspects)
@@ -318,7 +323,8 @@ def check_connections(snapshot: Snapshot) -> Iterator[Finding]:
     if connections is None:
         return
     failures = failures_in(snapshot, connections)
-    evidence, tried = _Evidence(connections, failures), {each.service for each in connections}
+    evidence = _Evidence(connections, failures)
+    tried = {each.service for each in connections}
     # Skip addresses with ipMode Proxy or an owner outside their subnet, which have more specific findings.
     proxied = proxied_addresses(snapshot)
     remote = {each.address for each in remote_addresses(snapshot) if each.failed}

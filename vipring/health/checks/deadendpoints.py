@@ -37,7 +37,8 @@ def check_dead_endpoints(snapshot: Snapshot) -> Iterator[Finding]:
     """
     if not snapshot.endpoints or snapshot.table is None:
         return
-    dead, marked = _dead_nodes(snapshot), _just_marked(snapshot)
+    dead = _dead_nodes(snapshot)
+    marked = _just_marked(snapshot)
     local = {each.key for each in snapshot.services if each.local}
     ours = {key for row in snapshot.table.addresses for key in row.services}
     exposed = exposed_services(snapshot)

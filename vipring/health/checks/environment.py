@@ -127,17 +127,13 @@ def _webhooks(seen: Inspection) -> Iterator[Finding]:
             yield not_checked(f"webhook {hook.name}", "whether a MetalLB serves it is unknown")
             continue
         if hook.conversion:
-            what, effect = (
-                f"CustomResourceDefinition {hook.name}",
-                "reading or writing these resources can fail",
-            )
+            what = f"CustomResourceDefinition {hook.name}"
+            effect = "reading or writing these resources can fail"
             patch = '{"spec":{"conversion":{"strategy":"None","webhook":null}}}'
             command = f"kubectl patch crd {hook.name} --type=merge -p '{patch}'"
         else:
-            what, effect = (
-                f"ValidatingWebhookConfiguration {hook.name}",
-                "changes to metallb.io resources fail",
-            )
+            what = f"ValidatingWebhookConfiguration {hook.name}"
+            effect = "changes to metallb.io resources fail"
             command = f"kubectl delete validatingwebhookconfiguration {hook.name}"
         cause = f"it calls MetalLB's webhook in {hook.namespace}, where no MetalLB runs: {effect}"
         yield finding("LeftoverWebhook", what, cause, f"run `{command}`")

@@ -176,7 +176,8 @@ def waiting_for_refused_pools(snapshot: Snapshot) -> set[str]:
 
 def check_config(snapshot: Snapshot) -> Iterator[Finding]:
     """A configuration that is refused or missing."""
-    heard, leader = snapshot.heard(), snapshot.leader()
+    heard = snapshot.heard()
+    leader = snapshot.leader()
     home = snapshot.config_namespace or snapshot.namespace
     unserved = snapshot.table.unserved if snapshot.table is not None else ()
     waiting = [each.service for each in unserved if each.problem in {"noConfig", "noPools"}]

@@ -102,7 +102,8 @@ def check_unusable(snapshot: Snapshot) -> Iterator[Finding]:
         )
         severity: Severity = "error" if stuck and certain else "warning"
         if not certain and reason != "lost":
-            severity, effect = "note", f"any clients there cannot reach {few(sorted(addresses))} by that node"
+            severity = "note"
+            effect = f"any clients there cannot reach {few(sorted(addresses))} by that node"
         elif stuck:
             effect = f"clients there cannot reach {few(stuck)}"
         else:

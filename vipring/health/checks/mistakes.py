@@ -158,7 +158,8 @@ def _waiting_for(snapshot: Snapshot, resources: list[ResourceFacts]) -> list[str
     problems = {problem for each in resources for problem in _LACKING.get(each.kind, ())}
     unserved = snapshot.table.unserved if snapshot.table else ()
     keys = [each.service for each in unserved if each.problem in problems]
-    pools, leader = {each.name for each in resources if each.kind == "IPAddressPool"}, snapshot.leader()
+    pools = {each.name for each in resources if each.kind == "IPAddressPool"}
+    leader = snapshot.leader()
     if leader is not None:
         unknown = {key for key in leader.pending if codes.pending(leader, key) == "unknownPool"}
         keys += (each.key for each in snapshot.services if each.key in unknown and each.pool in pools)

@@ -39,7 +39,8 @@ def check_protection(snapshot: Snapshot) -> Iterator[Finding]:
 
     Single-node clusters are skipped, because their addresses cannot move.
     """
-    heard, table = snapshot.heard(), snapshot.table
+    heard = snapshot.heard()
+    table = snapshot.table
     if table is None or max(len(snapshot.speakers), table.ring.alive) < 2:
         return
     # Consider only working relays. Other findings cover those that are off, unavailable or starting.
@@ -85,7 +86,8 @@ def _affected(
     owned = {address: node for node, gap in gaps for address in gap.addresses}
     routers = {v: {node for node, gap in gaps if gap.version == v and not gap.addresses} for v in (4, 6)}
     routing: dict[tuple[int | tuple[str, ...], int], set[str]] = {}
-    addresses, nodes = {}, set()
+    addresses = {}
+    nodes = set()
     for row in table.addresses if gaps else ():
         alike = row.nodes if row.node_set is None else row.node_set, _version(row.address)
         if alike not in routing:
@@ -109,7 +111,8 @@ def check_segments(snapshot: Snapshot) -> Iterator[Finding]:
     relays = {node: each.relay for node, each in snapshot.heard().items() if each.relay and _relays(each)}
     remote = {version: _remote_nodes(relays, version) for version in (4, 6)}
     pairs: dict[tuple[int | tuple[str, ...], int], tuple[str, str] | None] = {}
-    addresses, nodes = {}, set[str]()
+    addresses = {}
+    nodes = set[str]()
     for row in table.addresses:
         version = _version(row.address)
         alike = row.nodes if row.node_set is None else row.node_set, version

@@ -47,7 +47,8 @@ def check_reachability(snapshot: Snapshot) -> Iterator[Finding]:
     failures = [each for each in _failures(snapshot, heard) if each.target not in excused]
     if secrets := [each for each in failures if each.what == ANOTHER_SECRET]:
         yield _of_secret(secrets, snapshot.namespace)
-        pairs, odd = {each.pair for each in secrets}, _at_fault(secrets)
+        pairs = {each.pair for each in secrets}
+        odd = _at_fault(secrets)
         failures = [each for each in failures if each.pair not in pairs and each.pair.isdisjoint(odd)]
     if failures:
         ports = (member.port for status in heard.values() for member in status.ring.members)
@@ -128,7 +129,8 @@ def _pairs(failures: Collection[_Failure]) -> str:
 
 
 def _of_secret(failures: Collection[_Failure], namespace: str) -> Finding:
-    odd, involved = _at_fault(failures), _involved(failures)
+    odd = _at_fault(failures)
+    involved = _involved(failures)
     if odd:
         others = few(node for node in involved if node not in odd)
         cause = f"the ring secret on {few(odd)} differs from that on {others}"
@@ -139,7 +141,8 @@ def _of_secret(failures: Collection[_Failure], namespace: str) -> Finding:
 
 
 def _of_network(failures: Collection[_Failure], port: int) -> Finding:
-    culprits, involved = _at_fault(failures), _involved(failures)
+    culprits = _at_fault(failures)
+    involved = _involved(failures)
     kinds = {each.what for each in failures}
     closed = f"{next(iter(kinds)) if len(kinds) == 1 else _BOTH} port {port}"
     others = few(node for node in involved if node not in culprits)

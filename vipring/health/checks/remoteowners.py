@@ -145,10 +145,8 @@ def check_remote_owners(snapshot: Snapshot) -> Iterator[Finding]:
         alike.setdefault((each.pool, each.subnet), []).append(each)
     segments = _segments(snapshot.heard()) if alike else {}
     for (pool, subnet), group in alike.items():
-        owners, failed = (
-            sorted({each.owner for each in group}),
-            [each.address for each in group if each.failed],
-        )
+        owners = sorted({each.owner for each in group})
+        failed = [each.address for each in group if each.failed]
         cause = (
             f"{named('owner', owners)} {'has' if len(owners) == 1 else 'have'} no address in {subnet}, "
             f"unlike {few(sorted(segments[subnet].nodes))}"

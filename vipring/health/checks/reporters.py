@@ -61,7 +61,8 @@ def reporter_conditions(snapshot: Snapshot) -> dict[str, Condition]:
 
 
 def _condition(snapshot: Snapshot, reporter: Reporter, down: set[str]) -> Condition:
-    pod, status = reporter.pod, reporter.status
+    pod = reporter.pod
+    status = reporter.status
     if status is None:
         return unanswered(snapshot, pod, reporter.silence, down=pod.node in down)
     obstacles = _against_marks(status)

@@ -126,7 +126,8 @@ def _survivors(snapshot: Snapshot) -> dict[str, SpeakerStatus]:
 
 
 def _lacks_only_the_flag(status: SpeakerStatus) -> bool:
-    relay, version = status.relay, _VERSION.match(status.version)
+    relay = status.relay
+    version = _VERSION.match(status.version)
     if relay is None or version is None or (int(version[1]), int(version[2])) < _FIRST_VERSION:
         return False
     if ResetLimit.NO_CONNTRACK in relay.reset_limits:

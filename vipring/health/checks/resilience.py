@@ -98,7 +98,8 @@ def check_cordons(snapshot: Snapshot) -> Iterator[Finding]:
     """Report cordoned nodes that still announce addresses, as their speakers do not treat a cordon as maintenance."""
     if snapshot.inspection is None or snapshot.table is None or len(snapshot.speakers) < 2:
         return
-    table, heard = snapshot.table, snapshot.heard()
+    table = snapshot.table
+    heard = snapshot.heard()
     cordoned = {each.name for each in snapshot.nodes if each.cordoned and each.name in heard}
     unheeded = {node for node in cordoned if not heard[node].maintenance}
     nodes: set[str] = set()

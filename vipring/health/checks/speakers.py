@@ -103,7 +103,9 @@ class Condition(NamedTuple):
 
 def conditions(snapshot: Snapshot) -> dict[str, Condition]:
     """The condition of each speaker, by node."""
-    heard, missed, lost = snapshot.heard(), snapshot.missed(), lost_nodes(snapshot)
+    heard = snapshot.heard()
+    missed = snapshot.missed()
+    lost = lost_nodes(snapshot)
     return {
         each.node: _heard(snapshot, heard[each.node], each.pod)
         if each.node in heard
@@ -337,7 +339,8 @@ def check_restarts(snapshot: Snapshot) -> Iterator[Finding]:
         if each.pod and each.status and _keeps_restarting(snapshot, each.pod, each.status)
     ]
     if pods:
-        worst, nodes = max(pods, key=lambda pod: pod.restarts), [pod.node for pod in pods]
+        worst = max(pods, key=lambda pod: pod.restarts)
+        nodes = [pod.node for pod in pods]
         yield of_nodes(
             "SpeakerRestarting",
             nodes,

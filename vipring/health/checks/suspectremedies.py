@@ -68,7 +68,8 @@ class _Words(NamedTuple):
     @property
     def router(self) -> str:
         """The BGP peer that sent the ICMP error, or else the first."""
-        routers, sender = self.failure.routers, self.failure.connection.reported_by
+        routers = self.failure.routers
+        sender = self.failure.connection.reported_by
         return sender if sender in routers else next(iter(routers), "ROUTER")
 
     @property
@@ -193,7 +194,8 @@ def _admit_clients(words: _Words) -> str:
 
 
 def _policy(words: _Words) -> str:
-    target, failure = words.failure.target, words.failure
+    target = words.failure.target
+    failure = words.failure
     names = few(f"{words.namespace}/{name}" for name in target.policies or ())
     if not target.admitted:
         rule = f"admits no client from outside the cluster to port {target.port} of the Pods."

@@ -154,7 +154,8 @@ def covers(ranges: Iterable[str], address: str) -> bool:
 
 def failures_in(snapshot: Snapshot, connections: Sequence[Connection]) -> dict[Connection, Failure]:
     """Add the surroundings to each connection that failed, or whose address is spread and may fail on one node."""
-    heard, services = snapshot.heard(), {each.key: each for each in snapshot.services}
+    heard = snapshot.heard()
+    services = {each.key: each for each in snapshot.services}
     subnets = subnets_of(heard.values())
     node_addresses = {each.address for each in snapshot.nodes} | _interface_addresses(heard.values())
     interfaces = {
@@ -366,7 +367,8 @@ def _policy(failure: Failure) -> Iterator[Suspect]:
     With the traffic policy Cluster, that source is one of the node's addresses. Which one depends on the network
     plugin, so only a rule for all addresses is sure to admit it.
     """
-    target, failed = failure.target, failure.connection
+    target = failure.target
+    failed = failure.connection
     everybody = "::/0" if ":" in failed.address else "0.0.0.0/0"
     if failure.service.local:
         admitted = covers(target.admitted, failed.source) and not covers(target.excepted, failed.source)

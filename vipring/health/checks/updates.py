@@ -63,7 +63,8 @@ def _owns(daemon_set: DaemonSetFacts, pod: str) -> bool:
 
 def _blocks(snapshot: Snapshot, speaker: Speaker, condition: Condition) -> str:
     """Why Kubernetes counts a speaker as unavailable. Empty if it does not, or if that ends by itself."""
-    pod, wait = speaker.pod, speaker.status.wait if speaker.status else None
+    pod = speaker.pod
+    wait = speaker.status.wait if speaker.status else None
     if pod is None or (pod.ready and not pod.terminating) or is_ending(snapshot, pod):
         return ""
     if condition.state == "starting" or (wait is not None and wait.reason != KUBE_PROXY_LOST):

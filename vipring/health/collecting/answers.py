@@ -78,7 +78,8 @@ def table_source(snapshot: Snapshot, last: str, failed: Container[str]) -> Speak
 
     Nodes in `failed` rank last. On a tie, the previous choice `last` wins.
     """
-    heard, missed = snapshot.heard(), snapshot.missed()
+    heard = snapshot.heard()
+    missed = snapshot.missed()
 
     def merit(speaker: Speaker) -> tuple[object, ...]:
         status = heard[speaker.node]

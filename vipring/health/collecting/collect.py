@@ -137,7 +137,8 @@ class Collector:
         self._table: SpeakerStatus | None = None
         self._changed = False
         self._asked = self._swept = -math.inf
-        self._table_source = self._table_answered = ""
+        self._table_source = ""
+        self._table_answered = ""
         self._no_table: set[str] = set()
         """The nodes whose speakers failed to return the address table since the last successful fetch."""
         self._listed_nodes: list[PlacedNode] = []
@@ -200,7 +201,8 @@ class Collector:
 
         If any Pod did not respond, the Pods are listed once more, to see whether it has been deleted.
         """
-        asked = waiting = self._ask_pods()
+        asked = self._ask_pods()
+        waiting = asked
         while waiting := [done for done in waiting if not done.is_set()]:
             progress(f"asking the Pods: {len(asked) - len(waiting)} of {len(asked)}")
             with anyio.move_on_after(_PROGRESS_S):
@@ -255,10 +257,12 @@ class Collector:
 
         Returns the completion event of the new or previous request.
         """
-        now, before = anyio.current_time(), self._requests.get(name)
+        now = anyio.current_time()
+        before = self._requests.get(name)
         if before is not None and (not before.done.is_set() or now < before.began + again_s):
             return before.done
-        request = self._requests[name] = _Request(now, anyio.Event())
+        request = _Request(now, anyio.Event())
+        self._requests[name] = request
 
         async def run() -> None:
             await ask()
@@ -295,7 +299,9 @@ class Collector:
         daemon_sets = await self._list_daemon_sets(speakers)
         self._fanout.round_trip_s = anyio.current_time() - began
         self._start_failures = await start_failures(self.client, namespace, speakers, daemon_sets, _now())
-        self.pods, self.reporters, self._daemon_sets = speakers, reporters, daemon_sets
+        self.pods = speakers
+        self.reporters = reporters
+        self._daemon_sets = daemon_sets
         self._place_nodes()
         self._speakers = {
             pod.name: replace(self._speakers.get(pod.name) or Speaker(), node=pod.node, pod=pod)
@@ -377,7 +383,8 @@ class Collector:
                 self._comparison = await compare(pod.name, self._services, relist, ask)
                 self._unread.pop(INVENTORY, None)
             except SourceError as error:
-                self._comparison, self._unread[INVENTORY] = Comparison(), str(error)
+                self._comparison = Comparison()
+                self._unread[INVENTORY] = str(error)
             self._compared = pod.name, self._services_listed
 
         return [self._start("/comparison", run, 0.0)]
@@ -389,7 +396,8 @@ class Collector:
         """
         down = down_nodes(self._assembled())
         if not down:
-            self._down, self._endpoints = down, ()
+            self._down = down
+            self._endpoints = ()
             self._unread.pop(_ENDPOINTS, None)
             return []
         kept_s = 0.0 if down != self._down else PODS_S if self._endpoints else OBJECTS_S
@@ -432,9 +440,11 @@ class Collector:
         idle = [name for name, each in self._speakers.items() if _runs(each.pod) and not self._is_open(name)]
         began = {name: self._requests[name].began if name in self._requests else -math.inf for name in idle}
         now = anyio.current_time()
-        since_s, self._asked = now - self._asked, now
+        since_s = now - self._asked
+        self._asked = now
         if self._changed and now >= self._swept + SWEEP_S:
-            self._changed, self._swept = False, now
+            self._changed = False
+            self._swept = now
             return idle
         budget = max(BRIEFS_PER_S * min(since_s, 1.0), AT_ONCE)
         return [
@@ -470,7 +480,8 @@ class Collector:
         self._one_heard.set()
 
     async def _ask_replica(self, replica: Controller | Reporter) -> None:
-        pod, kind = replica.pod, type(replica)
+        pod = replica.pod
+        kind = type(replica)
         model = ControllerStatus if kind is Controller else ReporterStatus
         answer = await self._fanout.get(self._path(pod), model)
         await self._check_pods(answer, self._replicas.get(pod.name))

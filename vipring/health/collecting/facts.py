@@ -174,7 +174,8 @@ def validating_webhooks(configurations: Iterable[Tree]) -> Iterator[Webhook]:
     Webhooks with failurePolicy Ignore are harmless, and are skipped.
     """
     for tree in configurations:
-        hooks, name = tree.get("webhooks") or [], tree["metadata"]["name"]
+        hooks = tree.get("webhooks") or []
+        name = tree["metadata"]["name"]
         if any(hook.get("failurePolicy") != "Ignore" for hook in hooks):
             service = at(hooks[0], "clientConfig", "service")
             namespace = service.get("namespace", "")

@@ -35,7 +35,8 @@ def pod_facts(pod: RunningPod, *, speaker: bool, failed_mount: str = "") -> PodF
     ours = next((each for each in pod.spec.containers if each.role), None)
     container = ours or speaker_of(pod) or next(iter(pod.spec.containers), None)
     status = pod.status_of(container.name if container is not None else "")
-    state, before = status.state or ContainerState(), status.last_state or ContainerState()
+    state = status.state or ContainerState()
+    before = status.last_state or ContainerState()
     why = (state.waiting or state.terminated or {}).get("reason") or "not running"
     created = pod.metadata.creation_timestamp or ""
     changes = (each.last_transition_time for each in pod.status.conditions or () if each.type == "Ready")

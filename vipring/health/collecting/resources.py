@@ -42,7 +42,8 @@ def mistaken(listed: Sequence[tuple[str, Resource]], namespace: str) -> tuple[Re
 
 
 def _facts(kind: str, resource: Resource, namespace: str, pools: set[str]) -> ResourceFacts:
-    metadata, names = resource.metadata, resource.spec.get("ipAddressPools")
+    metadata = resource.metadata
+    names = resource.spec.get("ipAddressPools")
     named = map(str, names) if isinstance(names, list) else ()
     return ResourceFacts(
         kind=kind,

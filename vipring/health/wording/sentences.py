@@ -50,7 +50,8 @@ def missing(diagnosis: ServiceDiagnosis, status: SpeakerStatus, namespace: str =
     addresses = ", ".join(diagnosis.addresses)
     home, _, name = diagnosis.service.partition("/")
     nobody = f"nobody announces {addresses}: {why_unannounced(diagnosis)}"
-    no_pools = no_config = no_pool(namespace)
+    no_pools = no_pool(namespace)
+    no_config = no_pools
     if config.source != "resources":
         no_pools = "the configuration has no address-pools"
         no_config = "no configuration: create ConfigMap `config` with address-pools, or an IPAddressPool, in the speakers' namespace"

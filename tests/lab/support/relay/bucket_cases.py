@@ -53,7 +53,8 @@ def released_rules(node: Node) -> None:
 def the_rules_read_what_was_packed():
     """The packet's source port stands in for its hash, and a set for each hop records what the rules find."""
     print(f"VIPRING_SEED={SEED}")
-    net, rng = Network(1), random.Random(SEED)
+    net = Network(1)
+    rng = random.Random(SEED)
     (node,) = net.nodes
     asked = rng.sample(range(1024, BUCKETS), 100)
     found = "".join(

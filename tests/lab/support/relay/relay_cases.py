@@ -175,7 +175,8 @@ def lifetimes(node: Node) -> list[int]:
     return [int(line.split()[4]) for line in lines if " tcp " in line]
 
 
-BOTH, NEITHER = [True, True], [False, False]
+BOTH = [True, True]
+NEITHER = [False, False]
 NO_FORWARDING = "table inet firewall { chain forward { type filter hook forward priority 0; policy drop; }; }"
 
 
@@ -337,7 +338,8 @@ def endpoint_probe():
 
     b.nft("table inet off { chain early { type filter hook prerouting priority 0; tcp flags syn drop; }; }")
     with a.entered():
-        prober, before = ProbeSocket(4), len(os.listdir("/proc/self/fd"))
+        prober = ProbeSocket(4)
+        before = len(os.listdir("/proc/self/fd"))
         for number in range(2 * MAX_OPEN_SYNS):
             endpoint = EndpointAddress(packed(b.endpoint[4]), 8080)
             prober.send(Probe(Kind.ECHO, packed(b.address[4]), number, endpoint))
@@ -422,7 +424,8 @@ def a_stale_open_entry_does_not_catch_a_later_connection_with_its_port():
 @case
 def a_stale_entry_catches_nothing_soon_after_the_old_socket_has_renewed_it():
     """A client that lost a packet then would retransmit in step with that socket, and lose those packets too."""
-    net, old_sockets = Network(2), []
+    net = Network(2)
+    old_sockets = []
 
     def close(net: Network, earlier: list) -> None:
         old_sockets.extend(each.server.dup() for each in earlier)
@@ -483,7 +486,8 @@ def a_stray_packet_resets_no_connection():
         node.nft("""table inet watch { counter forwarded { }
             chain out { type filter hook forward priority 0; ct state new tcp flags ack counter name forwarded; }; }""")
     for version in VERSIONS:
-        each, before = net.connect(version, seq=1), net.total().unknown
+        each = net.connect(version, seq=1)
+        before = net.total().unknown
         bare_ack(net, version, each.client.getsockname()[1], to=80, seq=2**30)
         wait("the end of the round", lambda before=before: net.total().unknown > before)
         assert each.works()

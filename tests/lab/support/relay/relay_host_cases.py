@@ -54,7 +54,8 @@ def released_table(node: Node, successor: Node, *, spreading: bool) -> None:
     released_rules(node, spreading=spreading)
     mac = node.run("ip", "-brief", "link", "show", "eth0").split()[2]
     for version, ip in IP.items():
-        key, via = f"eth0 . {VIP[version]}", successor.address[version]
+        key = f"eth0 . {VIP[version]}"
+        via = successor.address[version]
         elements = {
             "live": "host timeout 110s",
             "answering": "host timeout 85s",

@@ -219,7 +219,8 @@ def kube_proxy_is_detected():
 
     def status() -> list:
         a.commit()
-        found, a.events = a.events, []
+        found = a.events
+        a.events = []
         return found
 
     def load(backend: str, text: str) -> None:
@@ -264,7 +265,8 @@ def other_proxies_are_detected():
 
     def changes() -> list:
         a.commit()
-        found, a.events = a.events, []
+        found = a.events
+        a.events = []
         return found
 
     def turns_the_relay_off(reason: Reason) -> None:
@@ -407,7 +409,8 @@ def bgp_and_relay_share_one_watch_of_the_addresses():
         return sum(row[1] == "0" and int(row[3], 16) != 0 for row in rows)
 
     async def follow() -> None:
-        addresses, segments = asyncio.Queue(), asyncio.Queue()
+        addresses = asyncio.Queue()
+        segments = asyncio.Queue()
         watch.subscribe(ADDRESSES, addresses.put_nowait)
         watch.subscribe(SEGMENTS, segments.put_nowait, at_once=True)
         assert "198.19.7.1" not in str(segments.get_nowait())

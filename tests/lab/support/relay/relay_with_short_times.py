@@ -9,6 +9,9 @@ from announcer.relay.ruleset import clientrules
 if __name__ == "__main__":
     if os.environ.get("VIPRING_TEST_TEE") == "all":
         tee._DUP = "no_such_dup"
-    clientrules.REFRESH_S, clientrules.TIMEOUT_S = 1, 4
-    listkeeper.MEASURE_S, listkeeper.MEASURE_SHARE, shell.CHECK_S = 0.1, 1, 0.2
+    clientrules.REFRESH_S = 1
+    clientrules.TIMEOUT_S = 4
+    listkeeper.MEASURE_S = 0.1
+    listkeeper.MEASURE_SHARE = 1
+    shell.CHECK_S = 0.2
     shell.main()

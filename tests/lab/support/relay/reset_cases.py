@@ -304,7 +304,8 @@ def later_connections_other_ports_and_excepted_clients_stay():
 @case
 def a_new_connection_with_the_ports_of_a_listed_one_stays():
     net, a, b = two_nodes()
-    first, witness = connections(net), net.connect(4)
+    first = connections(net)
+    witness = net.connect(4)
     ports = [each.client.getsockname()[1] for each in first]
     a.child.send(ListConnections(1), *orders(b, except_ports=tuple(ports)))
     assert is_reset(witness)

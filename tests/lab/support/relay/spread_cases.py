@@ -72,7 +72,8 @@ class Spreading(Network):
         """Tell all nodes, or those in `on`."""
         live = [node for node in self.nodes if node not in dead]
         for node in on or live:
-            planner, links = self.planners[node], [Link(node.eth0, version) for version in VERSIONS]
+            planner = self.planners[node]
+            links = [Link(node.eth0, version) for version in VERSIONS]
             others = [each for each in live if each is not node]
             planner.set_nodes(frozenset(map(name, live)), frozenset(map(name, maintenance)))
             planner.set_proven(
@@ -268,7 +269,8 @@ def connections_wait_for_a_starting_speakers_map():
     a, _, c = net.nodes
     net.spread(local({c: 1}))
     (each,) = opened = [net.connect(4)]
-    planner = net.planners[a] = SpreadPlanner(name(a))
+    planner = SpreadPlanner(name(a))
+    net.planners[a] = planner
     planner.set_address(ip_address(VIP[4]), [Link(a.eth0, 4)], local({c: 1}))
     a.commit(*a.state(net.nodes[1]), *planner.take_commands(), replace=True)
     each.client.sendall(b"?")
@@ -341,7 +343,9 @@ def datagrams_and_their_fragments():
 @case
 def icmp_errors_reach_the_node_of_the_connection():
     """The search would hide a wrong bucket, so this also counts the detours."""
-    net, mtus, opened = Spreading(4), iter(range(1496, 1280, -4)), []
+    net = Spreading(4)
+    mtus = iter(range(1496, 1280, -4))
+    opened = []
 
     def narrow(version: int) -> int:
         mtu = next(mtus)
@@ -433,7 +437,8 @@ def a_kernel_that_refuses_spreading_still_relays():
     a.child.stop()
     text = spreadrules.text
     spreadrules.text = lambda *given: text(*given) + "chain refused { type nat hook forward priority 0; }\n"
-    planner, events = SpreadPlanner(name(a)), []
+    planner = SpreadPlanner(name(a))
+    events = []
     planner.set_address(ip_address(VIP[4]), [Link(a.eth0, 4)], CLUSTER)
     with a.entered():
         ipv4 = table.Table(4, events.append)

@@ -15,7 +15,8 @@ class Stepped:
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET | socket.SOCK_NONBLOCK)
         self.now = 0.0
         shell.monotonic = lambda: self.now
-        self._channel, self._shell = Channel(ours, COMMANDS, EVENTS), shell._Shell(theirs)
+        self._channel = Channel(ours, COMMANDS, EVENTS)
+        self._shell = shell._Shell(theirs)
         self.obey(ReadCounters(follow=True), *entries, Commit(0, replace=True))
         self.events = self.check(2)
 

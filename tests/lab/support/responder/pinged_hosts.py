@@ -96,7 +96,8 @@ class Bench:
     """The host forwards what is not for it, as every node of a cluster does."""
 
     def __init__(self, stack: contextlib.ExitStack, family: Family, *networks: str) -> None:
-        self.client, self.family = Client(stack), family
+        self.client = Client(stack)
+        self.family = family
         subprocess.run([*self.client.enter, "nft", "-f", "-"], input=ERRORS, text=True, check=True)
         run("ip", "link", "set", "lo", "up")
         run("ip", "address", "add", family.host, "dev", "eth0", *self.at_once)
@@ -187,7 +188,8 @@ def routed(stack: contextlib.ExitStack, family: Family) -> dict[str, object]:
     """The kernel of the host forwards each request to the router that it came from, which sends it back, again and again."""
     bench = Bench(stack, family, family.network)
     namespace = Namespace(None, stack)
-    far, pid = namespace.enter, str(namespace.holder.pid)
+    far = namespace.enter
+    pid = str(namespace.holder.pid)
     bench.client.ip("link", "add", "far0", "type", "veth", "peer", "name", "eth0", "netns", pid)
     bench.client.ip("address", "add", family.gateway, "dev", "far0", *bench.at_once)
     bench.client.ip("link", "set", "far0", "up")
@@ -205,7 +207,8 @@ def flood(stack: contextlib.ExitStack, family: Family) -> dict[str, object]:
     blast = ["ping", "-n", "-q", "-f", "-l", "65000", "-w", "3", family.vip]
     pings = subprocess.Popen([*bench.client.enter, *blast], stdout=subprocess.PIPE, text=True)
     stack.callback(pings.kill)
-    asked = answered = 0
+    asked = 0
+    answered = 0
     while pings.poll() is None:
         asked += 1
         answered += bench.client.ask(request(), seconds=0.25) is not None
@@ -255,7 +258,9 @@ def cost(stack: contextlib.ExitStack, family: Family) -> dict[str, float]:
         fields = Path(f"/proc/{bench.speaker.responder}/stat").read_text().rpartition(")")[2].split()
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
-    kernels, ours, before = median(bare(family.host)), median(family.vip), used()
+    kernels = median(bare(family.host))
+    ours = median(family.vip)
+    before = used()
     blast = [*bench.client.enter, "ping", "-n", "-q", "-c", "3000", "-i", "0.002", family.vip]
     for each in [subprocess.Popen(blast, stdout=subprocess.DEVNULL) for _ in range(3)]:
         each.wait()

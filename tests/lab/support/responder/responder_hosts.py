@@ -558,8 +558,11 @@ def many(stack: contextlib.ExitStack) -> dict[str, object]:
     speaker.start(VIP)
     addresses = [VIP, *(f"198.18.{third}.{fourth}" for third in range(64, 104) for fourth in range(250))]
     began = time.monotonic()
-    during = expiries = stalls = 0
-    given, announced = 0, {VIP}
+    during = 0
+    expiries = 0
+    stalls = 0
+    given = 0
+    announced = {VIP}
     while len(announced) < len(addresses):
         if len(announced) >= given:
             given += len(addresses) // 4**expiries
@@ -570,7 +573,9 @@ def many(stack: contextlib.ExitStack) -> dict[str, object]:
             if kind == "Announced":
                 announced.add(fields[0])
             elif kind == "LeaseExpired":
-                given, announced, expiries = 0, set(), expiries + 1
+                given = 0
+                announced = set()
+                expiries = expiries + 1
         speaker.events.clear()
         if time.monotonic() - began > 40:
             raise SystemExit(f"announced {len(announced)} addresses in 40 s: {expiries=}, {stalls=}")

@@ -37,7 +37,8 @@ def snooped(stack: contextlib.ExitStack, version: str) -> dict[str, object]:
     speaker = Speaker(stack, version=6)
     speaker.start(*ADDRESSES)
     wait("the groups", lambda: groups() == len(ADDRESSES))
-    counts, end = set(), time.monotonic() + 2 * KEPT_S
+    counts = set()
+    end = time.monotonic() + 2 * KEPT_S
     wait("the end", lambda: counts.add(groups()) or time.monotonic() > end)
     speaker.announce()
     wait("the bridge to forget", lambda: groups() == 0)

@@ -157,7 +157,8 @@ def test_every_packet_says_that_silence_is_no_restart():
     ("independent", "echo_us", "final"), [(True, 50_000, True), (False, 50_000, False), (True, 0, False)]
 )
 def test_only_frr_that_checks_the_c_bit_gets_the_f_bit_unasked(independent, echo_us, final):
-    routers, packets = Routers({NEAR: SessionConfig()}), []
+    routers = Routers({NEAR: SessionConfig()})
+    packets = []
     routers.up(NEAR)
     fields = {"yours": routers.numbers[NEAR], "independent": independent, "required_echo_rx_us": echo_us}
     for step in range(1, 5):
@@ -231,7 +232,8 @@ def test_an_old_session_resumes_nothing():
     ],
 )
 def test_a_session_that_waits_says_why_once(config, heard, why):
-    routers, problems = Routers({NEAR: SessionConfig(**config)}), set()
+    routers = Routers({NEAR: SessionConfig(**config)})
+    problems = set()
     for second in range(1, 3 * int(PATIENCE_S)):
         outputs = (
             routers.hear(heard[0], State.DOWN, yours=0, ttl=heard[1], now=START + second) if heard else []

@@ -24,7 +24,8 @@ class Side:
         self.session = Session(config, Outgoing(), rng=Random(number), **options)
         self.outputs = []
         self.sent = b""
-        self.dialing = self.linked = False
+        self.dialing = False
+        self.linked = False
 
     def pump(self):
         """Perform the outputs; returns what is to be delivered."""
@@ -37,7 +38,8 @@ class Side:
                 case Send():
                     data += output.data
                 case Close():
-                    self.dialing = self.linked = False
+                    self.dialing = False
+                    self.linked = False
         self.sent += data
         return data
 

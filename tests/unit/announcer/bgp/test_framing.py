@@ -50,7 +50,8 @@ def test_a_bad_header_ends_the_session_with_the_code_of_rfc_4271_section_6_1(str
 
 
 def test_what_came_before_a_bad_header_is_still_read():
-    framer, found = Framer(), []
+    framer = Framer()
+    found = []
     with pytest.raises(PeerError):
         found.extend(framer.feed(KEEPALIVE + header(18, 4)))
     stream = Framer().feed(KEEPALIVE + header(18, 4))

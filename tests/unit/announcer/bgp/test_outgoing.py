@@ -13,7 +13,8 @@ from announcer.bgp.wire.routes import COMMUNITY_ROOM, announce, end_of_routes, w
 from tests.seed import chosen_seed
 
 V4, V6 = ip_network("198.18.1.0/32"), ip_network("2001:2:0:1::/128")
-OWN4, OWN6 = IPv4Address("198.18.0.1"), IPv6Address("2001:2::1")
+OWN4 = IPv4Address("198.18.0.1")
+OWN6 = IPv6Address("2001:2::1")
 
 
 def terms(**changes):
@@ -113,7 +114,8 @@ def test_only_ipv4_routes_may_have_a_next_hop_of_the_other_family(extended):
 
 
 def test_after_any_changes_a_peer_gets_the_difference_to_what_a_new_session_would_get():
-    rng, (outgoing, _) = Random(chosen_seed()), begun({})
+    rng = Random(chosen_seed())
+    (outgoing, _) = begun({})
     for _ in range(300):
         before = dict(outgoing.advertised)
         own = {family_of(each): each + rng.randrange(2) for each in (OWN4, OWN6) if rng.random() < 0.8}
@@ -124,7 +126,8 @@ def test_after_any_changes_a_peer_gets_the_difference_to_what_a_new_session_woul
         for family in asked:
             outgoing.again(family)
         fresh, _ = begun(routes, own=own)
-        after, expected = fresh.advertised, list(map(end_of_routes, asked))
+        after = fresh.advertised
+        expected = list(map(end_of_routes, asked))
         for prefix in before.keys() - after.keys():
             expected += withdraw([prefix], family_of(prefix))
         for prefix, path in after.items():

@@ -29,7 +29,8 @@ def started():
 
 def connect(side, data=b""):
     """Accept the next attempt, and send `data`. Returns the time."""
-    session, now = side.session, START
+    session = side.session
+    now = START
     if session.state is not State.CONNECT:
         session.handle_timer(now := session.next_deadline())
     session.take_outputs()
@@ -103,7 +104,8 @@ def test_a_notification_explains_rejections_until_an_attempt_ends_otherwise(
     notification, ending, established
 ):
     connect(side := started(), GREETING + encode_notification(notification))
-    session, said = side.session, side.session.last_error
+    session = side.session
+    said = side.session.last_error
     assert rejection(side) == (said, ending)
     if established:
         session.closed("broken", connect(side, GREETING))

@@ -26,7 +26,9 @@ def started(number=1, restart_s=20, **config):
 
 def rejected_for(side, seconds, began=START, greeting=OPEN):
     """The router closes each connection for so long, and accepts the next. Returns the times of all attempts."""
-    session, now, times = side.session, began, []
+    session = side.session
+    now = began
+    times = []
     while True:
         session.handle_timer(now)
         session.connected(side.own, side.own[Family.IPV4], now)

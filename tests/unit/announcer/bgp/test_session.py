@@ -208,7 +208,8 @@ def test_the_same_router_id_within_one_as_is_refused():
 
 def attempts(side, seconds, fail):
     """When a side tries to connect, where every attempt fails at once."""
-    now, found = START, []
+    now = START
+    found = []
     side.session.start(now)
     while now < START + seconds:
         for output in side.session.take_outputs():
@@ -319,8 +320,10 @@ V4, V6, BOTH = frozenset({Family.IPV4}), frozenset({Family.IPV6}), frozenset(Fam
 
 @pytest.mark.parametrize(("wanted", "offers"), [(V4, [BOTH, V4]), (V6, [BOTH, V6]), (BOTH, [BOTH, V4, V6])])
 def test_refused_families_are_varied_and_an_error_once_all_are_refused(wanted, offers):
-    side, errors = Side(1, PeerConfig(my_as=64512, peer_as=64500, families=wanted)), []
-    session, now = side.session, START
+    side = Side(1, PeerConfig(my_as=64512, peer_as=64500, families=wanted))
+    errors = []
+    session = side.session
+    now = START
     session.start(now)
     for _ in range(len(offers) + 1):
         session.connected(side.own, side.own[Family.IPV4], now)
@@ -352,7 +355,8 @@ def test_a_peer_that_is_corrected_after_many_refusals_gets_both_families(refusal
 
 def test_a_session_that_could_carry_no_route_does_not_come_up():
     side = Side(1, PeerConfig(my_as=64512, peer_as=64500, families=V4))
-    session, own = side.session, side.own[Family.IPV4]
+    session = side.session
+    own = side.own[Family.IPV4]
     session.start(START)
     session.connected(side.own, own, START)
     session.receive(
@@ -363,11 +367,13 @@ def test_a_session_that_could_carry_no_route_does_not_come_up():
 
 
 def test_a_new_next_hop_is_one_update_in_the_same_session():
-    pair, prefix = Pair(), ip_network("2001:2:0:200::1/128")
+    pair = Pair()
+    prefix = ip_network("2001:2:0:200::1/128")
     session = pair.left.session
     session.outgoing.want({prefix: Route(), ip_network("198.19.200.1/32"): Route()})
     pair.start()
-    before, moved = session.sent[Kind.UPDATE], pair.left.own[Family.IPV6] + 8
+    before = session.sent[Kind.UPDATE]
+    moved = pair.left.own[Family.IPV6] + 8
     session.addresses_changed({**pair.left.own, Family.IPV6: moved}, None, pair.now)
     pair.run(1)
     assert (session.outgoing.advertised[prefix].next_hop, session.sent[Kind.UPDATE] - before) == (moved, 1)
@@ -379,7 +385,8 @@ def test_a_new_next_hop_is_one_update_in_the_same_session():
 )
 def test_a_session_ends_when_an_address_of_its_own_stays_away(source, restart_s, notified):
     pair = Pair(PeerConfig(my_as=64512, peer_as=64500, restart_s=restart_s)).start()
-    session, own = pair.left.session, pair.left.own
+    session = pair.left.session
+    own = pair.left.own
     missing = Missing(own[Family.IPV4], source)
     for each, seconds in ((missing, ADDRESS_GRACE_S * 0.9), (None, 10)):
         session.addresses_changed(own, each, pair.now)
@@ -457,7 +464,8 @@ def test_a_short_hold_time_has_one_more_keepalive(hold_s, count):
 
 @pytest.mark.parametrize(("my_as", "as_path"), [(64512, (64512,)), (64500, ())])
 def test_the_first_routes_have_the_latest_next_hop_and_the_path_for_this_peer(my_as, as_path):
-    session, moved = opened(OPEN, my_as=my_as).session, IPv4Address("198.18.0.9")
+    session = opened(OPEN, my_as=my_as).session
+    moved = IPv4Address("198.18.0.9")
     session.outgoing.want({ip_network("198.19.200.1/32"): Route()})
     session.addresses_changed({Family.IPV4: moved}, None, START)
     session.receive(KEEPALIVE, START)

@@ -16,7 +16,8 @@ def small_heap(monkeypatch):
 
 @pytest.fixture
 def collections(monkeypatch):
-    found, collect = [], gc.collect
+    found = []
+    collect = gc.collect
     monkeypatch.setattr(gc, "collect", lambda: found.append(collect()))
     return found
 

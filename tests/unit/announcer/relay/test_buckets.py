@@ -33,7 +33,8 @@ def test_a_map_has_few_elements_and_leaves_none(neighbours, most):
 
 
 def test_when_a_neighbour_goes_the_others_keep_their_codes():
-    maps, hops = BucketMaps(), hops_among(200)
+    maps = BucketMaps()
+    hops = hops_among(200)
     write(maps, hops)
     after = [each + 1 if each % 2**HOP_BITS == 7 else each for each in hops]
     moved = sum(old != new for old, new in zip(hops, after, strict=True))

@@ -25,10 +25,10 @@ def rendered(version: int, spreading: bool) -> str:
         spreading=spreading,
         client_lists=[7],
     )
-    lines, depth = (
-        [f"# Written by `{COMMAND}`, for the default timeouts, the node number 0x123 and one client list."],
-        0,
-    )
+    lines = [
+        f"# Written by `{COMMAND}`, for the default timeouts, the node number 0x123 and one client list."
+    ]
+    depth = 0
     for line in filter(None, (" ".join(each.split()) for each in script.splitlines())):
         if depth == 1 and line.startswith("#") and not lines[-1].lstrip().startswith(("#", "table")):
             lines.append("")

@@ -8,7 +8,8 @@ from announcer.relay.resetting import resetlimits
 
 
 def test_a_missing_module_is_asked_for_rarely_and_noticed_once_it_is_loaded(monkeypatch, tmp_path):
-    module, asked = tmp_path / "module", []
+    module = tmp_path / "module"
+    asked = []
     monkeypatch.setattr(resetlimits, "_MODULE", str(module))
     monkeypatch.setattr(resetlimits, "_has_cilium", lambda: False)
 
@@ -16,7 +17,8 @@ def test_a_missing_module_is_asked_for_rarely_and_noticed_once_it_is_loaded(monk
         asked.append(request)
         raise OSError(errno.ENOENT if module.exists() else errno.EINVAL, "")
 
-    kernel, limits = SimpleNamespace(ask=ask, dump=lambda _: []), resetlimits.ResetLimits()
+    kernel = SimpleNamespace(ask=ask, dump=lambda _: [])
+    limits = resetlimits.ResetLimits()
     pause = int(resetlimits.CONNTRACK_PAUSE_S)
     assert {limits.find(kernel, now) for now in range(2 * pause - 10)} == {(ResetLimit.NO_CONNTRACK,)}
     assert len(asked) == 2

@@ -32,9 +32,13 @@ class Node:
     """The clients whose ports are in `answers` answer the attempt with that number."""
 
     def __init__(self, monkeypatch):
-        self.now, self.passes = 0.0, 0
-        self.entries, self.elements, self.answers = set(), {}, {}
-        self.probed, self.events = [], []
+        self.now = 0.0
+        self.passes = 0
+        self.entries = set()
+        self.elements = {}
+        self.answers = {}
+        self.probed = []
+        self.events = []
         for module in (jobs, resetter):
             monkeypatch.setattr(module, "monotonic", lambda: self.now)
         monkeypatch.setattr(resetter, "Netfilter", lambda: SimpleNamespace(close=lambda: None))

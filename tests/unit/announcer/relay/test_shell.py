@@ -28,7 +28,10 @@ class Process:
     """Each of the three steps of a count takes `step_s`."""
 
     def __init__(self, monkeypatch, link):
-        self.now, self.step_s, self.events, self.deleted = 0.0, 0.0, [], []
+        self.now = 0.0
+        self.step_s = 0.0
+        self.events = []
+        self.deleted = []
         monkeypatch.setattr(shell, "monotonic", lambda: self.now)
         monkeypatch.setattr(conntrack, "count_connections", self._count)
         monkeypatch.setattr(conntrack, "delete_flows", self._delete)
@@ -52,7 +55,8 @@ class Process:
             self.shell._obey(command)
         while self.shell._jobs or self.shell._deletions:
             self.shell._step()
-        events, self.events[:] = list(self.events), []
+        events = list(self.events)
+        self.events[:] = []
         return events
 
 
@@ -101,7 +105,9 @@ def test_a_pass_ends_although_further_deletions_keep_arriving(process):
 def test_a_commit_for_one_ip_version_neither_checks_the_other_table_nor_delays_its_check(
     process, monkeypatch
 ):
-    synced, ipv4, ipv6 = [], ServiceAddress(bytes(4)), ServiceAddress(bytes(16))
+    synced = []
+    ipv4 = ServiceAddress(bytes(4))
+    ipv6 = ServiceAddress(bytes(16))
     for version, table in process.shell._tables.items():
         monkeypatch.setattr(table, "sync", lambda _now, version=version: synced.append(version))
 

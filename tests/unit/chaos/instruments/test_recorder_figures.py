@@ -139,7 +139,8 @@ def test_every_address_has_its_first_turn_before_any_has_its_second() -> None:
 
 def test_one_batch_of_a_node_that_lost_the_cpu_may_pass_a_due_announcement() -> None:
     before = [(99.9, "announcement", B, VIP), (100.0, "probe", B, OTHER), (100.02, "announcement", B, VIP)]
-    late, first = (100.06, "announcement", B, VIP), (100.07, "announcement", B, OTHER)
+    late = (100.06, "announcement", B, VIP)
+    first = (100.07, "announcement", B, OTHER)
     records = [record(*before, *[late] * repeats, first) for repeats in (2, 3)]
     counts = [recorder_figures.out_of_turn(each, {VIP, OTHER}, since=99.0, batch=2) for each in records]
     assert counts == [0, 1]
@@ -147,15 +148,18 @@ def test_one_batch_of_a_node_that_lost_the_cpu_may_pass_a_due_announcement() -> 
 
 def test_the_first_announcement_of_a_renewed_claim_is_no_repeat() -> None:
     before = [(99.5, "announcement", B, VIP), (100.0, "probe", B, VIP), (100.0, "probe", B, OTHER)]
-    again, first = (100.06, "announcement", B, VIP), (100.07, "announcement", B, OTHER)
+    again = (100.06, "announcement", B, VIP)
+    first = (100.07, "announcement", B, OTHER)
     records = [record(*before, *[again] * frames, first) for frames in (1, 2)]
     assert [recorder_figures.out_of_turn(each, {VIP, OTHER}, since=99.0) for each in records] == [0, 1]
 
 
 def test_what_another_had_is_due_once_it_was_offered() -> None:
-    asked, said = (99.5, "probe", A, OTHER), (100.0, "announcement", A, VIP)
+    asked = (99.5, "probe", A, OTHER)
+    said = (100.0, "announcement", A, VIP)
     again = [(100.1, "announcement", A, VIP), (100.3, "announcement", A, VIP)]
-    offered, taken = (100.32, "offer", B, OTHER), (100.33, "announcement", A, OTHER)
+    offered = (100.32, "offer", B, OTHER)
+    taken = (100.33, "announcement", A, OTHER)
     both = {VIP, OTHER}
     assert recorder_figures.out_of_turn(record(asked, said, *again, offered, taken), both, since=99.0) == 0
     assert recorder_figures.out_of_turn(record(asked, said, *again, taken), both, since=99.0) == 2

@@ -35,7 +35,8 @@ def test_only_writes_of_vipring_count_and_no_leases() -> None:
 
 
 def test_what_was_written_between_two_counts() -> None:
-    before, after = {"a": 1, "b": 2}, {"a": 1, "b": 5, "c": 1}
+    before = {"a": 1, "b": 2}
+    after = {"a": 1, "b": 5, "c": 1}
     assert writes.between(before, after) == {"b": 3, "c": 1}
 
 

@@ -24,7 +24,8 @@ def layer(files: dict[str, str], mode: str = "w") -> bytes:
                 member.type, member.linkname = tarfile.SYMTYPE, text.removeprefix("-> ")
                 archive.addfile(member)
             else:
-                member.size, member.mode = len(text), 0o755
+                member.size = len(text)
+                member.mode = 0o755
                 archive.addfile(member, io.BytesIO(text.encode()))
     return written.getvalue()
 

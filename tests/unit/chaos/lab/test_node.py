@@ -123,10 +123,8 @@ def test_addresses_are_kept_and_come_round_late() -> None:
 
 def test_a_silent_node_is_given_up_and_its_pods_with_it() -> None:
     core = Lifecycle(grace_s=40.0, eviction_s=300.0)
-    node, pods = (
-        build.node("n1"),
-        [build.pod("a", node="n1", ready=True), build.pod("b", node="n2", ready=True)],
-    )
+    node = build.node("n1")
+    pods = [build.pod("a", node="n1", ready=True), build.pod("b", node="n2", ready=True)]
     core.renewed("n1", "t1", 0.0)
     assert core.look([node], pods, 40.0, WALL) == []
     core.renewed("n1", "t1", 41.0)  # the same renewTime again is no sign of life

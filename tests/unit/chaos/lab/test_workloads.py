@@ -40,10 +40,8 @@ def test_a_daemon_set_waits_until_the_former_pod_of_the_node_has_gone() -> None:
 
 
 def test_a_changed_template_replaces_one_daemon_at_a_time() -> None:
-    before, after = (
-        build.daemon_set(),
-        build.daemon_set("i:2", updateStrategy={"rollingUpdate": {"maxUnavailable": 1}}),
-    )
+    before = build.daemon_set()
+    after = build.daemon_set("i:2", updateStrategy={"rollingUpdate": {"maxUnavailable": 1}})
     old = daemons("n1", "n2", "n3", of=before)
     assert [p.metadata.name for p in workloads.daemon_work(after, NODES, old).delete] == ["w-n1"]
     under_way = [*daemons("n1", of=after, ready=False), *daemons("n2", "n3", of=before)]

@@ -193,7 +193,8 @@ def test_posts_are_spread_over_time() -> None:
     q = queue()
     for number in range(MAX_PENDING):
         add(q, name=f"s{number}")
-    now, posted = START, 0
+    now = START
+    posted = 0
     while q:
         post = q.take(now)
         if post is None:

@@ -7,7 +7,8 @@ from tests.eventloop import run_ready_tasks
 
 
 async def test_changes_share_a_batch_and_no_timer_runs_without_one(monkeypatch):
-    batches, timers = Batches(5.0), []
+    batches = Batches(5.0)
+    timers = []
 
     async def sleep(seconds):
         timers.append(seconds)

@@ -36,7 +36,8 @@ class VirtualLoop(asyncio.SelectorEventLoop):
     """Its clock jumps to the next timer, whenever nothing is ready to run."""
 
     def __init__(self):
-        self.now, selector = 0.0, selectors.SelectSelector()
+        self.now = 0.0
+        selector = selectors.SelectSelector()
         select = selector.select
 
         def jump(timeout):
@@ -402,7 +403,8 @@ LOGINS = {
 @pytest.mark.parametrize("case", LOGINS)
 def test_logins_by_a_plugin(case, monkeypatch):
     plugin, logged, result = LOGINS[case]
-    tokens, handlers = iter(result.get("tokens", ())), list(logging.getLogger().handlers)
+    tokens = iter(result.get("tokens", ()))
+    handlers = list(logging.getLogger().handlers)
 
     def load_kube_config(client_configuration, **_):
         for text in logged:
@@ -436,7 +438,8 @@ def test_only_a_watch_may_be_silent_for_long(play, request_, read_s):
 
 @pytest.mark.parametrize("certificate", [None, {"subjectAltName": (("DNS", "api"),)}])
 def test_the_names_in_the_servers_certificate(play, certificate):
-    answer, tls = body(b""), certificate and SimpleNamespace(getpeercert=lambda: certificate)
+    answer = body(b"")
+    tls = certificate and SimpleNamespace(getpeercert=lambda: certificate)
     answer.extensions["network_stream"] = SimpleNamespace(get_extra_info=lambda _: tls)
     play(ApiClient.certified_names, answer)
 
@@ -448,7 +451,8 @@ def test_only_a_refused_certificate_makes_the_client_read_its_authorities_again(
             note("loads", file)
 
     cause = ssl.SSLCertVerificationError()
-    cause.verify_code, cause.verify_message = 20, "unknown issuer"
+    cause.verify_code = 20
+    cause.verify_message = "unknown issuer"
     error = caused(httpx2.ConnectError(""), cause if refused else None)
     play(get, error, tls=Context(ssl.PROTOCOL_TLS_CLIENT), ca_file="ca.crt")
 
@@ -493,7 +497,8 @@ def test_a_flood_of_events_is_paced_and_a_failed_one_goes_last(play):
 
 def test_a_long_list_lets_other_tasks_run(play, monkeypatch):
     monkeypatch.setattr("cluster.api.reflector._CHANGES_PER_ITERATION", 3)
-    changes, seen = [], set()
+    changes = []
+    seen = set()
 
     async def count():
         while not changes or len(changes) < 8:

@@ -33,7 +33,8 @@ def written(file, data):
 @pytest.fixture
 def shown(monkeypatch):
     """The mode and the certificates of each file from which a context has loaded a client certificate."""
-    files, load = [], ssl.SSLContext.load_cert_chain
+    files = []
+    load = ssl.SSLContext.load_cert_chain
 
     def noting(context, file, **options):
         load(context, file, **options)
@@ -126,7 +127,8 @@ def test_a_key_file_that_was_emptied_and_removed_counts_again_when_it_returns(tm
 
 
 def test_a_signature_with_a_weak_hash_vouches_for_nothing():
-    key, name = rsa.generate_private_key(65537, 1024), x509.Name.from_rfc4514_string("CN=ca")
+    key = rsa.generate_private_key(65537, 1024)
+    name = x509.Name.from_rfc4514_string("CN=ca")
     start, now, end = (datetime(2026, 1, day, tzinfo=UTC) for day in (1, 2, 3))
     ca = (
         x509.CertificateBuilder(name, name, key.public_key(), 1)

@@ -16,7 +16,9 @@ class Writer:
 
     def __init__(self, fought=(), lag_s=0):
         self.corrections = Corrections(random.Random(chosen_seed()))
-        self.fought, self.lag_s, self.now = set(fought), lag_s, 0
+        self.fought = set(fought)
+        self.lag_s = lag_s
+        self.now = 0
         self.wrong_from = dict.fromkeys(fought, 0)
 
     def run(self, seconds):

@@ -53,7 +53,8 @@ class Certificate:
         self.key_pem = key.private_bytes(
             serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
         )
-        self.file, self.key_file = directory / f"{name}.crt", directory / f"{name}.key"
+        self.file = directory / f"{name}.crt"
+        self.key_file = directory / f"{name}.key"
         self.file.write_bytes(self.pem)
         self.key_file.write_bytes(self.key_pem)
 
@@ -193,7 +194,8 @@ async def test_a_new_ca_is_trusted_at_once(service_account: Path, tmp_path: Path
 @pytest.mark.system
 async def test_a_renewed_client_certificate_counts_from_the_next_request(tmp_path: Path) -> None:
     """As client-go does with files; one that is half written changes nothing."""
-    authority, certificate = issue("clients"), Certificate(tmp_path, "server")
+    authority = issue("clients")
+    certificate = Certificate(tmp_path, "server")
     (tmp_path / "clients.crt").write_bytes(authority.pem)
     context = certificate.server_context()
     context.load_verify_locations(tmp_path / "clients.crt")

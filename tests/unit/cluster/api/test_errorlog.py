@@ -5,7 +5,8 @@ from cluster.api.watch import ObjectSkipped, Recovered, Trouble
 
 
 def test_an_outage_that_changes_its_kind_is_logged_again_but_not_often() -> None:
-    troubles, now = ApiTroubles(), 1000.0
+    troubles = ApiTroubles()
+    now = 1000.0
     for after, error, logged in (
         (0.0, "no answer within 30 s", True),
         (1.0, "401 Unauthorized: expired", False),
@@ -20,7 +21,8 @@ def test_an_outage_that_changes_its_kind_is_logged_again_but_not_often() -> None
 
 
 def test_a_recovery_ends_the_outage_of_one_kind() -> None:
-    troubles, refused = ApiTroubles(), Trouble("refused", 1.0)
+    troubles = ApiTroubles()
+    refused = Trouble("refused", 1.0)
     assert troubles.note("nodes", refused, 1.0)
     assert troubles.note("services", refused, 1.0)
     assert troubles.note("nodes", Recovered(), 2.0) == Line("info", "apiRecovered", {"kind": "nodes"})

@@ -12,14 +12,18 @@ from cluster.api.pace import LONGEST_S, RequestThrottle
 
 def asked(seconds: float, *, callers: int, taken_a_second: float, retry_after_s: float) -> tuple[int, int]:
     """Requests sent and taken, where each caller asks again as soon as it has its answer, 10 ms later."""
-    pace, budget, last = RequestThrottle(), 0.0, 0.0
-    sent = taken = 0
+    pace = RequestThrottle()
+    budget = 0.0
+    last = 0.0
+    sent = 0
+    taken = 0
     # When each caller's request reaches the server.
     waiting = [(pace.reserve(0.0), caller) for caller in range(callers)]
     heapq.heapify(waiting)
     while waiting[0][0] < seconds:
         now, caller = heapq.heappop(waiting)
-        budget, last = min(taken_a_second, budget + (now - last) * taken_a_second), now
+        budget = min(taken_a_second, budget + (now - last) * taken_a_second)
+        last = now
         sent += 1
         answer = now + 0.01
         if budget >= 1:

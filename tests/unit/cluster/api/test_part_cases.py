@@ -50,7 +50,9 @@ def read(raw):
     return None if found.spec.type == "Other" else found
 
 
-OPENS, ENDS, RETURNS = ListWatch.watch_opened, ListWatch.watch_ended, ListWatch.server_returned
+OPENS = ListWatch.watch_opened
+ENDS = ListWatch.watch_ended
+RETURNS = ListWatch.server_returned
 DUE = "the next deadline"
 WATCHING = [listed("a", "b"), OPENS]
 GONE, BROKEN = sends(status(410, "Other")), sends(status(500, "Why"))
@@ -84,7 +86,8 @@ def told(output):
 
 @pytest.mark.parametrize("story", STORIES)
 def test_lists_and_watches(story):
-    core, now = ListWatch(Service, rng=Halves(0), limit=5, read=read), 0.0
+    core = ListWatch(Service, rng=Halves(0), limit=5, read=read)
+    now = 0.0
     core.start()
     for step in STORIES[story]:
         if step is DUE:
@@ -162,7 +165,8 @@ def test_events_take_turns_by_reason_and_lost_ones_are_named_once():
 
 
 def test_the_pauses_between_corrections():
-    corrections, wrong = Corrections(Halves(0)), ["b", "a"]
+    corrections = Corrections(Halves(0))
+    wrong = ["b", "a"]
     record(*(f"{now} {due}" for now in range(0, 4000, 10) if (due := corrections.select(wrong, now))))
 
 
@@ -171,7 +175,8 @@ def test_few_clients_spread_their_requests_less(few_clients, spread_s):
     assert Backoff(Halves(0), first_s=2, cap_s=2, few_clients=few_clients).spread() == spread_s
 
 
-NOW, KEY = datetime(2026, 1, 1, tzinfo=UTC), Ed25519PrivateKey.generate()
+NOW = datetime(2026, 1, 1, tzinfo=UTC)
+KEY = Ed25519PrivateKey.generate()
 CA = x509.BasicConstraints(ca=True, path_length=None)
 
 
@@ -214,7 +219,8 @@ def test_a_context_verifies_as_go_does():
 
 
 def test_only_a_changed_file_gives_a_new_context(tmp_path):
-    file, pem = tmp_path / "ca", ssl.DER_cert_to_PEM_cert(certificate(CA))
+    file = tmp_path / "ca"
+    pem = ssl.DER_cert_to_PEM_cert(certificate(CA))
     file.write_text(ssl.DER_cert_to_PEM_cert(b"broken") + pem)
     tls = ClientTls(ca_file=file)
     (first,) = tls.contexts()
@@ -341,7 +347,8 @@ def test_what_bypasses_a_proxy(server, without, direct):
 
 
 def test_a_large_cluster_draws_one_delay_for_each_list():
-    slot, needed = RelistSlot(range(1000), Halves(0)), []
+    slot = RelistSlot(range(1000), Halves(0))
+    needed = []
     for step in (slot.draw, slot.release, slot.draw):
         needed.append(slot.needed)
         step()

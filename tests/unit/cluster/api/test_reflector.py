@@ -159,7 +159,9 @@ async def test_server_that_closes_is_followed_without_repeats() -> None:
 
 async def test_a_server_with_a_lower_version_is_listed_again() -> None:
     async def restore(request: Request, answer: Answer) -> None:
-        api.objects, api.version, api.revision = [service("a", 1), service("c", 3)], 5, 5
+        api.objects = [service("a", 1), service("c", 3)]
+        api.version = 5
+        api.revision = 5
         await sending(event("MODIFIED", service("a", 11)), then="end")(request, answer)
 
     api = Api(restore, sending(event("MODIFIED", service("a", 6))))
@@ -174,7 +176,9 @@ async def test_a_watch_that_recovers_ends_the_long_pause_of_another() -> None:
         def next_delay(self, retry_after_s: float = 0.0) -> float:
             return 3600.0
 
-    api, seen, rng = Api(refusing(503, "Unavailable")), Seen(), random.Random(1)
+    api = Api(refusing(503, "Unavailable"))
+    seen = Seen()
+    rng = random.Random(1)
     async with ScriptedServer(api) as server, ApiClient(Access(server.url)) as client:
         backoff = Endless(rng, first_s=0.001)
         slow = Reflector(client, PATH, Service, label_selector="app=x", rng=rng, backoff=backoff)
@@ -189,7 +193,8 @@ async def test_a_watch_that_recovers_ends_the_long_pause_of_another() -> None:
 
 async def test_gone_as_event_and_as_status() -> None:
     async def change_and_refuse(request: Request, answer: Answer) -> None:
-        api.objects, api.version = [service("b", 2), service("c", 20)], 20
+        api.objects = [service("b", 2), service("c", 20)]
+        api.version = 20
         await sending(status(410, "Expired"))(request, answer)
 
     api = Api(change_and_refuse, refusing(410, "Expired"), sending(event("MODIFIED", service("b", 21))))
@@ -213,8 +218,11 @@ async def test_failing_server_is_reported_and_survived() -> None:
 
 
 async def test_restarted_server_is_found_again() -> None:
-    before, after, seen = Api(sending()), Api(refusing(410, "Expired"), sending()), Seen()
-    after.objects, after.version = [service("a", 31)], 31
+    before = Api(sending())
+    after = Api(refusing(410, "Expired"), sending())
+    seen = Seen()
+    after.objects = [service("a", 31)]
+    after.version = 31
     reflectors: list[Reflector[Service]] = []
 
     async def follow(url: str) -> None:
@@ -254,10 +262,8 @@ async def test_large_first_list_lets_other_tasks_run() -> None:
 
 
 async def test_a_cancelled_reflector_resumes_its_watch_with_another_client() -> None:
-    first, second = (
-        Api(sending(event("ADDED", service("c", 11)))),
-        Api(sending(event("ADDED", service("d", 12)))),
-    )
+    first = Api(sending(event("ADDED", service("c", 11))))
+    second = Api(sending(event("ADDED", service("d", 12))))
     changes: list[Change[Service]] = []
     async with (
         ScriptedServer(first) as dying,

@@ -25,7 +25,8 @@ class Clock:
     """A sleep takes no real time, and moves the clock."""
 
     def __init__(self):
-        self.now, self.sleeps = 1000.0, []
+        self.now = 1000.0
+        self.sleeps = []
 
     def monotonic(self):
         return self.now
@@ -65,7 +66,8 @@ class Server:
     def __init__(self, *objects, errors=()):
         self._body = msgspec.json.encode({"metadata": {"resourceVersion": "10"}, "items": objects})
         self._errors = list(errors)
-        self.selectors, self.recoveries = [], 0
+        self.selectors = []
+        self.recoveries = 0
 
     async def list_page(self, path, item, *, label_selector, read, **_):
         self.selectors.append(label_selector)
@@ -90,7 +92,8 @@ def reflector_of(server, **options):
 
 async def test_other_tasks_get_a_turn_after_every_200_changes():
     reflector = reflector_of(Server(*(service(str(number), 1) for number in range(450))))
-    changes, seen = [], set()
+    changes = []
+    seen = set()
     async with running(reflector.run, changes.append):
         for _ in range(10):
             seen.add(len(changes))
@@ -100,7 +103,8 @@ async def test_other_tasks_get_a_turn_after_every_200_changes():
 
 
 async def test_a_failure_does_not_tell_other_watches_that_the_server_is_back():
-    server, troubles = Server(errors=[UnreachableError("refused")]), []
+    server = Server(errors=[UnreachableError("refused")])
+    troubles = []
     async with running(reflector_of(server, on_trouble=troubles.append).run, [].append):
         await run_ready_tasks()
     assert (troubles, server.recoveries) == ([Trouble("refused", 0.5)], 0)
@@ -178,8 +182,10 @@ async def test_a_hanging_connection_does_not_outlast_the_work_on_another():
     async def answer(*_):
         return b"{}"
 
-    hanging, alive = SimpleNamespace(raw=never), SimpleNamespace(raw=answer)
-    clients, steps = iter([hanging, alive]), []
+    hanging = SimpleNamespace(raw=never)
+    alive = SimpleNamespace(raw=answer)
+    clients = iter([hanging, alive])
+    steps = []
 
     async def work(client):
         steps.append(client)
@@ -224,7 +230,8 @@ async def test_an_event_that_has_failed_lets_the_others_go_first():
 
 
 async def test_a_flush_ends_with_the_events_that_were_added_during_it():
-    answers, posted_at_the_end = anyio.Event(), []
+    answers = anyio.Event()
+    posted_at_the_end = []
     recorder = recorder_of(lambda *_: answers.wait(), "a")
 
     async def flush():

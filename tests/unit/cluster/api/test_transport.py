@@ -82,7 +82,8 @@ async def test_both_cas_of_one_name_are_tried_through_a_proxy(tmp_path: Path) ->
 @pytest.mark.system
 async def test_a_ca_that_was_taken_away_is_trusted_no_longer(tmp_path: Path) -> None:
     """Neither is a certificate that was accepted for its sake."""
-    cas, file = twins(), tmp_path / "ca.crt"
+    cas = twins()
+    file = tmp_path / "ca.crt"
     for removed, kept in (cas, cas[::-1]):
         file.write_bytes(b"".join(ca.pem for ca in cas))
         api = issue("api", removed, ca=False, key_ids=False)

@@ -104,7 +104,8 @@ class Machine:
         """Jump to the deadline; how long that was."""
         deadline = self.core.next_deadline()
         assert deadline is not None
-        waited, self.now = deadline - self.now, deadline
+        waited = deadline - self.now
+        self.now = deadline
         self.core.handle_timer(self.now)
         return waited
 
@@ -244,7 +245,8 @@ def test_lists_after_watches_that_all_end_at_once_do_not_come_at_once() -> None:
 def test_server_that_keeps_saying_gone_is_not_stormed() -> None:
     m = Machine(backoff=Backoff(random.Random(3), first_s=1.0, cap_s=30.0))
     m.watching()
-    started, lists = m.now, 0
+    started = m.now
+    lists = 0
     for _ in range(30):
         out = m.data(status(410, "Expired"))
         if "page" not in out:

@@ -19,7 +19,8 @@ class Server:
         self._rng = rng
 
     def change(self) -> None:
-        name, version = f"s{self._rng.randrange(12)}", len(self.log) + 1
+        name = f"s{self._rng.randrange(12)}"
+        version = len(self.log) + 1
         if name in self.truth and self._rng.random() < 0.3:
             del self.truth[name]
             self.log.append(event("DELETED", service(name, version)))
@@ -48,7 +49,8 @@ class Follower:
         self._take()
 
     def step(self, *, calm: bool) -> None:
-        request, self._request = self._request, None
+        request = self._request
+        self._request = None
         match request:
             case None:
                 self._now = self.core.next_deadline() or self._now

@@ -22,7 +22,8 @@ def follow(rng, is_up, revision):
     core.receive_page(page(1000, service("lost", 990)), 0.0)
     core.watch_opened(0.0)
     core.take_outputs()
-    now, lists = BREAK, []
+    now = BREAK
+    lists = []
     core.request_failed(DOWN, now)
     while True:
         match [each for each in core.take_outputs() if isinstance(each, RequestPage | OpenWatch)]:

@@ -157,7 +157,8 @@ def test_a_watch_may_end_five_seconds_before_its_timeout(lasted_s, sent, steps):
 
 
 def test_after_the_first_bookmark_every_event_allows_150_seconds_of_silence():
-    watcher, allowed_s = watching(), []
+    watcher = watching()
+    allowed_s = []
     for line in (event("ADDED", service("a", 11)), bookmark(12), event("ADDED", service("b", 13))):
         watcher.now += 10
         watcher.send(line)

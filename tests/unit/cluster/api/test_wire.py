@@ -7,7 +7,8 @@ from cluster.api.wire import decode_in_batches, decode_status, metadata_of, one_
 from cluster.objects import Service
 from tests.unit.cluster.support import decode_page, page, service
 
-KIB, MIB = 2**10, 2**20
+KIB = 2**10
+MIB = 2**20
 DEEP = b'{"a":' * 20_000 + b"{}" + b"}" * 20_000
 
 
@@ -20,7 +21,8 @@ def deeply_managed(name):
 
 
 def test_other_tasks_get_a_turn_after_every_128_kib():
-    steps, item = [], b"{".ljust(64 * KIB - 1) + b"}"
+    steps = []
+    item = b"{".ljust(64 * KIB - 1) + b"}"
     for step in decode_in_batches(listing(*[item] * 5), lambda _: steps.append("read"), "list"):
         steps.append("pause" if step is None else "page")  # noqa: PERF401 - the reader appends too
     assert steps == ["read", "read", "pause", "read", "read", "pause", "read", "page"]

@@ -128,7 +128,8 @@ HISTORIES = {
 
 def told(made):
     needs = f"needs secrets {made.needs_secrets}, nodes {made.needs_nodes}, the copy {made.needs_stored}"
-    reading, verdict = made.reading(), made.verdict()
+    reading = made.reading()
+    verdict = made.verdict()
     found = reading.found
     refusal = (
         f"refused, stored {found.stored}, applied {bool(applicable(found))}: {found.error}"
@@ -155,7 +156,8 @@ def told(made):
 
 @pytest.mark.parametrize("history", HISTORIES)
 def test_what_each_event_changes(history):
-    made, before = Sources(), []
+    made = Sources()
+    before = []
     for number, event in enumerate(HISTORIES[history], 1):
         record(f"event {number} returns {event(made)}")
         record_change(f"event {number}:", before, before := told(made))
@@ -326,7 +328,8 @@ def test_the_annotations_of_a_config_map_reach_only_what_they_concern():
 
 
 def test_reservations_follow_the_labels_of_namespaces():
-    team, kept = (Selector((("team", "x"),)),), Reservations()
+    team = (Selector((("team", "x"),)),)
+    kept = Reservations()
     reserved = {
         "a": Reservation(namespace_selectors=team),
         "b": Reservation(namespace_selectors=team),
@@ -430,7 +433,8 @@ def test_an_invalid_annotation_names_its_config_map_and_keeps_the_last_next_hops
 
 
 def test_the_older_fields_of_a_pool_replace_its_advertisements():
-    layer2, routes = Pool("a", "layer2", (ip_network("198.18.1.0/24"),)), (BgpAdvertisement(24),)
+    layer2 = Pool("a", "layer2", (ip_network("198.18.1.0/24"),))
+    routes = (BgpAdvertisement(24),)
     routed = edited(layer2, {"protocol": "bgp"})
     assert (routed.protocol, routed.advertisements) == ("bgp", (BgpAdvertisement(),))
     assert edited(routed, {"bgp_advertisements": routes}).advertisements == routes
@@ -447,7 +451,9 @@ def test_the_older_fields_of_a_pool_replace_its_advertisements():
     ("services", "named"), [(["a/b", "a/a"], 'service "a/a"'), ([], "a deleted service")]
 )
 def test_a_configuration_without_room_for_an_address_waits(services, named):
-    gate, config, refusal = ConfigGate(), Config(), without_room(ip_address(NEW), services)
+    gate = ConfigGate()
+    config = Config()
+    refusal = without_room(ip_address(NEW), services)
     assert (gate.take(config, lambda _: refusal, loaded=True), gate.waiting, named in refusal.error) == (
         None,
         config,
@@ -464,7 +470,8 @@ def test_a_kind_is_listed_in_one_namespace_or_in_all():
 
 
 def test_pools_that_are_set_later_see_the_known_labels():
-    kept, team = Reservations(), Reservation(namespace_selectors=(Selector((("team", "x"),)),))
+    kept = Reservations()
+    team = Reservation(namespace_selectors=(Selector((("team", "x"),)),))
     assert kept.set_labels("default", {"team": "x"}) == set()
     kept.set_pools([Pool(name, reservation=team) for name in "ab"])
     assert [kept.bar(name, service("web")) for name in "ab"] == ["", ""]

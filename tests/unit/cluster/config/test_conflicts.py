@@ -40,7 +40,8 @@ def test_ten_times_the_objects_are_ten_times_the_work_and_one_error_each(shape):
     errors, make = SHAPES[shape]
     calls = []
     for count in (20, 200):
-        made, profile = sources(pool(), *(each for n in range(count) for each in make(n))), cProfile.Profile()
+        made = sources(pool(), *(each for n in range(count) for each in make(n)))
+        profile = cProfile.Profile()
         found = profile.runcall(made.verdict).errors
         assert len(found) == len({each.name for each in found}) == errors * count
         calls.append(sum(each.callcount for each in profile.getstats()))

@@ -70,7 +70,8 @@ def test_only_objects_whose_uid_still_exists_count():
 
 
 def test_a_pool_that_was_recreated_between_two_lists_is_stored_again():
-    made, again = sources(A, ALL), msgspec.convert(with_uid(A, "anew"), Resource)
+    made = sources(A, ALL)
+    again = msgspec.convert(with_uid(A, "anew"), Resource)
     assert made.set_resource(POOL, "a", again)
     assert made.reading().valid.pools[0].metadata.uid == again.metadata.uid
     assert not made.set_resource(POOL, "a", again)

@@ -10,7 +10,9 @@ from cluster.config.prefixes import Prefix, check_aggregation, overlaps
 from cluster.config.reading import ConfigGate, Refusal, without_room
 from cluster.errors import ConfigError
 
-LAYER2, PLAIN, PREFERRED = Layer2Advertisement(), BgpAdvertisement(), BgpAdvertisement(localpref=5)
+LAYER2 = Layer2Advertisement()
+PLAIN = BgpAdvertisement()
+PREFERRED = BgpAdvertisement(localpref=5)
 
 
 def networks(*texts):
@@ -108,7 +110,9 @@ def test_an_address_without_a_pool_is_reported_with_its_first_service(services, 
 
 
 def test_a_configuration_waits_only_while_an_address_in_use_blocks_it():
-    gate, config, blocked = ConfigGate(), Config(), Refusal("an address is in use")
+    gate = ConfigGate()
+    config = Config()
+    blocked = Refusal("an address is in use")
     assert gate.take(config, lambda _: blocked, loaded=True) is None
     assert (gate.refusal, gate.waiting) == (blocked, config)
     assert gate.take(config, lambda _: None, loaded=True) is config

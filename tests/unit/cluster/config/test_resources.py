@@ -32,7 +32,8 @@ IN_RACK = (Selector((("rack", "a"),)),)
 
 @pytest.mark.parametrize("case", WRONG, ids=str)
 def test_each_error_names_object_field_and_rule_and_is_in_the_manual(case):
-    found, last = sources(*case.objects).verdict().found, case.objects[-1]
+    found = sources(*case.objects).verdict().found
+    last = case.objects[-1]
     assert isinstance(found, Refusal)
     assert found.error.startswith(f"{last['kind']} {last['metadata']['name']}: {case.field}: ")
     assert case.words in found.error

@@ -88,14 +88,16 @@ def test_a_service_of_another_class_does_not_count(address, ours, theirs):
     ],
 )
 def test_a_config_map_does_not_hold_the_address_of_who_asks_for_a_pool_of_another_name(annotations, source):
-    made, web = cluster(), service("web", BOTH)
+    made = cluster()
+    web = service("web", BOTH)
     made.set_service("web", replace(web, metadata=replace(web.metadata, annotations=annotations)))
     assert made.reading().source == source
 
 
 @pytest.mark.parametrize("text", ["198.18.11.0/24", "nonsense"])
 def test_a_slip_in_the_config_map_does_not_wake_leftover_resources(text):
-    running, started = cluster(), sources(pool(addresses="198.18.2.0/23"))
+    running = cluster()
+    started = sources(pool(addresses="198.18.2.0/23"))
     for made in (running, started):
         made.set_service("web", service("web", OLD, BOTH))
         made.set_config_map(written(text))
@@ -104,7 +106,8 @@ def test_a_slip_in_the_config_map_does_not_wake_leftover_resources(text):
 
 @pytest.mark.parametrize("annotations", [{}, {FROM_POOL: "a"}])
 def test_pools_that_may_not_be_listed_keep_their_addresses(annotations):
-    made, web = sources(), service("web", NEW)
+    made = sources()
+    web = service("web", NEW)
     made.barred = True
     made.set_config_map(written())
     made.set_service("web", replace(web, metadata=replace(web.metadata, annotations=annotations)))

@@ -53,7 +53,10 @@ class Watch:
     """A SliceWatch, and the slices that it has shown by `namespace/name`."""
 
     def __init__(self, client):
-        self.client, self.held, self.changes, self.troubles = client, {}, [], []
+        self.client = client
+        self.held = {}
+        self.changes = []
+        self.troubles = []
         self.slices = SliceWatch(client, {"n1"}, rng=random.Random(1), on_trouble=self.troubles.append)
 
     async def start(self, tasks, *keys):
@@ -111,7 +114,9 @@ async def test_only_the_slices_of_the_wanted_services_are_held(tmp_path, monkeyp
 
 async def test_a_new_service_costs_one_list_of_its_own_slices_and_never_goes_back(tmp_path, monkeypatch):
     async with cluster(tmp_path) as (_, client, tasks):
-        watch, asked, list_page = Watch(client), [], ApiClient.list_page
+        watch = Watch(client)
+        asked = []
+        list_page = ApiClient.list_page
         await watch.add("default/web")
         await watch.start(tasks, "default/web")
 
@@ -143,7 +148,10 @@ async def test_a_service_that_goes_and_comes_gets_what_changed_meanwhile(tmp_pat
 
 async def test_a_slow_list_delays_no_other_namespace_and_undoes_no_later_change(tmp_path, monkeypatch):
     async with cluster(tmp_path) as (_, client, tasks):
-        watch, listed, go_on, list_all = Watch(client), anyio.Event(), anyio.Event(), ApiClient.list
+        watch = Watch(client)
+        listed = anyio.Event()
+        go_on = anyio.Event()
+        list_all = ApiClient.list
 
         async def slow(self, where, *more, **named):
             found = await list_all(self, where, *more, **named)

@@ -74,7 +74,8 @@ def test_a_protocol_among_the_further_ports_stays_known():
 
 
 def test_ports_clash_exactly_as_if_all_were_held():
-    rng, outcomes = random.Random(chosen_seed()), set()
+    rng = random.Random(chosen_seed())
+    outcomes = set()
     for _ in range(100):
         found = []
         ports = [
@@ -146,7 +147,8 @@ def test_long_sharing_keys_and_selectors_are_equal_only_if_they_were():
 
 
 def test_a_service_with_too_many_labels_keeps_its_address_in_a_pool_that_selects_by_labels():
-    core, labels = Reconciler(), {"app": "web", **dict.fromkeys(MANY[:MAX_LABELS], "")}
+    core = Reconciler()
+    labels = {"app": "web", **dict.fromkeys(MANY[:MAX_LABELS], "")}
     core.take_config(resources(kept(pool("web", "198.18.1.0/30"), apps="web")))
     core.set_service(slim_service(service("old", labels=labels, ingress=["198.18.1.2"])))
     core.set_service(slim_service(service("new", labels=labels)))

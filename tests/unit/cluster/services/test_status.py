@@ -184,7 +184,8 @@ async def test_a_service_that_changed_since_is_read_and_replaced() -> None:
 async def test_an_address_that_the_watch_has_not_shown_is_not_overwritten(refusal) -> None:
     stored = Patched(refusal)
     seen = stored.seen()
-    stored.version, stored.status["loadBalancer"] = 9, {"ingress": [{"ip": "198.18.1.7"}]}
+    stored.version = 9
+    stored.status["loadBalancer"] = {"ingress": [{"ip": "198.18.1.7"}]}
     async with ScriptedServer(stored) as server, ApiClient(Access(server.url)) as client:
         assert await StatusWriter(client).write(seen, INGRESS) is None
     assert stored.methods == ["PATCH", "GET"]

@@ -27,7 +27,9 @@ class Listener(PeerSession):
     """A router whose session is up from the start, and hears everything at once."""
 
     def __init__(self, config, node, *, rng, on_news):
-        self.config, self.on_news, self.logged_error = config, on_news, ""
+        self.config = config
+        self.on_news = on_news
+        self.logged_error = ""
         self.outgoing = Outgoing()
         self.outgoing.begin(
             Terms(
@@ -62,7 +64,9 @@ class Stage:
         # Otherwise the first test of a run would get its sessions later than the others.
         load(lambda call: call(), lambda: None)
         self.decider = decider(**options)
-        self.notices, self.lines, self.calls = [], [], []
+        self.notices = []
+        self.lines = []
+        self.calls = []
         self.journal = Journal(self.decider, 0.0)
         loop = replace(LOOP, put=self.calls.append, emit=self.emit)
         self.bgp = Bgp("n1", self.decider, loop, lambda: not self.decider.pending, rng=random.Random(1))

@@ -151,7 +151,8 @@ def test_an_aggregate_that_routers_have_announces_the_next_address_at_once():
 
 
 def test_routers_turn_to_other_nodes_before_a_route_is_withdrawn(monkeypatch):
-    stage, clock = Stage(), [100.0]
+    stage = Stage()
+    clock = [100.0]
     monkeypatch.setattr(module.time, "monotonic", lambda: clock[0])
     (router,) = stage.bgp.routers.values()
     stage.said()

@@ -61,11 +61,14 @@ def test_a_failure_names_what_the_kernel_or_the_peer_knows():
 
 
 def test_the_other_speaker_is_seen_late_and_told_once(monkeypatch):
-    here, there, why = ip_address("198.18.0.11"), ip_address("198.18.0.1"), "the peer closed the connection"
+    here = ip_address("198.18.0.11")
+    there = ip_address("198.18.0.1")
+    why = "the peer closed the connection"
     line = f"   0: {LOCAL}:8F35 {PEER}:00B3 01 {REST}"
     tables = [[], [line], [], []]
     monkeypatch.setattr("speaker.bgp.colocated._tables", lambda: tables.pop(0))
-    error, told = "", []
+    error = ""
+    told = []
     for change in (
         Changed(State.IDLE, State.ESTABLISHED, why),
         Changed(State.CONNECT, State.IDLE),

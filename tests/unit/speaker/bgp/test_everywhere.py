@@ -36,7 +36,8 @@ def test_under_policy_local_an_endpoint_on_the_node_is_needed(policy, expected):
 
 
 def test_a_node_that_does_not_announce_counts_the_death_of_the_last_one_that_does():
-    made, counts = decider("Local", "n1", endpoints=("n2", "n3")), []
+    made = decider("Local", "n1", endpoints=("n2", "n3"))
+    counts = []
     for members in (["n1", "n2", "n3"], ["n1", "n3"], ["n1"], ["n1", "n2"]):
         made.set_members(members, "changed")
         assert not announced(made)

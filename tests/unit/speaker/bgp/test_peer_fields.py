@@ -45,7 +45,8 @@ def test_a_session_with_routes_of_one_family_offers_both():
 @pytest.mark.parametrize(("given", "longest"), [(None, 15), (1, 1), (120, 120)])
 def test_pauses_grow_up_to_the_connect_time(given, longest):
     session = Session(session_config(replace(PEER, connect_time_s=given)), Outgoing(), rng=Random(1))
-    now, pauses = 0.0, []
+    now = 0.0
+    pauses = []
     session.start(now)
     for _ in range(20):
         session.refused("connection refused", now)
@@ -56,7 +57,8 @@ def test_pauses_grow_up_to_the_connect_time(given, longest):
 
 @pytest.mark.parametrize(("count", "told"), [(328, True), (384, False)])
 def test_too_many_communities_cost_the_route_and_not_the_session(count, told):
-    pair, prefix = Pair(), ip_network("2001:2:0:200::1/128")
+    pair = Pair()
+    prefix = ip_network("2001:2:0:200::1/128")
     outgoing = pair.left.session.outgoing
     outgoing.want({prefix: Route(large_communities=frozenset((1, 1, number) for number in range(count)))})
     assert (pair.start().states, prefix in outgoing.advertised) == (UP, told)
@@ -69,7 +71,8 @@ def test_the_advertisement_makes_nobody_route_through_this_node():
 
 
 def test_only_an_advertisement_from_the_link_names_the_router():
-    message, near = bytes(ICMPv6ND_RA(cksum=1)), IPv6Address("fe80::1")
+    message = bytes(ICMPv6ND_RA(cksum=1))
+    near = IPv6Address("fe80::1")
     assert unnumbered.is_from_router(message, near, 255)
     assert not unnumbered.is_from_router(message, near, 254)
     assert not unnumbered.is_from_router(message, IPv6Address("2001:2::1"), 255)
@@ -86,7 +89,9 @@ def test_the_other_end_of_a_numbered_link(own, other):
 
 def test_core_alone_a_bfd_packet_counts_only_in_its_vrf():
     red, blue = Key("198.18.0.2", vrf="red"), Key("198.18.0.2", vrf="blue")
-    ours, router, paths = Table(Random(1)), Table(Random(2)), {}
+    ours = Table(Random(1))
+    router = Table(Random(2))
+    paths = {}
     ours.want(dict.fromkeys([red, blue], SessionConfig()), 0)
     router.want({Key("198.18.0.1"): SessionConfig()}, 0)
     for now in (tenth / 10 for tenth in range(50)):
@@ -154,13 +159,15 @@ async def test_two_sessions_with_one_router_have_different_labels():
 )
 async def test_which_edits_need_a_new_session(change, stays):
     before = replace(PEER, bfd=BfdProfile())
-    router, after = PeerSession(before, "n1", rng=Random(1), on_news=print), replace(before, **change)
+    router = PeerSession(before, "n1", rng=Random(1), on_news=print)
+    after = replace(before, **change)
     assert (router.takes(after), router.config) == (stays, after if stays else before)
 
 
 def test_a_local_as_makes_a_router_of_our_own_as_an_external_one():
     ours = session_config(replace(PEER, peer_asn=64512, local_asn=64999))
-    pair, prefix = Pair(ours, PeerConfig(my_as=64512, peer_as=64999)), ip_network("198.19.200.1/32")
+    pair = Pair(ours, PeerConfig(my_as=64512, peer_as=64999))
+    prefix = ip_network("198.19.200.1/32")
     pair.left.session.outgoing.want({prefix: Route()})
     path = pair.start().left.session.outgoing.advertised[prefix]
     assert (pair.states, path.local_as, path.local_pref) == (UP, 64999, None)

@@ -31,7 +31,8 @@ from tests.unit.speaker.states import state as speaker_state
 
 RACKS = {"n1": "a", "n2": "a", "n3": "b"}
 (PEER,) = config(peer()).peers
-ROUTER, UNKNOWN = place_of(PEER), "198.18.9.9:179"
+ROUTER = place_of(PEER)
+UNKNOWN = "198.18.9.9:179"
 RACK_B = "nodeSelectors: [{matchLabels: {rack: b}}]"
 WEB = frozenset({"default/web"})
 SIX = peer(name="six", base="myASN: 64512, peerASN: 64500, peerAddress: '2001:2::1'")
@@ -174,7 +175,8 @@ class Others:
     """Stands for the survey: answers when the test says so. None is no answer."""
 
     def __init__(self):
-        self.silent, self.asked = [], []
+        self.silent = []
+        self.asked = []
         self.send, self.receive = anyio.create_memory_object_stream()
 
     async def first(self, hosts, wanted):

@@ -15,14 +15,17 @@ from speaker.bgp.routes import Routes
 from tests.unit.speaker.bgp.builders import VIP
 from tests.unit.speaker.bgp.stage import ONE, Listener
 
-TWO, POOL = replace(ONE, peer_port=1179), Pool("pool", "bgp")
+TWO = replace(ONE, peer_port=1179)
+POOL = Pool("pool", "bgp")
 
 
 class Node:
     """Two sessions, more routes than fit into a batch, and a stand-in for BFD."""
 
     def __init__(self):
-        self.routes, self.calls, self.hops = Routes(), [], {}
+        self.routes = Routes()
+        self.calls = []
+        self.hops = {}
         for number in range(2 * reconcile.SLICE + 1):
             self.routes.set_address(VIP + number, POOL)
         self.sessions = reconcile.PeerSessions(

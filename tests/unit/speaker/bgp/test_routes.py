@@ -24,7 +24,8 @@ MIXED = Pool(
 
 
 def test_a_route_has_the_highest_values_of_the_advertisements_for_its_prefix_and_peer():
-    routes, edge = Routes(), replace(ONE, name="edge", both_families=False)
+    routes = Routes()
+    edge = replace(ONE, name="edge", both_families=False)
     routes.set_address(FIRST, MIXED)
     routes.set_address(SIX, HOSTS)
     host = {ip_network(FIRST): Route()}
@@ -44,13 +45,17 @@ def test_after_any_changes_the_routes_equal_fresh_ones_and_each_changed_prefix_i
     def put(routes, address, pool, local, leaving):
         return routes.set_address(address, pool, local=local) | routes.set_leaving(address, leaving=leaving)
 
-    rng, routes, wanted, before = Random(chosen_seed()), Routes(), {}, {}
+    rng = Random(chosen_seed())
+    routes = Routes()
+    wanted = {}
+    before = {}
     for _ in range(200):
         address = rng.choice([FIRST, SECOND, SIX])
         wanted[address] = rng.choice([None, HOSTS, MIXED]), rng.random() < 0.5, rng.random() < 0.5
         changed = put(routes, address, *wanted[address])
         assert not put(routes, address, *wanted[address])
-        fresh, announced = Routes(), {each for each, (pool, *_) in wanted.items() if pool}
+        fresh = Routes()
+        announced = {each for each, (pool, *_) in wanted.items() if pool}
         for each in announced:
             put(fresh, each, *wanted[each])
         after = fresh.all_for(ONE, HOP)

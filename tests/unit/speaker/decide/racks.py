@@ -27,7 +27,8 @@ CONFIG = Config(
     source="resources",
 )
 WITH_HOP = edited(CONFIG, {"peers": (FLOATING,)})
-LAYER2, BGP = Layer2Advertisement(), BgpAdvertisement()
+LAYER2 = Layer2Advertisement()
+BGP = BgpAdvertisement()
 LOCAL = {"spec external_traffic_policy": "Local"}
 SPREADING = {"metadata annotations": {SPREAD: "true"}}
 CORDON = {"spec unschedulable": True}

@@ -202,8 +202,10 @@ def test_status_objects():
 
 def test_a_speaker_that_starts_beside_a_faulty_object_is_not_ready_and_owns_only_as_the_last_one():
     speaker = state()
-    decider = speaker.decider = decided(l2())
-    decider.config, speaker.joined = None, True
+    decider = decided(l2())
+    speaker.decider = decider
+    decider.config = None
+    speaker.joined = True
     feed = KubernetesWatches(
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )

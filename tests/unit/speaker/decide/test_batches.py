@@ -156,7 +156,8 @@ def test_a_nodes_own_address_is_not_confused_with_others_of_the_same_service():
     made = cluster()
     made.set_node(machine("n2", addresses=[WAN]))
     made.set_node(machine("n3", addresses=[WAN + 1]))
-    addresses, known = (WAN, WAN + 1, WAN6), {}
+    addresses = (WAN, WAN + 1, WAN6)
+    known = {}
     serve(made, addresses)
     assert [made.announcing(each, known) for each in addresses] == [{"n2"}, {"n3"}, set(NODES)]
 

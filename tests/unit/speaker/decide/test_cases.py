@@ -144,16 +144,19 @@ def wait(_):
     """Each event takes a second."""
 
 
-LOCAL, SPREADING = {"spec external_traffic_policy": "Local"}, {"metadata annotations": {SPREAD: "true"}}
+LOCAL = {"spec external_traffic_policy": "Local"}
+SPREADING = {"metadata annotations": {SPREAD: "true"}}
 SHARING = {"metadata annotations": {"metallb.io/allow-shared-ip": "a"}}
 DUAL = {
     "spec ip_families": ["IPv4", "IPv6"],
     "spec cluster_ips": ["198.19.128.1", "2001:2:0:9::1"],
     "spec ip_family_policy": "PreferDualStack",
 }
-CORDON, MAINTAINED = {"spec unschedulable": True}, {MAINTENANCE_LABEL: "true"}
+CORDON = {"spec unschedulable": True}
+MAINTAINED = {MAINTENANCE_LABEL: "true"}
 LABELLED = (Selector((("routed", "yes"),)),)
-HEED, SPREAD_LOCAL = call("heed_cordon", True), everyone(LOCAL, SPREADING)
+HEED = call("heed_cordon", True)
+SPREAD_LOCAL = everyone(LOCAL, SPREADING)
 HISTORIES = {
     "deaths": [members("n1", "n3"), members("n3"), members(), members(*NODES), call("set_members", None, "ringOff"), members("n1")],
     "one member": [call("set_member", "n1", None, "dead"), call("set_member", "n1", frozenset({ip_network("198.18.0.0/16")}), "back"), call("set_member", "n1", frozenset(), "link")],
@@ -258,7 +261,8 @@ def text(value):
 
 
 def of_address(made, address):
-    everywhere, advertised = made.everywhere(address), made.advertised(address, made.node)
+    everywhere = made.everywhere(address)
+    advertised = made.advertised(address, made.node)
     yield (
         "users",
         made.users(address),
@@ -405,7 +409,8 @@ def at_the_start(name):
 @pytest.mark.parametrize("history", HISTORIES)
 def test_what_each_event_changes(history):
     for name in NODES[:2]:
-        made, scan = started(name), Unannounced()
+        made = started(name)
+        scan = Unannounced()
         assert list(decisions(made, 0.0))
         before = at_the_start(name)
         for now, event in enumerate(HISTORIES[history], 1):

@@ -30,10 +30,8 @@ def resources(*pools):
 
 
 def test_the_earlier_of_two_grace_periods_ends_first():
-    made, pools = (
-        Decider(node="n1", order=Order.CURRENT),
-        [Pool("a", "layer2", (A,)), Pool("b", "layer2", (B,))],
-    )
+    made = Decider(node="n1", order=Order.CURRENT)
+    pools = [Pool("a", "layer2", (A,)), Pool("b", "layer2", (B,))]
     for name, address in (("a", A[1]), ("b", B[1]), ("gone", C[1])):
         made.set_service(edited(service(name, str(address)), {"metadata annotations": {FROM_POOL: name}}))
     made.set_config(resources(*pools))
@@ -53,7 +51,8 @@ def test_the_earlier_of_two_grace_periods_ends_first():
 
 
 def test_pools_keep_their_ping_during_a_grace_period():
-    made, pinged = decider_with_service(), Pool("b", "layer2", (B,), ping=True)
+    made = decider_with_service()
+    pinged = Pool("b", "layer2", (B,), ping=True)
     made.set_config(resources(Pool("a", "bgp", (A,), ping=True)))
     assert list(ConfigGrace(made).set_config(resources(pinged), 0, listed=True).pinged) == [B]
 
@@ -67,7 +66,9 @@ def test_a_slice_without_a_service_is_no_change():
 
 
 def test_an_unchanged_cluster_is_not_scanned_again(monkeypatch):
-    made, scan, checked = decider_with_service(), unannounced.Unannounced(), []
+    made = decider_with_service()
+    scan = unannounced.Unannounced()
+    checked = []
     made.set_service(service("pending"))
     monkeypatch.setattr(unannounced, "pooled_addresses", lambda _, key: checked.append(key) or [])
     for now in range(3):
@@ -76,7 +77,8 @@ def test_an_unchanged_cluster_is_not_scanned_again(monkeypatch):
 
 
 def test_one_service_with_a_node_selector_keeps_a_shared_route_from_floating():
-    made, labelled = decider(), (Selector((("edge", "yes"),)),)
+    made = decider()
+    labelled = (Selector((("edge", "yes"),)),)
     routes = (BgpAdvertisement(service_selectors=labelled), BgpAdvertisement(node_selectors=RACK))
     made.set_config(resources(Pool("a", networks=(A,), advertisements=routes)))
     made.set_service(edited(service("a", str(VIP)), {"metadata labels": {"edge": "yes"}}))
@@ -116,16 +118,16 @@ def test_an_address_is_replaced_when_all_its_services_have_another(addresses, re
 )
 def test_advertisements_conflict_only_for_one_route(others, conflict):
     index = AdvertisementIndex({"n1": Node(metadata=ObjectMeta(name="n1", labels={"rack": "a"}))})
-    web, pool = (
-        service("web", str(VIP)),
-        Pool("a", networks=(A,), advertisements=(BgpAdvertisement(localpref=1), *others)),
-    )
+    web = service("web", str(VIP))
+    pool = Pool("a", networks=(A,), advertisements=(BgpAdvertisement(localpref=1), *others))
     assert (index.narrowed(service_view(web, []), web, pool, "bgp", 4).scope is not None) == conflict
 
 
 def test_a_selector_that_is_first_used_later_sees_the_new_labels():
-    nodes, web = {"n1": Node(metadata=ObjectMeta(name="n1"))}, service("web", str(VIP))
-    index, selected = AdvertisementIndex(nodes), []
+    nodes = {"n1": Node(metadata=ObjectMeta(name="n1"))}
+    web = service("web", str(VIP))
+    index = AdvertisementIndex(nodes)
+    selected = []
     for selectors in (RACK, (Selector((("rack", "b"),)),)):
         pool = Pool("a", networks=(A,), advertisements=(Layer2Advertisement(selectors),))
         selected.append(index.narrowed(service_view(web, []), web, pool, "layer2", 4).scope.nodes)
@@ -155,7 +157,8 @@ def test_one_summarised_slice_keeps_a_small_service_past_the_limit():
 
 
 def test_a_relay_works_only_with_a_proven_neighbour_on_each_segment():
-    reporter, names = RelayReporter("n1"), {b"1": "n1", b"2": "n2", b"3": "n3"}
+    reporter = RelayReporter("n1")
+    names = {b"1": "n1", b"2": "n2", b"3": "n3"}
     reporter.proven, reports = frozenset({b"2"}), {"n3": RelayReport(frozenset({4}))}
     segments = [HopSegment(4, {b"4": "n4"}), HopSegment(4, names)]
     assert [reporter.report(segments, reports, now) for now in (100, 101)] == [

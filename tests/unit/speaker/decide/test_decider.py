@@ -357,7 +357,8 @@ def test_many_members_count_a_few_at_a_time_and_never_give_more_than_they_will(
 
 
 def test_another_dialect_moves_addresses_with_its_cause_a_batch_at_a_time() -> None:
-    made, by_service = decider(), decider()
+    made = decider()
+    by_service = decider()
     by_service.set_dialect(Order.V09, serving_alike=False, cause="start")
     for each in (made, by_service):
         for number in range(SERVICES_A_BATCH + 10):

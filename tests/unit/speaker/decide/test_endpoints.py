@@ -70,7 +70,8 @@ def test_under_policy_local_its_address_follows_its_pods():
 
 
 def test_a_change_reads_only_the_changed_slice(monkeypatch):
-    decider, read = spread(), []
+    decider = spread()
+    read = []
     for module in ("cluster.services.slim", "speaker.decide.views"):
         monkeypatch.setattr(
             f"{module}.kind_of", lambda each, real=slim.kind_of: read.append(each) or real(each)

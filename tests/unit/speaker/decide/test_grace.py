@@ -145,8 +145,10 @@ def test_a_speaker_that_starts_beside_an_invalid_bgp_object_owns_addresses_and_r
 
 
 def test_users_of_resources_are_told_of_a_missing_pool(monkeypatch):
-    speaker, made = Speaker(monkeypatch), Sources()
-    speaker.decider.config, made.has_crds = None, True
+    speaker = Speaker(monkeypatch)
+    made = Sources()
+    speaker.decider.config = None
+    made.has_crds = True
     with capture_logs() as lines:
         speaker.feed.take_reading(made.reading())
     assert "There is no IPAddressPool in" in lines[0]["why"]

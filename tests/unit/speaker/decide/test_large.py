@@ -25,7 +25,9 @@ def test_a_batch_elects_no_more_services_than_its_hashes_allow():
 
 
 def test_a_node_that_does_not_post_the_event_of_a_route_examines_few_others(monkeypatch):
-    decider, hashed, digest = started(["198.18.2.1"]), [], order.digest
+    decider = started(["198.18.2.1"])
+    hashed = []
+    digest = order.digest
     (offer,) = decider.take(0.0).offered
     monkeypatch.setattr(order, "digest", lambda *given: hashed.append(given) or digest(*given))
     assert decider.tells_of(offer) == 0

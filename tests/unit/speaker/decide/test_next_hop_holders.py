@@ -91,7 +91,8 @@ def test_peers_of_different_racks_share_their_next_hops():
     ids=["spread and Local", "not spread", "Cluster", "layer 2"],
 )
 def test_a_holder_needs_a_relay_only_for_a_spread_local_route(address, changes, place):
-    nodes, made = ranked(), cluster(WITH_HOP)
+    nodes = ranked()
+    made = cluster(WITH_HOP)
     made.set_relay_reports(WORKING | {nodes[0]: NO_RELAY})
     assert serve(made, [address], changes).owner(HOP) == nodes[place]
 
@@ -166,6 +167,7 @@ def test_a_relay_is_reported_only_if_it_works_on_every_segment_of_the_ip_version
 
 
 def test_the_wait_for_a_neighbours_proof_counts_from_when_it_is_first_missed():
-    made, segments = reporter(), [HopSegment(4, {b"2": "n2", b"3": "n3"})]
+    made = reporter()
+    segments = [HopSegment(4, {b"2": "n2", b"3": "n3"})]
     unproven = [made.report(segments, WORKING, now).unproven for now in (100.0, 100.4, 100.6)]
     assert unproven == [set(), set(), {name_hash("n3")}]

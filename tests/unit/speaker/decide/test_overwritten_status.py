@@ -29,7 +29,8 @@ def test_a_deleted_service_does_not_take_a_kept_address_away():
 
 
 def test_a_deleted_service_is_not_told_to_give_its_address_up():
-    last, heir = LastAddresses(), balancer([LAN], name="heir")
+    last = LastAddresses()
+    heir = balancer([LAN], name="heir")
     last.addresses(OVERWRITTEN, (LAN,), only_lan, {}, {})
     assert last.losers(heir, [WEB], {WEB: OVERWRITTEN}) == [WEB]
     assert last.losers(heir, [WEB], {}) == []

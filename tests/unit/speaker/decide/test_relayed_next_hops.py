@@ -154,7 +154,8 @@ def test_a_node_that_advertises_as_a_last_resort_uses_its_own_address():
     [("true", "UDP", True), ("false", "UDP", False), ("true", "SCTP", False)],
 )
 def test_every_service_of_a_shared_address_counts(annotation, protocol, protected):
-    made, other = cluster(), service("other", str(VIP), policy="Local")
+    made = cluster()
+    other = service("other", str(VIP), policy="Local")
     metadata = changed(other.metadata, annotations={"vipring.io/spread": annotation})
     made.set_service(
         changed(other, metadata=metadata, spec=changed(other.spec, ports=[ServicePort(53, protocol)]))
@@ -165,13 +166,15 @@ def test_every_service_of_a_shared_address_counts(annotation, protocol, protecte
 
 
 def test_a_report_needs_a_proven_neighbour_on_the_segment_of_the_next_hops():
-    segments, reporter = cluster().hop_segments(), RelayReporter("n1")
+    segments = cluster().hop_segments()
+    reporter = RelayReporter("n1")
     reporter.proven = {ip_address("198.19.0.12").packed, ip_address("2001:2::12").packed}
     assert reporter.report(segments, {}, 0.0) == RelayReport(frozenset({6}))
 
 
 def test_a_neighbour_that_says_it_relays_is_reported_if_its_proof_stays_out():
-    segments, reporter = cluster().hop_segments(), RelayReporter("n1")
+    segments = cluster().hop_segments()
+    reporter = RelayReporter("n1")
     reporter.proven = {ip_address("198.18.0.12").packed}
     reports = dict.fromkeys(NODES, WORKS) | {"n4": NO_RELAY}
     assert reporter.report(segments, reports, 0.0).unproven == set()
@@ -181,7 +184,8 @@ def test_a_neighbour_that_says_it_relays_is_reported_if_its_proof_stays_out():
 @pytest.mark.parametrize("failing", [MOST_UNPROVEN, MOST_UNPROVEN + 1])
 def test_a_report_fits_the_metadata(failing):
     nodes = {bytes([number]): f"m{number}" for number in range(failing + 1)}
-    reporter, reports = RelayReporter("n1"), dict.fromkeys(nodes.values(), WORKS)
+    reporter = RelayReporter("n1")
+    reports = dict.fromkeys(nodes.values(), WORKS)
     reporter.proven = {b"\0"}
     for now in (0.0, UNPROVEN_S):
         report = reporter.report([HopSegment(4, nodes)], reports, now)

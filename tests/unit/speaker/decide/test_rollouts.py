@@ -52,7 +52,8 @@ def test_the_old_pod_no_longer_stands_in_once_kube_proxy_is_ready():
 
 
 def test_kube_proxy_is_not_asked_again_after_it_was_ready():
-    warmup, both = EndpointWarmup(2.0, "new"), view(ready("old"), ready("new"))
+    warmup = EndpointWarmup(2.0, "new")
+    both = view(ready("old"), ready("new"))
     held = warmup.apply(both, OLD, 0.0)
     assert warmup.pending_checks() == [WEB]
     warmup.answered(WEB, lags=False)
@@ -94,7 +95,8 @@ def test_nobody_waits_in_a_ring_with_a_speaker_that_would_not():
 
 
 def test_the_death_of_any_member_ends_the_wait_of_every_service():
-    made, services = cluster(settle_s=2.0), {"a": LAN, "b": LAN + 1}
+    made = cluster(settle_s=2.0)
+    services = {"a": LAN, "b": LAN + 1}
     for name, address in services.items():
         rolled_out(made, [address], name)
         made.kube_proxy_answered(f"default/{name}", lags=True)

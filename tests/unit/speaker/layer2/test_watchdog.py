@@ -23,7 +23,8 @@ def test_what_waits_in_a_socket() -> None:
 
 def looks(*seen: tuple[int, int]) -> list[bool]:
     """Bytes that wait before and after each message to one that has begun to talk."""
-    watchdog, found = Watchdog(), []
+    watchdog = Watchdog()
+    found = []
     watchdog.heard()
     for before, after in seen:
         found.append(watchdog.check(before))

@@ -14,7 +14,8 @@ class Freezing(Partitioned):
     """Only n1's speaker runs. `answer` is the result of its ARP and NDP probes, or None if they are not sent."""
 
     def __init__(self, count=3, answer=WireAnswer.SILENT, **options):
-        self.answer, self.asked = answer, []
+        self.answer = answer
+        self.asked = []
         super().__init__(count, simulated=["n1"], **options)
         self.set_service("web", VIP, VIP6, on=self.machines)
         self.run(1)

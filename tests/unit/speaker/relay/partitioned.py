@@ -55,14 +55,27 @@ class Partitioned(Cluster):
 
     def __init__(self, count, *, seed=0, resets=True, simulated=None, **options):
         super().__init__(count, seed=seed, simulated=simulated)
-        self.with_resets, self.options = resets, options
-        self.sides, self.marked, self.boots = {}, {}, dict.fromkeys(self.machines, 0)
-        self.hung, self.without_ping, self.living_addresses = set(), set(), set()
-        self.resets, self.sweeps, self.stops, self.summaries, self.faults = [], [], [], [], []
-        self.renewals, self.refusals = [], []
+        self.with_resets = resets
+        self.options = options
+        self.sides = {}
+        self.marked = {}
+        self.boots = dict.fromkeys(self.machines, 0)
+        self.hung = set()
+        self.without_ping = set()
+        self.living_addresses = set()
+        self.resets = []
+        self.sweeps = []
+        self.stops = []
+        self.summaries = []
+        self.faults = []
+        self.renewals = []
+        self.refusals = []
         self.ring_s = {}
         """For a speaker and a member, another time than RING_S."""
-        self._reached, self._ring_dead, self._listed, self._returned = {}, set(), {}, {}
+        self._reached = {}
+        self._ring_dead = set()
+        self._listed = {}
+        self._returned = {}
         self._unreachable_until = {}
         self.node_of = {
             address.packed: name for name in self.machines for address in (pod_ip(name), node_ip(name))
@@ -197,7 +210,9 @@ class Partitioned(Cluster):
                 self._returned[by, reset.node] = self.now, boots[reset.node]
 
     def _faults_of(self, reset):
-        pair, command, boot = (reset.by, reset.node), reset.command, self.boots[reset.node]
+        pair = (reset.by, reset.node)
+        command = reset.command
+        boot = self.boots[reset.node]
         # A node may return just after the last SYN.
         reachable_s = self.now - self._unreachable_until.get(pair, 0)
         if reachable_s > SYN_GAP_S + 0.001 or ip_address(command.endpoint) in self.living_addresses:

@@ -161,7 +161,8 @@ class Machine:
         self.powered = True
         self.foreign = False
         self.has_pods = True
-        self.decider = self.core = None
+        self.decider = None
+        self.core = None
         self.stalled_until = 0.0
         self.replies = []
 
@@ -183,7 +184,9 @@ class Cluster:
         self.config = CONFIG
         self.machines = {f"n{number}": Machine(f"n{number}") for number in range(1, count + 1)}
         self.nodes = {name: node_object(name) for name in self.machines}
-        self.services, self.slices, self.members = {}, {}, {}
+        self.services = {}
+        self.slices = {}
+        self.members = {}
         self.lost = lambda sender, probe: False
         self.after_commit = lambda: None
         self.probes = Counter()
@@ -214,7 +217,8 @@ class Cluster:
         selector=True,
         target_ports=(8080,),
     ):
-        plain, key = service(name, *map(str, addresses), policy=policy), _key(name, namespace)
+        plain = service(name, *map(str, addresses), policy=policy)
+        key = _key(name, namespace)
         annotations = {SPREAD: "true"} if spread else {}
         self.services[key] = replace(
             plain,
@@ -266,9 +270,13 @@ class Cluster:
         """Start speakers. Each joins the ring when its first state is committed."""
         for name in names:
             machine = self[name]
-            machine.powered, machine.kernel.staged, machine.replies = True, [], []
-            decider = machine.decider = Decider(node=name, order=Order.CURRENT, settle_s=self.settle_s)
-            core = machine.core = self.new_core(decider)
+            machine.powered = True
+            machine.kernel.staged = []
+            machine.replies = []
+            decider = Decider(node=name, order=Order.CURRENT, settle_s=self.settle_s)
+            machine.decider = decider
+            core = self.new_core(decider)
+            machine.core = core
             if self.config is not None:
                 decider.set_config(self.config)
             for node in self.nodes.values():
@@ -294,7 +302,8 @@ class Cluster:
         return self
 
     def stop(self, name, state=LEFT):
-        self[name].core = self[name].decider = None
+        self[name].core = None
+        self[name].decider = None
         self.report(name, state)
 
     def power_off(self, name):
@@ -338,11 +347,13 @@ class Cluster:
 
     def _turn(self, machine):
         """Timers come before waiting replies here, which is the worse order after a stall."""
-        core, was_complete = machine.core, machine.core.complete
+        core = machine.core
+        was_complete = machine.core.complete
         if machine.decider.pending:
             core.decided(machine.decider.take(self.now), self.now)
         core.handle_timer(self.now)
-        replies, machine.replies = machine.replies, []
+        replies = machine.replies
+        machine.replies = []
         for reply in replies:
             core.receive_reply(reply, self.now)
         for output in core.take_outputs():
@@ -380,7 +391,8 @@ class Cluster:
 
     def path(self, address, start):
         """The nodes that a packet of an unknown connection visits."""
-        visited, machine = [], self[start]
+        visited = []
+        machine = self[start]
         while machine.name not in visited and machine.powered:
             visited.append(machine.name)
             if (via := machine.kernel.via(address)) is None:

@@ -78,7 +78,8 @@ def test_a_protected_next_hop_is_not_relayed():
 
 def test_maintenance_changes_no_rule():
     cluster = started(6)
-    owner, before = cluster.owner(VIP), commits(cluster)
+    owner = cluster.owner(VIP)
+    before = commits(cluster)
     cluster.set_node(owner, {MAINTENANCE_LABEL: "true"})
     cluster.run(1)
     assert cluster.owner(VIP) != owner
@@ -148,7 +149,8 @@ def test_the_rules_follow_the_ports_of_single_datagrams():
 
 
 def test_the_address_of_a_node_is_never_relayed():
-    cluster, address = started(), ip_address("198.18.0.5")
+    cluster = started()
+    address = ip_address("198.18.0.5")
     cluster.set_service("own", address, on=ALL)
     cluster.run(0)
     assert cluster["n1"].kernel.via(address)
@@ -167,7 +169,8 @@ def test_each_segment_has_its_own_group_and_a_bridge_of_pods_has_none():
     cluster["n1"].segments.append(LocalSegment(4, "cni0", ip_interface("198.19.64.1/24")))
     cluster.set_service("web", VIP, on=["n1"])
     cluster.set_service("wan", ROUTED, on=["n1"])
-    kernel, core = cluster.start_all()["n1"].kernel, cluster["n1"].core
+    kernel = cluster.start_all()["n1"].kernel
+    core = cluster["n1"].core
     assert kernel.keys(Segment) == {ETH0, 3}
     assert [each.interface for each in core.groups(VIP)] == ["eth0"]
     assert [(each.interface, len(each.members)) for each in core.groups(ROUTED)] == [("eth0", 3), ("eth1", 2)]
@@ -207,7 +210,8 @@ def test_the_first_commit_waits_for_every_input(missing, monkeypatch):
         if missing.startswith("set_"):
             patch.setattr(f"speaker.relay.core.RelayCore.{missing}", lambda *_: None)
         cluster.start("n1")
-    machine, served = cluster["n1"], []
+    machine = cluster["n1"]
+    served = []
     cluster.after_commit = lambda: served.append(len(machine.kernel.served))
     cluster.run(5)
     assert machine.core.complete == (missing == "services")
@@ -350,7 +354,8 @@ def test_a_node_that_does_not_know_of_its_pod_yet_lets_no_packet_skip_a_member()
         cluster = Cluster(8)
         cluster.set_service("web", VIP, on=(others := [each for each in ALL if each != late]), policy="Local")
         cluster.start_all()
-        decider, cluster[late].decider = cluster[late].decider, Deaf()
+        decider = cluster[late].decider
+        cluster[late].decider = Deaf()
         cluster.set_service("web", VIP, on=ALL, policy="Local")
         cluster[late].decider = decider
         cluster.run(1)
@@ -368,7 +373,8 @@ class Deaf:
 
 
 def test_at_rest_all_neighbours_are_probed_in_one_wakeup():
-    cluster, times = Cluster(4), []
+    cluster = Cluster(4)
+    times = []
     for name in ALL:
         cluster.start(name)
         cluster.run(1.3)

@@ -42,7 +42,8 @@ from tests.unit.speaker.relay.simulated import (
 def test_a_dead_node_leaves_the_groups_and_its_endpoints_are_avoided_at_the_rings_verdict():
     cluster = started()
     cluster.power_off("n2")
-    kernel, before = cluster["n1"].kernel, cluster["n1"].kernel.commits
+    kernel = cluster["n1"].kernel
+    before = cluster["n1"].kernel.commits
     assert not kernel.avoided
     cluster.run(0)
     assert sorted(cluster.path(VIP, "n1")) == ["n1", "n3", "n4"]
@@ -61,7 +62,8 @@ def test_a_verdict_is_committed_before_other_work(monkeypatch):
     monkeypatch.setattr("speaker.relay.planning.planner.WORK_PER_SLICE", 100)
     for number in range(1, 20):
         cluster.set_service(f"s{number}", VIP + number)
-    kernel, seen = cluster["n1"].kernel, []
+    kernel = cluster["n1"].kernel
+    seen = []
     cluster.after_commit = lambda: seen.append((len(kernel.avoided), len(kernel.served)))
     cluster.run(0)
     assert seen == [(1, 2), (1, 21)]
@@ -80,7 +82,8 @@ def test_lost_probes_during_a_speakers_restart_move_no_flow():
     cluster = started(simulated=["n1"])
     cluster.stop("n2")
     cluster.run(1)
-    kernel, before = cluster["n1"].kernel, cluster["n1"].kernel.commits
+    kernel = cluster["n1"].kernel
+    before = cluster["n1"].kernel.commits
     cluster["n2"].powered = False
     cluster.run(0.5)
     cluster["n2"].powered = True
@@ -124,7 +127,8 @@ def test_a_speaker_that_starts_after_a_death_avoids_but_never_drops():
 def test_a_node_without_a_speaker_that_has_never_answered_is_not_avoided():
     cluster = Cluster(2, simulated=["n1"])
     cluster.set_service("web", VIP, on=["n1", "n2"])
-    cluster["n2"].powered, cluster.members = False, {}
+    cluster["n2"].powered = False
+    cluster.members = {}
     cluster.start("n1")
     cluster["n1"].core.set_speakers(["n1"], cluster.now)
     cluster.run(3)
@@ -152,7 +156,8 @@ def test_a_packet_is_dropped_only_if_a_ready_endpoint_is_elsewhere(policy, other
 
 
 def test_each_address_avoids_the_valid_endpoints_of_its_own_ip_version():
-    cluster, pod6 = Cluster(2, simulated=["n1"]), ip_address("2001:2:0:1::2")
+    cluster = Cluster(2, simulated=["n1"])
+    pod6 = ip_address("2001:2:0:1::2")
     texts = (pod_ip("n2"), pod6, "web.example", "198.19.64", "198.19.64.256")
     cluster.set_service("web", VIP, VIP6, on=[endpoint("n2", each) for each in texts])
     cluster.start_all().power_off("n2")
@@ -162,7 +167,8 @@ def test_each_address_avoids_the_valid_endpoints_of_its_own_ip_version():
 
 
 def test_a_host_network_endpoint_is_avoided_while_any_service_has_it():
-    cluster, host = Cluster(3), addresses_of("n2")[0].ip
+    cluster = Cluster(3)
+    host = addresses_of("n2")[0].ip
     cluster.set_service("a", VIP, on=[endpoint("n2", host), "n1"])
     cluster.set_service("b", VIP + 1, on=[endpoint("n2", host)])
     cluster.start_all().power_off("n2")
@@ -206,7 +212,8 @@ def test_a_new_node_with_a_dead_ones_name_is_avoided_like_a_rebooted_one(new, de
     if deleted:
         cluster.remove_node("n2")
         cluster.run(10)
-    kernel, seen = cluster["n1"].kernel, []
+    kernel = cluster["n1"].kernel
+    seen = []
     cluster.after_commit = lambda: seen.append(kernel.avoided)
     cluster["n1"].decider.set_node(replace(node_object("n2"), status=NodeStatus()))
     cluster.run(5)
@@ -312,7 +319,8 @@ def test_a_node_whose_endpoint_answers_is_not_avoided_until_it_dies():
 
 @pytest.mark.parametrize("open_one", range(3))
 def test_one_endpoint_of_three_is_enough_and_the_others_are_left_alone(open_one):
-    cluster, pods = Cluster(2, simulated=["n1"]), [pod_ip("n2") + number for number in range(100, 150)]
+    cluster = Cluster(2, simulated=["n1"])
+    pods = [pod_ip("n2") + number for number in range(100, 150)]
     for number, pod in enumerate(pods):
         cluster.set_service(f"s{number}", VIP + number, on=["n1", endpoint("n2", pod)])
     cluster.start_all()

@@ -80,6 +80,7 @@ def test_the_responder_of_a_dead_or_booting_node_is_not_probed():
     cluster = Freezing()
     cluster.die("n3")
     cluster.lose(10)
-    cluster["n3"].powered, cluster["n3"].foreign = True, False
+    cluster["n3"].powered = True
+    cluster["n3"].foreign = False
     cluster.run(20)
     assert not cluster.asked

@@ -79,7 +79,8 @@ def test_one_failing_neighbour_counts_only_as_the_next_owner():
 
 def test_an_address_is_handed_over_only_to_a_verified_neighbour_on_the_given_network():
     machine = filtering("n3")["n1"]
-    gaps, own = Gaps(machine.core, [4]), machine.segments[0].address.ip
+    gaps = Gaps(machine.core, [4])
+    own = machine.segments[0].address.ip
     assert gaps.hands_over(VIP, ["n1", "n2"], own)
     assert not gaps.hands_over(VIP, ["n1", "n3"], own)
     assert not gaps.hands_over(VIP, ["n1", "n2"], ip_address("198.19.200.1"))

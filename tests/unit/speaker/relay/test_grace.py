@@ -54,7 +54,8 @@ def test_closed_entries_are_deleted_once_after_the_grace_period_of_an_owner_with
 def test_a_node_that_returns_in_time_loses_no_open_flow_and_is_awaited_until_all_can_know():
     cluster, kernel, victim = silenced(1)
     cluster.run(0.6)
-    cluster[victim].powered = cluster[victim].foreign = True
+    cluster[victim].powered = True
+    cluster[victim].foreign = True
     cluster.report(victim, ALIVE)
     cluster.run(0.1)
     assert (kernel.avoided, kernel.keys(InGrace)) == (set(), {VIP.packed})
@@ -120,7 +121,8 @@ def test_maps_wait_for_the_verdict_on_a_node_that_the_ring_has_lost():
 
 
 def test_the_firewall_is_tested_with_a_services_address_of_the_same_link():
-    cluster, tested = Cluster(2), set()
+    cluster = Cluster(2)
+    tested = set()
     cluster.set_service("far", ROUTED)
     cluster.set_service("near", VIP + 1, VIP)
     cluster.lost = lambda _, probe: (

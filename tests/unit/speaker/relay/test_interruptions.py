@@ -81,7 +81,8 @@ def test_clients_are_probed_only_once_the_rules_no_longer_hold_their_answers(mon
     cluster.wait(1)
     monkeypatch.setattr("speaker.relay.planning.planner.WORK_PER_SLICE", 1)
     owner, heir, _ = members(cluster)
-    kernel, probed_before = cluster[heir].kernel, {}
+    kernel = cluster[heir].kernel
+    probed_before = {}
     cluster.after_commit = lambda: probed_before.setdefault(kernel.commits, bool(kernel.client_probes))
     cluster.die(owner)
     cluster.wait(DEFAULT_GRACE_S + 1)
@@ -163,7 +164,8 @@ def test_a_node_that_loses_its_network_in_anothers_grace_period_ends_nothing_alt
     cluster = serving(Partitioned(3, resets=False))
     cluster.sides = {"n2": 1}
     cluster.wait(DEFAULT_GRACE_S - 0.3)
-    cluster.sides, cluster.ring_s = {"n2": 1, "n1": 2}, {("n1", "n3"): 60}
+    cluster.sides = {"n2": 1, "n1": 2}
+    cluster.ring_s = {("n1", "n3"): 60}
     cluster.wait(10)
     assert (holds(cluster, "n1"), ended_by(cluster, "n1")) == (True, [])
 
@@ -211,7 +213,8 @@ def test_a_node_that_loses_its_address_with_the_carrier_still_awaits_the_others(
 
 @pytest.mark.parametrize("round_trip_s", [0.05, 0.07, 0.1, 0.25])
 def test_slow_replies_do_not_prolong_a_grace_period(round_trip_s):
-    cluster, delayed = serving(Partitioned(3, resets=False)), []
+    cluster = serving(Partitioned(3, resets=False))
+    delayed = []
     unreachable = cluster.lost
     cluster.lost = lambda sender, probe: (
         unreachable(sender, probe) or not delayed.append((cluster.now + round_trip_s, sender, probe))

@@ -74,14 +74,16 @@ def test_nothing_is_assumed_where_no_proof_passes():
 def test_a_starting_member_never_relays_to_a_node_that_fails_its_proofs():
     cluster = Cluster(SIZE, simulated=[OWNER])
     cluster.set_service("web", VIP, on=[OWNER])
-    cluster.lost, hops = proofs_to(*ORDER[1:9]), set()
+    cluster.lost = proofs_to(*ORDER[1:9])
+    hops = set()
     cluster.after_commit = lambda: hops.add(cluster[OWNER].kernel.via(VIP))
     cluster.start_all().run(60)
     assert hops == {node_ip(ORDER[9])}
 
 
 def test_a_returning_node_is_proven_before_its_group_uses_it():
-    cluster, second = large(OWNER, on=[OWNER]), ORDER[1]
+    cluster = large(OWNER, on=[OWNER])
+    second = ORDER[1]
     cluster.power_off(second)
     cluster.run(60)
     assert second not in probed(cluster, OWNER)
@@ -142,7 +144,8 @@ def test_a_start_among_nodes_that_are_still_off_does_not_try_them_all_in_turn():
     cluster = Cluster(SIZE, simulated=[first])
     cluster.set_service("web", ROUTED, on=[first])
     for name in set(NAMES) - set(NAMES[::10]):
-        cluster[name].powered, cluster.members[name] = False, DEAD
+        cluster[name].powered = False
+        cluster.members[name] = DEAD
     assert cluster.start_all()[first].core.complete
 
 
@@ -225,7 +228,8 @@ def test_a_cluster_that_grows_and_shrinks_keeps_its_rules():
 def test_only_the_larger_part_resets_connections(own_part, resets):
     cluster = Partitioned(80, simulated=["n1"])
     # The worst case: its part has most of its sample, but one node too few for the narrow count.
-    sample, near = sorted(probed(cluster, "n1")), SAMPLE - SAMPLE_ABSENT - 1
+    sample = sorted(probed(cluster, "n1"))
+    near = SAMPLE - SAMPLE_ABSENT - 1
     others = sample[:near] + sorted(set(NAMES[1:80]) - set(sample)) + sample[near:]
     cluster.sides = dict.fromkeys(others[own_part - 1 :], 1)
     cluster.wait(GRACE_S + 2.5)
@@ -254,9 +258,11 @@ def test_an_isolated_quarter_practically_never_finds_a_majority():
 
 def history(seed):
     """The owner's next hop and avoided endpoints after each of some random faults."""
-    rng, seen = random.Random(seed), []
+    rng = random.Random(seed)
+    seen = []
     order = [name for name in ORDER if int(name[1:]) <= 70]
-    cluster, failing = Cluster(70, simulated=order[:1]), set()
+    cluster = Cluster(70, simulated=order[:1])
+    failing = set()
     cluster.set_service("web", VIP, on=order[::3])
     cluster.start_all()
     for _ in range(10):

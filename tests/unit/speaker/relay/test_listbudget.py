@@ -12,7 +12,8 @@ from speaker.relay.planning.clientlists import BUDGET, ClientLists
 from speaker.relay.proxyversion import ProxyVersion, read_version
 from speaker.status import BudgetReason
 
-SLOW, UNKNOWN = BudgetReason.SLOW_VERSION, BudgetReason.UNKNOWN_VERSION
+SLOW = BudgetReason.SLOW_VERSION
+UNKNOWN = BudgetReason.UNKNOWN_VERSION
 
 
 def budget(mode, *answers):

@@ -21,7 +21,8 @@ RELAY_PROBES = "n1", Kind.PROOF
 def test_maintenances_of_an_owner_with_a_lossy_cable_reset_nothing(count, loss, times):
     cluster = started(count, seed=chosen_seed())
     sick = cluster.owner(VIP)
-    to_sick, owners = to(sick), {sick}
+    to_sick = to(sick)
+    owners = {sick}
     cluster.lost = lambda sender, probe: (
         (sender == sick or to_sick(sender, probe)) and cluster.rng.random() > (1 - loss) ** 2
     )

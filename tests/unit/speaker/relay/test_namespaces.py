@@ -13,7 +13,9 @@ from speaker.relay.probing.verdicts import State
 from tests.unit.speaker.relay.common import GRACE_S, VIP
 from tests.unit.speaker.relay.simulated import DEAD, Cluster, endpoint, pod_ip
 
-POD, OTHER_VIP, FOREIGN = pod_ip("n2"), VIP + 1, ip_address("198.19.96.1")
+POD = pod_ip("n2")
+OTHER_VIP = VIP + 1
+FOREIGN = ip_address("198.19.96.1")
 
 
 def cluster_with(foreign, *, protocol="TCP", selector=True):
@@ -141,7 +143,8 @@ def test_the_end_of_a_firewall_avoids_nothing():
 
 
 def test_syns_are_paced_and_every_namespace_gets_its_verdict():
-    cluster, count = Cluster(3, simulated=["n1"]), 3 * SYNS_A_ROUND
+    cluster = Cluster(3, simulated=["n1"])
+    count = 3 * SYNS_A_ROUND
     for number in range(count):
         cluster.set_service(
             "web", VIP + number, on=["n1", endpoint("n2", FOREIGN + number)], namespace=f"t{number}"
@@ -183,7 +186,8 @@ def test_a_shared_address_with_too_many_endpoints_avoids_none(monkeypatch):
 
 @pytest.mark.parametrize("namespace", ["a-first", "z-last"])
 def test_a_large_namespace_does_not_keep_a_small_one_waiting(monkeypatch, namespace):
-    cluster, seen = Cluster(3, simulated=["n1"]), []
+    cluster = Cluster(3, simulated=["n1"])
+    seen = []
     services = [(namespace, VIP + number, on_n2(100)) for number in range(1, 21)] + [("default", VIP, ["n2"])]
     for name, address, endpoints in sorted(services, key=lambda each: each[0]):
         cluster.set_service(f"s{address.packed[-1]}", address, on=endpoints, namespace=name)

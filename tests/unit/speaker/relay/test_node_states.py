@@ -122,12 +122,16 @@ class Rebooted(Watched):
     def __init__(self, pods=(POD,), others=("n1", "n2"), protocol="TCP", target_ports=(8080,)):
         self.target_ports = target_ports
         self.closed_ports = set()
-        self.serving, self.refuses, self.others, self.protocol = set(), False, others, protocol
+        self.serving = set()
+        self.refuses = False
+        self.others = others
+        self.protocol = protocol
         super().__init__()
         self.list_pods(*pods)
         self.cut().run(120)
         self.past = self.kernel.client_probes[:], self.resets[:]
-        self.sides, self["n3"].foreign = {}, False
+        self.sides = {}
+        self["n3"].foreign = False
         self.run(10)
         self.kernel.deleted_flows.clear()
 

@@ -88,7 +88,8 @@ async def test_without_net_admin_a_speaker_announces_at_once_and_only_on_keeps_i
 ):
     speaker = Speaker(SpeakerOptions(node_name="n1", relay=mode), Process())
     layer2, *_, relay = speaker.state.announcers
-    layer2.facts.interfaces, speaker.state.joined = ("eth0",), True
+    layer2.facts.interfaces = ("eth0",)
+    speaker.state.joined = True
     elect(speaker.state.decider)
     speaker._perform(speaker.state.decider.take(1.0))
     assert layer2.claims._owned
@@ -105,7 +106,9 @@ async def test_without_net_admin_a_speaker_announces_at_once_and_only_on_keeps_i
 
 class Node:
     def __init__(self):
-        self.events, self.accepts, self.now = [], True, 0.0
+        self.events = []
+        self.accepts = True
+        self.now = 0.0
         self.draining = Draining(self.record)
 
     def record(self, kind, reason, message):
@@ -117,7 +120,8 @@ class Node:
             while not self.draining.count_is_due(self.now, in_maintenance=True):
                 self.now += COUNT_S
             self.draining.counted(count, announcing=announcing)
-        events, self.events = self.events, []
+        events = self.events
+        self.events = []
         return events
 
 

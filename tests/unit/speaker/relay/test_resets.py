@@ -376,7 +376,8 @@ def play(seed):
 )
 @pytest.mark.timeout(600)
 def test_the_guards_hold_in_random_schedules(schedules):
-    first, kinds = chosen_seed(), set()
+    first = chosen_seed()
+    kinds = set()
     for seed in range(first, first + schedules):
         cluster = play(seed)
         assert not cluster.faults, f"VIPRING_SEED={seed}"

@@ -195,7 +195,8 @@ def test_a_dead_node_is_skipped():
 
 @pytest.mark.parametrize(("addressed", "source"), [(True, "198.19.100.1"), (False, "198.19.100.202")])
 def test_the_proof_s_source_is_local_to_no_neighbour(addressed, source):
-    cluster, sources = cluster_with(addressed=addressed), set()
+    cluster = cluster_with(addressed=addressed)
+    sources = set()
     cluster.set_service("next", VIP + 1, on=ALL)
     cluster.run(1)
     cluster.lost = lambda sender, probe: sender == "n1" and probe.source and sources.add(probe.source)

@@ -55,7 +55,8 @@ class Unanswered(socket.socket):
 
 class Bench:
     def __init__(self, ours, theirs):
-        self.outputs, self.decider = [], Decider(node="n1", order=Order.CURRENT)
+        self.outputs = []
+        self.decider = Decider(node="n1", order=Order.CURRENT)
         loop = Loop(put=lambda call: call(), emit=self.outputs.extend, record=lambda *_: True)
         self.relay = Relay("on", attach(ours, 0), self.decider, loop, lambda *_: True, excluded=["^vnet"])
         self.process = Channel(theirs, EVENTS, COMMANDS)

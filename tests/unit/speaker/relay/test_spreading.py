@@ -185,7 +185,8 @@ def test_at_the_limit_a_service_that_shared_a_map_keeps_it_until_another_is_free
 def test_other_services_do_not_wait_for_maps(monkeypatch):
     monkeypatch.setattr(planner, "START_SLICES", 3)
     cluster = Cluster(3, simulated=["n1"])
-    machine, commits = cluster["n1"], []
+    machine = cluster["n1"]
+    commits = []
     cluster.after_commit = lambda: commits.append(
         (len(machine.kernel.served), sum(each.awaiting_map for each in machine.kernel.of(SpreadAddress)))
     )
@@ -210,11 +211,14 @@ def test_other_services_do_not_wait_for_maps(monkeypatch):
 def test_after_any_history_each_address_has_its_own_map_or_the_limit_is_reached(monkeypatch):
     print(f"VIPRING_SEED={SEED}")
     monkeypatch.setattr(spreading, "MAX_MAPS", 3)
-    rng, cluster, placed = random.Random(SEED), started(4, simulated=["n1"]), {}
+    rng = random.Random(SEED)
+    cluster = started(4, simulated=["n1"])
+    placed = {}
     machine = cluster["n1"]
     for _ in range(80):
         for number in rng.sample(range(5), rng.randint(1, 3)):
-            nodes, wanted = rng.sample(["n2", "n3", "n4"], rng.randint(1, 2)), rng.random() < 0.8
+            nodes = rng.sample(["n2", "n3", "n4"], rng.randint(1, 2))
+            wanted = rng.random() < 0.8
             if number in placed and rng.random() < 0.2:
                 cluster.remove_service(f"s{number}")
                 del placed[number]

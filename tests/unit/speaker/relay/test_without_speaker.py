@@ -17,7 +17,8 @@ def with_one_speaker(count=2, *, on=None, protocol="TCP", **options):
     cluster = Cluster(count, simulated=["n1"], **options)
     cluster.members = {}
     for machine in cluster.machines.values():
-        machine.foreign = machine.has_pods = False
+        machine.foreign = False
+        machine.has_pods = False
     cluster.set_service("web", VIP, on=on or cluster.machines, ports=[(80, protocol)])
     cluster.start("n1")
     cluster["n1"].core.set_speakers(["n1"], cluster.now)
@@ -97,10 +98,8 @@ def test_an_outage_of_the_speakers_own_network_is_no_reboot_of_the_others():
 
 def test_lost_pings_change_no_rule_while_its_pod_answers():
     cluster, kernel = with_one_speaker()
-    cluster.lost, before = (
-        lambda sender, probe: not probe.endpoint and to("n2")(sender, probe),
-        kernel.commits,
-    )
+    cluster.lost = lambda sender, probe: not probe.endpoint and to("n2")(sender, probe)
+    before = kernel.commits
     cluster.run(60)
     cluster.lost = to()
     cluster.run(2 * BOOT_S)

@@ -215,7 +215,8 @@ def test_many_speakers_of_one_image_are_one_matter() -> None:
 
 
 def test_segments_count_when_every_speaker_of_ours_knows_of_them() -> None:
-    knows, released = Meta(software="vipring", version="2", lost=()), says("current")
+    knows = Meta(software="vipring", version="2", lost=())
+    released = says("current")
     assert compatibility_mode([NEW]).by_segment
     assert compatibility_mode([NEW], members={"n2": knows, "n3": None}).by_segment, (
         "MetalLB counts every speaker anyway"

@@ -33,7 +33,8 @@ def test_only_the_latest_return_counts() -> None:
 
 def test_a_link_that_comes_and_goes_counts_later_each_time() -> None:
     ability = FlapDamper(5.0)
-    now, waits = 1_000.0, []
+    now = 1_000.0
+    waits = []
     for _ in range(8):
         ability.update(False, now, others=True)
         ability.update(True, now, others=True)

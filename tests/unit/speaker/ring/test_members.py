@@ -12,7 +12,8 @@ from gossip.member import MemberState
 from speaker.ring.members import PeerComplaints, SpeakerPods, candidates
 from tests.unit.speaker.builders import our_meta, pod, view
 
-LOST, IPV6 = (IPv4Network("198.18.1.0/24"),), (IPv6Network("::/0"),)
+LOST = (IPv4Network("198.18.1.0/24"),)
+IPV6 = (IPv6Network("::/0"),)
 
 
 @pytest.mark.parametrize(

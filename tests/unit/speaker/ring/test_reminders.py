@@ -8,12 +8,15 @@ from speaker.ring.reminders import Reminders
 from speaker.ring.table import MemberTable
 from tests.unit.speaker.builders import pod, view
 
-ALIVE, DEAD, LEFT = MemberState.ALIVE, MemberState.DEAD, MemberState.LEFT
+ALIVE = MemberState.ALIVE
+DEAD = MemberState.DEAD
+LEFT = MemberState.LEFT
 
 
 def reminded_at(*states, running_until=200, seconds=140, network=""):
     """The other speakers have these states from second 0 on. None: the ring has forgotten it."""
-    reminders, times = Reminders(), []
+    reminders = Reminders()
+    times = []
     members = [
         view("own", "own"),
         *(view(str(n), str(n), each) for n, each in enumerate(states) if each is not None),

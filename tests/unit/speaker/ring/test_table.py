@@ -38,8 +38,11 @@ def contents(table):
 
 
 def test_the_table_and_the_mode_do_not_depend_on_the_history():
-    rng, views = random.Random(chosen_seed()), {}
-    table, pods, speakers = MemberTable("own"), SpeakerPods(own_address=""), SpeakerIndex(ring=True)
+    rng = random.Random(chosen_seed())
+    views = {}
+    table = MemberTable("own")
+    pods = SpeakerPods(own_address="")
+    speakers = SpeakerIndex(ring=True)
     for _ in range(1000):
         name = rng.choice("abcd")
         if rng.random() < 0.5:
@@ -64,7 +67,8 @@ def test_the_table_and_the_mode_do_not_depend_on_the_history():
 
 
 def test_only_members_that_have_long_been_gone_are_forgotten():
-    alive, recent = view("n1", "1"), replace(view("n2", "2", MemberState.DEAD), since=30.0)
+    alive = view("n1", "1")
+    recent = replace(view("n2", "2", MemberState.DEAD), since=30.0)
     table = MemberTable(
         "own", [alive, recent, view("n3", "3", MemberState.DEAD), view("n4", "4", MemberState.LEFT)]
     )

@@ -24,7 +24,8 @@ NODES = ("n1", "n2", "n3")
 
 class Ring:
     def __init__(self, *, addresses=1, policy="Cluster", advertised=""):
-        self.decider = decider = Decider(node="n1", order=Order.CURRENT)
+        decider = Decider(node="n1", order=Order.CURRENT)
+        self.decider = decider
         decider.set_config(config(pool(), l2(advertised)))
         for name in NODES:
             decider.set_node(node(name))
@@ -94,7 +95,9 @@ def test_it_stays_with_the_only_pod_and_beside_metallb(policy, plain):
 
 def test_the_prefixes_have_the_blocked_addresses_and_no_other():
     print(f"VIPRING_SEED={(seed := chosen_seed())}")
-    rng, ring, every = random.Random(seed), Ring(addresses=20), [VIP + each for each in range(20)]
+    rng = random.Random(seed)
+    ring = Ring(addresses=20)
+    every = [VIP + each for each in range(20)]
     for count in range(1, 21):
         ring.block("n1", addresses=(blocked := rng.sample(every, count)))
         ring.run(1)

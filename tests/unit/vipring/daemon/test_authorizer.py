@@ -17,7 +17,8 @@ from vipring.daemon.authorizer import (
     Review,
 )
 
-GOOD, PROMETHEUS = b"good", "198.18.0.1"
+GOOD = b"good"
+PROMETHEUS = "198.18.0.1"
 
 
 def ask(authorizer, token, now, result, client=PROMETHEUS):
@@ -69,7 +70,9 @@ def test_a_revoked_token_does_not_come_back_in_an_outage():
 
 @pytest.mark.parametrize(("clients", "rate"), [(1, REVIEWS_OF_CLIENT), (1000, REVIEWS)])
 def test_a_flood_of_unknown_tokens_is_bounded_and_keeps_no_known_one_out(clients, rate):
-    authorizer, seconds, reviews = Authorizer(), 200, 0
+    authorizer = Authorizer()
+    seconds = 200
+    reviews = 0
     ask(authorizer, GOOD, 0, AuthResult.ALLOWED)
     for number in range(seconds * 20):
         now = number / 20
@@ -109,7 +112,8 @@ def test_a_flood_does_not_lock_out_the_next_token_of_a_known_address(reviews_end
 
 
 def test_only_the_latest_addresses_with_an_allowed_token_are_known():
-    authorizer, others = Authorizer(), [f"198.18.1.{number}" for number in range(MAX_KNOWN)]
+    authorizer = Authorizer()
+    others = [f"198.18.1.{number}" for number in range(MAX_KNOWN)]
     for client in others:
         ask(authorizer, GOOD, 0.0, AuthResult.ALLOWED)
         ask(authorizer, GOOD, 0.0, AuthResult.ALLOWED, client)

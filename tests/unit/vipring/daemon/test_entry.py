@@ -161,7 +161,8 @@ def test_a_port_in_use_and_no_cluster_are_one_line(tmp_path: Path) -> None:
 
 
 def test_leaves_of_nested_groups() -> None:
-    first, second = ValueError("a"), OSError("b")
+    first = ValueError("a")
+    second = OSError("b")
     assert leaves(ExceptionGroup("x", [ExceptionGroup("y", [first]), second])) == [first, second]
     assert leaves(first) == [first]
 

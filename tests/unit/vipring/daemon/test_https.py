@@ -72,7 +72,9 @@ async def serving(**options):
 
 def unverified(version=ssl.TLSVersion.TLSv1_3):
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode, context.maximum_version = False, ssl.CERT_NONE, version
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    context.maximum_version = version
     return context
 
 
@@ -200,7 +202,9 @@ async def test_only_a_bearer_token_is_reviewed_and_only_metrics_are_served(revie
 
 @pytest.mark.system
 async def test_a_busy_port_is_one_line_and_is_opened_once_it_is_free(monkeypatch):
-    tries, listen, registry = [], https.listen, CollectorRegistry()
+    tries = []
+    listen = https.listen
+    registry = CollectorRegistry()
     monkeypatch.setattr(https, "RETRY_S", 0.01)
     monkeypatch.setattr(https, "listen", lambda *place: tries.append(place) or listen(*place))
     with capture_logs() as lines, socket.create_server((HOST, 0)) as taken:
@@ -286,7 +290,8 @@ async def test_without_plain_metrics_a_new_speaker_finds_the_bgp_sessions_in_sta
     ids=["no TLS", "no HTTP", "404", "401", "200"],
 )
 async def test_an_ended_connection_frees_its_buffers_without_a_full_collection(monkeypatch, sent, reset):
-    alive, made = weakref.WeakSet(), sslproto.SSLProtocol.connection_made
+    alive = weakref.WeakSet()
+    made = sslproto.SSLProtocol.connection_made
     monkeypatch.setattr(
         sslproto.SSLProtocol, "connection_made", lambda one, to: alive.add(one) or made(one, to)
     )

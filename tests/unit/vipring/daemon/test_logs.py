@@ -19,12 +19,14 @@ from vipring.daemon.logs import Repeats, configure, rfc3339
 def out() -> Iterator[io.BytesIO]:
     stream = io.BytesIO()
     root = logging.getLogger()
-    handlers, level = root.handlers[:], root.level
+    handlers = root.handlers[:]
+    level = root.level
     configure(stream, node="n1")
     yield stream
     structlog.reset_defaults()
     structlog.contextvars.clear_contextvars()
-    root.handlers[:], root.level = handlers, level
+    root.handlers[:] = handlers
+    root.level = level
 
 
 def lines(stream: io.BytesIO) -> list[dict[str, object]]:

@@ -78,7 +78,8 @@ async def test_probes_say_what_is_missing() -> None:
 @pytest.mark.system
 @pytest.mark.parametrize("missing", [None, "waiting for the ring"])
 async def test_the_kubelets_probe_gets_the_usual_answer_without_the_parser(missing, monkeypatch) -> None:
-    parsed, parse = [], Connection.handle_events
+    parsed = []
+    parse = Connection.handle_events
     monkeypatch.setattr(Connection, "handle_events", lambda self: parsed.append(1) or parse(self))
     async with served(pages(missing)) as client:
         kubelet = await client.get("/readyz", headers={"Connection": "close"})
@@ -106,7 +107,9 @@ def test_a_queue_of_connections_is_accepted_in_turns_and_the_abandoned_ones_are_
 
 @pytest.mark.system
 async def test_without_free_descriptors_a_waiting_client_costs_one_attempt_and_is_served_later(monkeypatch):
-    loop, accept, failures = asyncio.get_running_loop(), socket.socket.accept, []
+    loop = asyncio.get_running_loop()
+    accept = socket.socket.accept
+    failures = []
 
     def short_of_descriptors(_):
         loop.call_soon(setattr, socket.socket, "accept", accept)
@@ -256,8 +259,10 @@ async def test_probes_are_answered_however_many_do_not_read_what_they_asked_for(
 
 @pytest.mark.system
 async def test_malformed_requests_cost_few_lines_which_name_the_client():
-    out, root = io.BytesIO(), logging.getLogger()
-    handlers, level = root.handlers[:], root.level
+    out = io.BytesIO()
+    root = logging.getLogger()
+    handlers = root.handlers[:]
+    level = root.level
     configure(out)
     try:
         with listen("127.0.0.1", 0) as listener:
@@ -271,7 +276,8 @@ async def test_malformed_requests_cost_few_lines_which_name_the_client():
     finally:
         structlog.reset_defaults()
         structlog.contextvars.clear_contextvars()
-        root.handlers[:], root.level = handlers, level
+        root.handlers[:] = handlers
+        root.level = level
     lines = [json.loads(line) for line in out.getvalue().splitlines()]
     assert [(line["msg"], line["client"]) for line in lines] == [
         ("Invalid HTTP request received.", "127.0.0.1")
@@ -401,7 +407,8 @@ async def test_large_pages_are_not_kept_beside_each_other():
 
 
 async def test_a_build_that_is_abandoned_is_followed_by_a_rest_too(monkeypatch):
-    clock, rests = SimpleNamespace(monotonic=lambda: 0.0), []
+    clock = SimpleNamespace(monotonic=lambda: 0.0)
+    rests = []
     monkeypatch.setattr("vipring.daemon.server.time", clock)
     kept = PageCache(kept_s=1000.0)
 
@@ -423,7 +430,8 @@ async def test_a_build_that_is_abandoned_is_followed_by_a_rest_too(monkeypatch):
 @pytest.mark.system
 @pytest.mark.parametrize("path", ["/members?after=1", "/status", "/status?view=brief", "/journal"])
 async def test_a_request_ends_with_its_connection(path, caplog):
-    began, ended = anyio.Event(), anyio.Event()
+    began = anyio.Event()
+    ended = anyio.Event()
 
     async def page(_params):
         began.set()
@@ -443,7 +451,8 @@ async def test_a_request_ends_with_its_connection(path, caplog):
 
 @pytest.mark.system
 async def test_a_request_that_waits_has_ended_without_an_error_when_the_server_has(caplog):
-    began, ended = anyio.Event(), anyio.Event()
+    began = anyio.Event()
+    ended = anyio.Event()
 
     async def page(_params):
         began.set()
@@ -476,7 +485,8 @@ async def test_a_lookup_holds_no_page_back_and_no_page_holds_the_metrics_back():
         await done.wait()
         return b"{}"
 
-    speaker, done = Speaker(SpeakerOptions(node_name="n1"), Process()), anyio.Event()
+    speaker = Speaker(SpeakerOptions(node_name="n1"), Process())
+    done = anyio.Event()
     speaker._watches.lookup.client = SimpleNamespace(list_page=list_page)
     shown = replace(
         pages(None), status=speaker.status, prepare_status=speaker.prepare_status, journal=journal

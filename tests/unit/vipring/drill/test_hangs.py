@@ -153,7 +153,8 @@ def gateway(hangs, released):
 
 async def test_a_drill_outlasts_a_hang_and_reports_its_504(monkeypatch):
     """The server ends the hang only when the drill says that nothing else is left to wait for."""
-    hangs, released = threading.Semaphore(0), threading.Event()
+    hangs = threading.Semaphore(0)
+    released = threading.Event()
 
     def tell(line):
         if line.startswith("waiting for unanswered requests"):

@@ -9,7 +9,8 @@ from vipring.drill.ports import SourcePorts
 
 @pytest.mark.system
 def test_no_port_is_used_twice_although_each_is_free_again():
-    ports, used = SourcePorts(), []
+    ports = SourcePorts()
+    used = []
     for _ in range(3000):
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
             ports.bind(sock)

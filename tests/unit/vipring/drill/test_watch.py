@@ -65,7 +65,8 @@ async def test_answers_from_before_the_move_do_not_end_the_watch(scripted):
 
 
 async def test_failures_are_told_while_they_last(scripted):
-    client, told = scripted(9), []
+    client = scripted(9)
+    told = []
     async with watch.progress(client, told.append):
         while client.settled < 30:
             await anyio.lowlevel.checkpoint()
@@ -78,7 +79,9 @@ async def test_failures_are_told_while_they_last(scripted):
 @pytest.mark.parametrize(("ends_at", "ages"), [(20, []), (32, [18, 23, 28])])
 async def test_it_waits_only_while_a_request_of_the_drill_is_pending(scripted, ends_at, ages):
     """The first and the last request never end, but they were sent before and after the measurement."""
-    client, told, hung = scripted(), [], Wait(ends_at - 2, "HTTP 504")
+    client = scripted()
+    told = []
+    hung = Wait(ends_at - 2, "HTTP 504")
     client.settled = 20.0
     client.snapshot = lambda: Answers(
         1, {0: 0.0, 1: 2.0, 2: 19.0}, ended={1: hung} if client.settled >= ends_at else {}

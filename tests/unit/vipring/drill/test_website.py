@@ -142,7 +142,8 @@ def test_the_request_goes_to_the_address_and_names_the_host(address):
     ],
 )
 def test_https_names_the_host_and_verifies_it(tmp_path, host, trust, expected):
-    root, names = issue("root"), []
+    root = issue("root")
+    names = []
     (tmp_path / "ca").write_bytes(root.pem)
     named = x509.SubjectAlternativeName([x509.DNSName("shop.test")])
     tls = issue("shop", root, ca=False, host="", more=(named,)).server_context()

@@ -19,7 +19,8 @@ ROUTERS = {QUICK: Router(hold_time_s=9), SLOW: Router(hold_time_s=90)}
 def addresses(snapshot=None, **configured):
     """With a snapshot vipring runs. `configured` describes the announcement of VIP."""
     found = topology(routers=ROUTERS, announcements={VIP: Announcement(**configured)} if configured else {})
-    have, snapshot = installation(kind="vipring" if snapshot else "planned"), snapshot or Snapshot()
+    have = installation(kind="vipring" if snapshot else "planned")
+    snapshot = snapshot or Snapshot()
     return Addresses(snapshot, found, have, Steps(snapshot, found, have, ()))
 
 

@@ -280,7 +280,8 @@ SCREENS = {
 
 @pytest.mark.parametrize("name", SCREENS)
 def test_the_screen(name):
-    found, screens = SCREENS[name](), []
+    found = SCREENS[name]()
+    screens = []
     for everything in (False, True):
         out = io.StringIO()
         show(

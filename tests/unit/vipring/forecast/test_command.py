@@ -99,7 +99,8 @@ def test_the_first_screen_fits_and_names_stay_text(saved, metallb):
         world.run(key, f"n{number % 12 + 1}", **shape).ingress(f"{'c' * 200}{number}.test", key)
     world.ingress("z\x1b[2J[red]", "z/absent")
     world.unread = {kind: kind * 30 for kind in ("HTTPRoutes", "IngressRoutes", "version")}
-    lines, everything = saved(world).stdout.splitlines(), saved(world, "--all").stdout
+    lines = saved(world).stdout.splitlines()
+    everything = saved(world, "--all").stdout
     assert (len(lines) <= 30, max(map(len, lines)) <= 80) == (True, True)
     assert everything.count(".test ") >= 29
     assert (r"z\x1b[2J[red]" in everything, "\x1b" in everything) == (True, False)
@@ -141,7 +142,8 @@ def outages(*words):
 
 @pytest.mark.system
 def test_a_bundle_gives_the_same_forecast_and_has_no_variables(api, tmp_path):
-    file, live = tmp_path / "bundle.json.gz", outages("--kubeconfig", api.kubeconfig)
+    file = tmp_path / "bundle.json.gz"
+    live = outages("--kubeconfig", api.kubeconfig)
     run("doctor", "--kubeconfig", api.kubeconfig, "--bundle", file)
     assert (live[DIRECT], live[SITE], outages("--from", file)) == ("7m", "10s", live)
     assert b"hunter2" not in gzip.decompress(file.read_bytes())

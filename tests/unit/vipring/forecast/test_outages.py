@@ -339,7 +339,8 @@ def test_each_port_has_its_own_endpoints(service):
     world = World().run(DIRECT, service=service)
     piece = world.lists["endpointslices"][DIRECT]
     piece["ports"] = [{"name": "web"}]
-    ports, labels = [{"name": "web"}, {"name": "admin"}], piece["metadata"]["labels"]
+    ports = [{"name": "web"}, {"name": "admin"}]
+    labels = piece["metadata"]["labels"]
     world.put("endpointslices", f"{DIRECT}-b", labels, ports=ports, endpoints=[piece["endpoints"].pop()])
     today = world.row(DIRECT).today
     assert (today.outage, today.nodes) == ("7m", ["n3"])

@@ -20,7 +20,8 @@ from vipring.health.topology import Announcement, Router, Site
 
 VIP, SECOND_VIP, ROUTER = "198.19.1.0", "2001:2::1", "198.18.0.1:179"
 ANNOUNCED = {VIP: Announcement(candidates=("n1", "n2")), SECOND_VIP: Announcement(candidates=("n3", "n2"))}
-ROW, SITE_ROW = ("service", APP), ("site", "shop.test")
+ROW = ("service", APP)
+SITE_ROW = ("site", "shop.test")
 TWO = backend(pod("n1"), pod("n2"))
 SPEAKERS = (Speaker(node="n1", pod=PodFacts()),)
 
@@ -35,7 +36,8 @@ def site(**fields):
 
 class Case:
     def __init__(self, *services, have=None, speakers=SPEAKERS, **fields):
-        snapshot, have = Snapshot(speakers=speakers, services=services), have or installation()
+        snapshot = Snapshot(speakers=speakers, services=services)
+        have = have or installation()
         found = topology(**{"backends": {APP: TWO}, "announcements": ANNOUNCED} | fields)
         self.steps = Steps(snapshot, found, have, ())
         self.paths = Paths(snapshot, found, have, self.steps)
@@ -149,7 +151,8 @@ def test_the_reporter_changes_nothing_for_metallb():
 
 
 def test_a_routers_step_removes_its_risk_from_the_rows_that_have_it():
-    router, routed = Router(hold_time_s=90), Announcement(routing_nodes=("n1", "n2"), routers=(ROUTER,))
+    router = Router(hold_time_s=90)
+    routed = Announcement(routing_nodes=("n1", "n2"), routers=(ROUTER,))
     case = Case(service(), announcements={VIP: routed}, routers={ROUTER: router}, dns=(APP,))
     assert case.told() == ["90s holdTime n1,n2", "2s relay n1,n2"]
     assert case.after(case.steps.hold_time("198.18.0.1", router)) == {ROW: ["2s relay n1,n2"]}

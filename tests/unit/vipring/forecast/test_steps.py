@@ -22,7 +22,8 @@ from tests.unit.vipring.forecast.world import (
 )
 from vipring.forecast.document import forecast
 
-HELM, FLUX = {"meta.helm.sh/release-name": "store"}, "helm.toolkit.fluxcd.io/name"
+HELM = {"meta.helm.sh/release-name": "store"}
+FLUX = "helm.toolkit.fluxcd.io/name"
 
 
 def patch(step):

@@ -41,9 +41,12 @@ class World(Applications):
 
     def __init__(self, nodes=3, *, reporters=("n1", "n2"), servers=ALL, metallb=False, flags=(), dead=()):
         super().__init__(Cluster(nodes, 3, routed=3, reporters=reporters, dead=dead), servers)
-        self.metallb, self.unread, self.kube_proxy = metallb, {}, None
+        self.metallb = metallb
+        self.unread = {}
+        self.kube_proxy = None
         self.cilium = None
-        self.edit, self.sees_autoscalers = lambda status: status, True
+        self.edit = lambda status: status
+        self.sees_autoscalers = True
         self.addresses = {row.services[0]: row.address for row in self.cluster.rows}
         program = {"image": "metallb/speaker:v0.16.2"} if metallb else {"args": ["speaker", *flags]}
         self.speaker = {"name": "speaker", "env": [{"name": "METALLB_ML_BIND_ADDR"}], **program}
@@ -100,7 +103,8 @@ class World(Applications):
         )
 
     def snapshot(self):
-        listed, made = self._listed(), self.cluster.snapshot()
+        listed = self._listed()
+        made = self.cluster.snapshot()
         services = convert(list(self.lists["services"].values()), list[DetailedService])
         made = replace(
             made,

@@ -74,7 +74,8 @@ BESIDE = {
         edited(WORKS, {"shares": trials(0, 5, 0), "service": "a/next"}),
     ),
 }
-NODE_PORT, SOME = {"node_outcome": "connected"}, {"repeats": 4, "failures": 2}
+NODE_PORT = {"node_outcome": "connected"}
+SOME = {"repeats": 4, "failures": 2}
 ENDINGS = {
     "timeout": {},
     "timeout, but the NodePort works": NODE_PORT | {"failures": 1},

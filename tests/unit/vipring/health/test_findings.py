@@ -316,7 +316,8 @@ def test_a_machine_that_answers_for_many_addresses_is_one_finding() -> None:
 @pytest.mark.parametrize("skew_s", [0, 3600, -3600])
 @pytest.mark.parametrize(("age_s", "kind"), [(1, "AddressMoving"), (10, "TwoOwners")])
 def test_two_owners_count_only_after_a_move_whatever_the_clocks(age_s, kind, skew_s) -> None:
-    known, clock = snapshot(3, 30), Cluster(now=NOW + timedelta(seconds=skew_s))
+    known = snapshot(3, 30)
+    clock = Cluster(now=NOW + timedelta(seconds=skew_s))
     claim = ClaimStatus("announcing", "silence", since=clock.ago(age_s))
     taken = replace(known.heard()["n1"].vips[0], owner="n2", claim=claim)
     known = says(known, "n2", now=clock.ago(), vips=lambda vips: (*vips, taken))

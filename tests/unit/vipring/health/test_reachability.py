@@ -124,7 +124,8 @@ def test_a_speaker_that_answers_and_is_taken_for_dead_is_cut_off(seconds, expect
 )
 def test_a_lone_speaker_is_isolated_if_it_does_not_hear_the_owner_on_the_wire_either(state, age_s, kind):
     cluster = Cluster(3, 30)
-    known, claim = cluster.snapshot(), ClaimStatus(state, "silence", since=cluster.ago(age_s))
+    known = cluster.snapshot()
+    claim = ClaimStatus(state, "silence", since=cluster.ago(age_s))
     taken = replace(known.heard()["n1"].vips[0], owner="n3", claim=claim, announcing=state == "announcing")
     missed = tuple(OutsiderStatus(node, "", problem("both")) for node in ("n1", "n2"))
     known = says(

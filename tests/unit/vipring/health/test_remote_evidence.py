@@ -62,7 +62,8 @@ def test_an_owner_that_is_heard_but_hears_nothing_is_remote():
 
 
 def test_an_ipv6_address_is_judged_by_what_the_ndp_responder_hears():
-    address, home = "2001:2:0:1::80", on("n1", "2001:2:0:1::11/64", responder="ndp")
+    address = "2001:2:0:1::80"
+    home = on("n1", "2001:2:0:1::11/64", responder="ndp")
     deaf = on("n3", "2001:2:0:2::13/64", responder="ndp")
     assert remote(home, deaf, owned(address, "n3")) == [(address, False)]
     assert remote(home, owned(address, "n3")) == []

@@ -247,7 +247,8 @@ def without_relay(api):
 def test_the_endpoints_of_a_dead_node_are_an_error_until_kubernetes_removes_them(tmp_path) -> None:
     async def follow(api):
         async with collector(Where(kubeconfig=api.kubeconfig)) as opened:
-            first = known = await opened.snapshot()
+            first = await opened.snapshot()
+            known = first
             api.serving = ("n1",)
             with anyio.fail_after(30):
                 while known.endpoints:

@@ -154,7 +154,8 @@ class Installation:
         )
 
     def _rbac(self):
-        owner, space = "metallb" if self.helm else "metallb-system", self.namespace
+        owner = "metallb" if self.helm else "metallb-system"
+        space = self.namespace
         for part in ("controller", "speaker"):
             yield thing("ServiceAccount", space, self.name(part))
         for kind, name, part, rules in (
@@ -217,11 +218,9 @@ class Installation:
             "METALLB_ML_BIND_ADDR": field("status.podIP"),
             "METALLB_ML_LABELS": ",".join(map("=".join, self.labels("speaker").items())),
         }
-        secret, mounts, pod = (
-            self.name("memberlist"),
-            [],
-            {"hostNetwork": True, "terminationGracePeriodSeconds": 2},
-        )
+        secret = self.name("memberlist")
+        mounts = []
+        pod = {"hostNetwork": True, "terminationGracePeriodSeconds": 2}
         container = {
             "args": self.flags,
             "securityContext": {"capabilities": {"drop": ["ALL"], "add": ["NET_RAW"]}},

@@ -99,7 +99,8 @@ def test_helm_replaces_no_pod_for_another_spelling_or_under_on_delete():
     paper = migrated()
     speaker, controller = deepcopy((paper.speaker, paper.controller))
     controller.container["resources"]["limits"]["memory"] = "0.5Gi"
-    speaker.container["image"], speaker.tree["spec"]["updateStrategy"] = "other", {"type": "OnDelete"}
+    speaker.container["image"] = "other"
+    speaker.tree["spec"]["updateStrategy"] = {"type": "OnDelete"}
     assert not rollouts.of_chart(paper.objects, {"speaker": speaker, "controller": controller})
     controller.tree["spec"]["replicas"] = 3
     assert rollouts.of_chart(paper.objects, {"controller": controller})

@@ -74,10 +74,8 @@ def test_a_new_speaker_needs_its_sessions_and_its_routes(before, advertisement):
 
 def test_status_objects_show_the_sessions_where_metrics_cannot_be_read():
     result = planned(BGP, PEER)
-    terms, baseline = (
-        StatusTerms((), {"router": ROUTER}, announcements.routed(result)),
-        baseline_of(result, WORKING),
-    )
+    terms = StatusTerms((), {"router": ROUTER}, announcements.routed(result))
+    baseline = baseline_of(result, WORKING)
     assert not unmet(baseline, {"n1": by_status("bgp", "router", ours=True, terms=terms)}, "n1")
     assert unmet(baseline, {"n1": by_status("bgp", "other", ours=True, terms=terms)}, "n1")
 
@@ -94,7 +92,8 @@ def test_an_address_on_layer_2_is_missed_whichever_node_was_replaced():
 
 
 def test_what_was_missing_before_is_excused_but_not_in_a_second_run():
-    result, reports = planned(BGP, PEER), WORKING | {"n1": speaker(up=False, ours=True)}
+    result = planned(BGP, PEER)
+    reports = WORKING | {"n1": speaker(up=False, ours=True)}
     first = baseline_of(result, reports)
     assert not unmet(first, reports, "n1")
     refusals, (note,) = announcements.routers_down(first, reports)
@@ -104,7 +103,8 @@ def test_what_was_missing_before_is_excused_but_not_in_a_second_run():
 
 
 def test_a_router_that_is_down_for_all_must_be_skipped():
-    result, reports = planned(BGP, PEER), dict.fromkeys(NODES, speaker("bgp", up=False))
+    result = planned(BGP, PEER)
+    reports = dict.fromkeys(NODES, speaker("bgp", up=False))
     (refusal,), _ = announcements.routers_down(baseline_of(result, reports), reports)
     assert refusal.endswith(f"--skip-peer {ROUTER}")
     assert announcements.routers_down(baseline_of(result, reports, skipped_peers=[ROUTER]), reports) == (
@@ -150,7 +150,8 @@ def test_a_session_that_is_down_is_named_with_its_last_error(place, router):
 
 
 def test_a_second_run_excuses_no_address_on_layer_2():
-    result, silent = planned(LAYER2), dict.fromkeys(NODES, speaker())
+    result = planned(LAYER2)
+    silent = dict.fromkeys(NODES, speaker())
     owner = result.owners[VIP].node
     other = next(node for node in NODES if node != owner)
     first = baseline_of(result, silent)
@@ -188,8 +189,10 @@ def test_a_dead_session_does_not_excuse_another_with_the_same_router(second, bef
 
 
 def test_a_session_that_was_down_is_excused_on_a_node_outside_the_plan():
-    result, reports = planned(BGP, PEER), WORKING | {"excluded": speaker(up=False)}
-    status, baseline = status_of([f"{ROUTER}:179"], 0), baseline_of(result, reports)
+    result = planned(BGP, PEER)
+    reports = WORKING | {"excluded": speaker(up=False)}
+    status = status_of([f"{ROUTER}:179"], 0)
+    baseline = baseline_of(result, reports)
     assert not announcements.sessions_down(status, "excluded", baseline)
     refusals, (note,) = announcements.routers_down(baseline, reports)
     assert (refusals, "down today on excluded" in note) == ([], True)

@@ -111,7 +111,8 @@ def told(plan, reports, **options):
 
 @pytest.mark.parametrize("name", REPORTS)
 def test_each_report(name):
-    reports, baseline = REPORTS[name], announcements.baseline_of(PLAN, WELL)
+    reports = REPORTS[name]
+    baseline = announcements.baseline_of(PLAN, WELL)
     record(*(lines := told(PLAN, reports)), *map(baseline.explained, baseline.unmet(reports, ["n1", "n2"])))
     for options in OPTIONS:
         record_change(f"{options}:", lines, told(PLAN, reports, **options))

@@ -37,11 +37,9 @@ from vipring.migrate.steps import (
 )
 from vipring.migrate.workloads import Workload, converted
 
-NATIVE, FRR, FRR_K8S = (
-    Installation(16, False, "native", "lb"),
-    Installation(14, True, "frr", "lb"),
-    Installation(15, True, "frr-k8s", "lb"),
-)
+NATIVE = Installation(16, False, "native", "lb")
+FRR = Installation(14, True, "frr", "lb")
+FRR_K8S = Installation(15, True, "frr-k8s", "lb")
 DAEMONS, DEPLOYMENT = "DaemonSet speaker", "Deployment controller"
 IMAGE = "mirror/vipring:1"
 
@@ -151,10 +149,13 @@ SITUATIONS = {
     "hook-again": (upgraded, hook(FRR)),
 }  # a table  # fmt: skip
 
-POD, CONTROLLER_POD = f"{DAEMONS} spec template spec", f"{DEPLOYMENT} spec template spec"
-SPEAKER, CONTROLLER = f"{POD} containers 0", f"{CONTROLLER_POD} containers 0"
+POD = f"{DAEMONS} spec template spec"
+CONTROLLER_POD = f"{DEPLOYMENT} spec template spec"
+SPEAKER = f"{POD} containers 0"
+CONTROLLER = f"{CONTROLLER_POD} containers 0"
 CHART_SPEAKER = "daemon_set spec template spec containers 0"
-PEER, DOWN = "BGPPeer router spec", {"Node n1 status": {}}
+PEER = "BGPPeer router spec"
+DOWN = {"Node n1 status": {}}
 LACKING = {f"{DAEMONS} status": {"desiredNumberScheduled": 4, "currentNumberScheduled": 3}}
 BY_HAND = {f"{DAEMONS} spec updateStrategy type": "OnDelete"}
 UNREADY = {"Pod speaker-n2 status": {}}
@@ -332,7 +333,9 @@ def shipped_leaves(kind, part):
 
 def conversion(new, old):
     """What the new workload has of neither the old nor the shipped one, and what it leaves out of each."""
-    has, had, model = leaves(new.tree), leaves(old), shipped_leaves(new.ref.kind, new.part)
+    has = leaves(new.tree)
+    had = leaves(old)
+    model = shipped_leaves(new.ref.kind, new.part)
     for verb, found in (("gets", has - had - model), ("drops", had - has), ("lacks", model - has)):
         yield from (f"  {new.part} {verb} {each}" for each in sorted(found))
 
@@ -413,7 +416,8 @@ def test_what_a_difference_changes(case):
         )
 
 
-PODS, ROLE = Pods("lb", "a=b", "n1"), Ref("Role", "lb", "a:b")
+PODS = Pods("lb", "a=b", "n1")
+ROLE = Ref("Role", "lb", "a:b")
 ACTIONS = [
     Put(thing("Role", "lb", "a:b"), new=True), Put(thing("RoleBinding", "lb", "a", roleRef={"kind": "Role"}), new=False),
     Put(thing("Secret", "lb", "a", data={"secretkey": "c2VjcmV0LWtleQ=="}), new=True), Create(thing("Secret", "lb", "a")), HandOver(ROLE, ""),

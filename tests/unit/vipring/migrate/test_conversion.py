@@ -36,7 +36,8 @@ def test_only_metallbs_controller_gets_viprings_number_of_replicas():
 
 
 def test_only_metallb_loses_tls_flags_without_an_https_port():
-    old, ours = speaker(), convert(speaker())
+    old = speaker()
+    ours = convert(speaker())
     for each in (old, ours):
         each.container["args"].append("--tls-min-version=VersionTLS13")
     assert [convert(each).flags.get("tls-min-version") for each in (old, ours)] == [None, "VersionTLS13"]

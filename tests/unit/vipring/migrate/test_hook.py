@@ -74,7 +74,8 @@ def test_crds_may_be_left_out_only_where_they_would_stay():
     paper = released()
     chart = chart_for(paper, crds=False)
     assert refusal(paper, chart).endswith("set crds.enabled=true")
-    keep, argo = {"helm.sh/resource-policy": "keep"}, {"argocd.argoproj.io/tracking-id": "metallb:x"}
+    keep = {"helm.sh/resource-policy": "keep"}
+    argo = {"argocd.argoproj.io/tracking-id": "metallb:x"}
     for annotations, stay in (
         ({}, True),
         (keep | {"meta.helm.sh/release-name": "metallb"}, True),
@@ -119,7 +120,8 @@ def test_another_secret_name_or_selector_is_refused():
     chart = chart_for(paper)
     chart.daemon_set["spec"]["selector"]["matchLabels"]["app.kubernetes.io/name"] = "vipring"
     assert "keep the release's name and nameOverride" in refusal(paper, chart)
-    chart.fullname, chart.daemon_set["metadata"]["name"] = "vipring", "vipring-speaker"
+    chart.fullname = "vipring"
+    chart.daemon_set["metadata"]["name"] = "vipring-speaker"
     assert refusal(paper, chart).endswith("set fullnameOverride=metallb")
     del paper.speaker.tree["metadata"]["annotations"]
     assert "no chart has installed: use `vipring migrate -n lb`" in refusal(paper, chart)

@@ -18,7 +18,8 @@ class Api:
     """`answer` is the Job's field manager, or the status of an error."""
 
     def __init__(self, answer):
-        self.answer, self.written = answer, []
+        self.answer = answer
+        self.written = []
 
     async def get(self, _path, _model):
         if isinstance(self.answer, int):
@@ -43,7 +44,8 @@ class Api:
     ],
 )
 def test_only_the_newest_job_from_kubectl_cleans_up(answer, refuses, written):
-    api, told = Api(answer), []
+    api = Api(answer)
+    told = []
 
     async def run():
         async with cleaning_up(api, CHART, told.append):

@@ -90,7 +90,8 @@ def test_a_foreign_role_with_a_name_of_viprings_is_not_overwritten():
 
 
 def test_a_role_without_rules_comes_back():
-    paper, ref = Paper(Installation()), Ref("Role", SPACE, "controller")
+    paper = Paper(Installation())
+    ref = Ref("Role", SPACE, "controller")
     paper.objects[ref]["rules"] = None
     assert migrated(paper).take(paper.back().actions).objects[ref]["rules"] is None
 
@@ -104,7 +105,8 @@ def test_the_controller_gets_the_lease_of_its_class():
 
 
 def test_the_rings_secret_is_taken_from_the_controller():
-    paper, ref = Paper(Installation()), Ref("Secret", SPACE, "memberlist")
+    paper = Paper(Installation())
+    ref = Ref("Secret", SPACE, "memberlist")
     paper.objects[ref]["metadata"]["ownerReferences"] = [{"kind": "Deployment", "name": "controller"}]
     assert Patch(ref, {"metadata": {"ownerReferences": None}}) in paper.forward().actions
 
@@ -138,7 +140,8 @@ def test_the_frr_configuration_of_a_node_without_a_speaker_goes_last():
 
 
 def test_a_rollback_keeps_a_new_crd_that_may_hold_configuration():
-    paper, ref = Paper(Installation()), Ref(CRD, "", "communities.metallb.io")
+    paper = Paper(Installation())
+    ref = Ref(CRD, "", "communities.metallb.io")
     del paper.objects[ref]
     assert ref in migrated(paper).take(paper.back().actions).objects
 
@@ -201,6 +204,7 @@ def test_roles_that_are_folded_into_one_repeat_no_rule():
 
 
 def test_no_rule_is_folded_into_a_role_outside_the_release():
-    ours, (role, binding) = granted("a", rule("", "pods")), granted("theirs")
+    ours = granted("a", rule("", "pods"))
+    (role, binding) = granted("theirs")
     binding["metadata"]["annotations"] = RELEASE
     assert folded(ours, [role, binding]) == stored(ours)

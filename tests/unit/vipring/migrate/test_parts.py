@@ -325,7 +325,8 @@ def test_a_dry_run_that_fails_for_both_pods_gives_a_note():
     cluster = stored(
         [thing("Namespace", "", "lb", {"labels": {"pod-security.kubernetes.io/enforce": "baseline"}})]
     )
-    move, (rollout,) = Move(), rollouts.of_chart({}, {"controller": Workload(CONTROLLER)})
+    move = Move()
+    (rollout,) = rollouts.of_chart({}, {"controller": Workload(CONTROLLER)})
     admission.check_dry_run(move, cluster, rollout, "denied", "denied")
     assert (move.refusals, move.notes) == (
         [],

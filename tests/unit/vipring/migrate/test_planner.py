@@ -118,7 +118,8 @@ def test_an_upgrade_waits_for_a_node_that_is_down_only_without_the_lease(flag, s
     paper.controller.tree["spec"]["strategy"] = {"type": "Recreate"}
     paper.controller.container["args"].append(f"--require-lease={flag}")
     (pod,) = paper.controller.pods(paper.objects).values()
-    pod["spec"]["nodeName"], paper.objects[Ref("Node", "", "n2")]["status"] = "n2", {}
+    pod["spec"]["nodeName"] = "n2"
+    paper.objects[Ref("Node", "", "n2")]["status"] = {}
     move = paper.forward("mirror/vipring:2")
     (put,) = (each for each in move.actions if isinstance(each, Put) and each.tree["kind"] == "Deployment")
     assert put.tree["spec"]["strategy"]["type"] == strategy
@@ -227,7 +228,8 @@ def test_frr_k8s_stops_announcing_node_by_node(shared):
     ],
 )
 def test_peers_keep_their_families(minor, mode, pool, peer, both):
-    paper, ref = Paper(Installation(minor, mode=mode)), Ref("BGPPeer", SPACE, "router")
+    paper = Paper(Installation(minor, mode=mode))
+    ref = Ref("BGPPeer", SPACE, "router")
     paper.add("IPAddressPool", "second", spec={"addresses": [pool]})
     paper.objects[ref]["spec"] |= peer
     assert moved(paper).objects[ref]["spec"].get("dualStackAddressFamily", False) == both
@@ -347,7 +349,8 @@ def test_a_taint_that_came_after_the_speaker_is_tolerated_or_its_node_skipped():
 def test_a_controller_on_a_dead_node_would_keep_the_next_from_starting():
     paper = moved(Paper(Installation()))
     (pod,) = paper.controller.pods(paper.objects).values()
-    pod["spec"]["nodeName"], paper.objects[Ref("Node", "", "n2")]["status"] = "n2", {}
+    pod["spec"]["nodeName"] = "n2"
+    paper.objects[Ref("Node", "", "n2")]["status"] = {}
     assert "delete pod --force" in paper.back().refusals[0]
 
 
@@ -429,7 +432,8 @@ def test_the_way_back_waits_for_no_speaker_that_the_move_has_not_touched():
 
 
 def test_an_upgrade_spares_an_frr_k8s_that_the_user_has_installed_since():
-    paper, ref = Paper(Installation(mode="frr-k8s")), Ref("DaemonSet", SPACE, "frr-k8s-daemon")
+    paper = Paper(Installation(mode="frr-k8s"))
+    ref = Ref("DaemonSet", SPACE, "frr-k8s-daemon")
     daemon = paper.objects[ref]
     moved(paper).objects[ref] = daemon
     paper.add("FRRConfiguration", "mine")

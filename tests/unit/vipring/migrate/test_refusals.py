@@ -75,7 +75,8 @@ def test_speakers_under_on_delete_do_not_hide_the_controllers_rollout():
     paper = Paper(Installation())
     paper.speaker.container["args"].insert(0, "speaker")
     speaker, controller = deepcopy((paper.speaker, paper.controller))
-    speaker.tree["spec"]["updateStrategy"], controller.container["image"] = {"type": "OnDelete"}, "other"
+    speaker.tree["spec"]["updateStrategy"] = {"type": "OnDelete"}
+    controller.container["image"] = "other"
     found = rollouts.of_chart(paper.objects, {"speaker": speaker, "controller": controller})
     assert [each.part for each in found] == ["controller"]
 
@@ -148,7 +149,8 @@ def test_a_first_installation_may_leave_out_crds_that_no_release_owns():
 @pytest.mark.parametrize("ours", [False, True])
 def test_frr_k8s_frees_its_quota_only_in_an_upgrade_from_metallb(ours):
     paper = Paper(Installation(helm=True, mode="frr-k8s"))
-    chart, pods = chart_for(paper), Workload(paper.objects[FRR]).pods(paper.objects)
+    chart = chart_for(paper)
+    pods = Workload(paper.objects[FRR]).pods(paper.objects)
     if ours:
         paper.objects[paper.speaker.ref] = chart.daemon_set
     assert prepare(paper.objects, chart, "").ending & pods.keys() == (set() if ours else pods.keys())

@@ -47,14 +47,16 @@ def test_a_manifest_without_crds_keeps_those_of_the_cluster():
 
 
 def test_the_crd_of_address_pools_and_foreign_daemon_sets_are_only_brought_back():
-    old, logs = Installation(13, True, "native", "lb"), thing("DaemonSet", "lb", "logs")
+    old = Installation(13, True, "native", "lb")
+    logs = thing("DaemonSet", "lb", "logs")
     metallb = manifest(old, logs).metallb(Paper(old).objects, "lb")
     assert {OLD_POOLS, Ref("DaemonSet", "lb", "logs")} <= stored(metallb.leftovers).keys()
     assert metallb.frr_daemons == []
 
 
 def test_an_frr_k8s_stays_that_the_manifest_uses_but_does_not_bring():
-    cluster, to = Paper(WITH_FRR_K8S).objects, manifest(WITH_FRR_K8S, without=FRR)
+    cluster = Paper(WITH_FRR_K8S).objects
+    to = manifest(WITH_FRR_K8S, without=FRR)
     assert to.surplus(cluster, to.metallb(cluster, "lb")) == []
 
 
@@ -100,6 +102,7 @@ def test_one_daemon_set_of_vipring_spoils_the_manifest():
 
 
 def test_nulls_are_dropped_at_any_depth():
-    paper, hooks = Paper(NATIVE), thing(WEBHOOKS, "", "hooks", webhooks=[{"name": "a", "rules": None}])
+    paper = Paper(NATIVE)
+    hooks = thing(WEBHOOKS, "", "hooks", webhooks=[{"name": "a", "rules": None}])
     objects = rendered.read("file", text(paper.speaker.tree, paper.controller.tree, hooks), "lb").objects
     assert [tree["webhooks"] for tree in of_kind(objects, WEBHOOKS).values()] == [[{"name": "a"}]]

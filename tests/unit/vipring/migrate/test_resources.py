@@ -11,7 +11,8 @@ EXAMPLE = {"cpu": "100m", "memory": "100Mi"}
 
 def moved(speaker, controller):
     paper = Paper(Installation())
-    paper.speaker.container["resources"], paper.controller.container["resources"] = speaker, controller
+    paper.speaker.container["resources"] = speaker
+    paper.controller.container["resources"] = controller
     move = paper.forward()
     paper.take(move.actions)
     return paper.speaker.container["resources"], paper.controller.container["resources"], move.notes

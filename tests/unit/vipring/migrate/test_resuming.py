@@ -15,7 +15,8 @@ from vipring.migrate.steps import Delete, End, Established, Put, Ready
 from vipring.migrate.workloads import Workload, node_of
 
 SPACE = "metallb-system"
-NATIVE, WITH_FRR_K8S = Installation(), Installation(mode="frr-k8s")
+NATIVE = Installation()
+WITH_FRR_K8S = Installation(mode="frr-k8s")
 FRR = Ref("DaemonSet", SPACE, "frr-k8s-daemon")
 ON_DELETE = {"type": "OnDelete"}
 CHECKS = [f"Check the speaker on {node}" for node in NODES]

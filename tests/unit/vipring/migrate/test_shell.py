@@ -19,7 +19,8 @@ def take(monkeypatch):
     """Takes a move over `nodes`. `report` and `plan` get the number of replaced nodes. Returns who was asked."""
 
     def run(nodes, baseline, report, plan=None):
-        replaced, asked = [], []
+        replaced = []
+        asked = []
 
         async def reports(pods, _):
             found = [pod["spec"]["nodeName"] for pod in pods]

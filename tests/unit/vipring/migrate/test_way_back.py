@@ -59,7 +59,8 @@ def moved():
 
 @pytest.mark.parametrize("way", [lambda: moved().back(), lambda: back(upgraded())], ids=["saved", "chart"])
 def test_no_speaker_goes_before_the_webhook_works_and_the_last_node_has_its_sessions(way):
-    move, order = way(), []
+    move = way()
+    order = []
     for action in move.actions:
         match action:
             case Ready(pods) if "statuscleaner" in pods.labels:
@@ -86,7 +87,8 @@ def test_sessions_that_cannot_be_read_get_a_note(start):
 
 
 def test_helm_finds_all_objects_as_its_own_and_replaces_no_pod():
-    paper, start = upgraded(), Paper(DEFAULT)
+    paper = upgraded()
+    start = Paper(DEFAULT)
     paper.take(back(paper).actions)
     assert paper.images() == start.images()
     for ref, tree in rendered.read("file", manifest().encode(), "lb").objects.items():
@@ -98,7 +100,8 @@ def test_helm_finds_all_objects_as_its_own_and_replaces_no_pod():
 
 def test_after_any_action_the_way_back_goes_on():
     paper = upgraded()
-    actions, objects = back(paper).actions, deepcopy(paper.objects)
+    actions = back(paper).actions
+    objects = deepcopy(paper.objects)
     for taken in range(1, len(actions), 3):
         paper.objects = deepcopy(objects)
         paper.take(actions[:taken])
@@ -194,7 +197,8 @@ def test_an_frr_k8s_that_others_need_stays(why):
 
 
 def test_an_object_of_another_release_is_not_corrected():
-    paper, ref = upgraded(), Ref("ConfigMap", "lb", "metallb-excludel2")
+    paper = upgraded()
+    ref = Ref("ConfigMap", "lb", "metallb-excludel2")
     paper.take(back(paper).actions)
     paper.objects[ref]["metadata"]["annotations"] = dict.fromkeys(RELEASE, "other")
     paper.objects[ref]["data"] = {"theirs": "yes"}
@@ -284,7 +288,9 @@ class FRRK8s:
     """Like the real one, it renews its BGPSessionState objects only when the node's FRRNodeState changes."""
 
     def __init__(self, comes_up):
-        self.comes_up, self.state, self.annotations = comes_up, "Connect", {}
+        self.comes_up = comes_up
+        self.state = "Connect"
+        self.annotations = {}
 
     async def list(self, path, _model, label_selector):
         assert (path.split("/")[-2:], label_selector) == (
@@ -308,10 +314,8 @@ def test_the_move_asks_frr_k8s_to_look_again(monkeypatch, comes_up):
     monkeypatch.setattr(shell, "Survey", lambda *_: SimpleNamespace(addresses=addresses))
     monkeypatch.setattr(shell, "_SURVEY_S", 0)
     routers = frozenset(Item(SESSION, "n1", name) for name in ("198.18.0.1", "2001:2::1"))
-    move, api = (
-        Move(steps=[Step("n1", [Established("lb", "n1")])], baseline=Baseline(routers)),
-        FRRK8s(comes_up),
-    )
+    move = Move(steps=[Step("n1", [Established("lb", "n1")])], baseline=Baseline(routers))
+    api = FRRK8s(comes_up)
     cluster = shell.Cluster(api, "lb", 60 if comes_up else -1, print)
     if comes_up:
         anyio.run(cluster.take, move, [])

@@ -44,7 +44,8 @@ def _nodes(services: int) -> Iterator[Tree]:
 def _services(count: int, *, namespaces: bool = False, policy: str = "Cluster") -> Iterator[Tree]:
     """Services with one ready endpoint each. As many as fill a pool are a team."""
     for number in range(count):
-        name, team = f"s{number}", number // SERVICES_A_POOL
+        name = f"s{number}"
+        team = number // SERVICES_A_POOL
         namespace = f"team-{team}" if namespaces else "default"
         spec = {"type": "LoadBalancer", "ports": [{"port": 80}], "externalTrafficPolicy": policy}
         yield _object("v1", "Service", name, namespace, labels={"team": str(team)}, spec=spec)

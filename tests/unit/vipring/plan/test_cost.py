@@ -17,7 +17,8 @@ LAYER2 = [shape for shape in SHAPES if shape != "BGP"]
 
 def planned(shape, services, *flags):
     """The output, how often Python functions were entered, and the calls of each function by name."""
-    text, profile = cluster(shape, services), cProfile.Profile()
+    text = cluster(shape, services)
+    profile = cProfile.Profile()
     said = profile.runcall(CliRunner().invoke, app, ["plan", "-f", "-", *flags], text, catch_exceptions=False)
     assert said.exit_code == (shape == "too few addresses"), said.stdout[-500:]
     entries = profile.getstats()

@@ -62,7 +62,8 @@ def test_a_deleted_configuration() -> None:
     core.set_config(None)
     speaker.take_config(read_config(None))
     assert speaker.config_error == core.config_error == "the ConfigMap is missing"
-    core.config = speaker.decider.config = None
+    core.config = None
+    speaker.decider.config = None
     core.set_config(None)
     speaker.take_config(read_config(None))
     assert speaker.config_error is core.config_error is None, "nobody can go on with an earlier one"

@@ -235,10 +235,8 @@ def test_converted_resources_say_the_same(run):
         "vipring.io/ping": "lan",
         "vipring.io/next-hops": "198.18.0.8-198.18.0.9/24",
     }
-    old, new = (
-        config_of(msgspec.convert(tree, ConfigMap)),
-        config(*yaml.safe_load_all(run("convert", [tree]))),
-    )
+    old = config_of(msgspec.convert(tree, ConfigMap))
+    new = config(*yaml.safe_load_all(run("convert", [tree])))
     assert [dataclasses.replace(each, name="") for each in new.peers] == list(old.peers)
     assert new.communities == old.communities
     for one, other in zip(old.pools, new.pools, strict=True):

@@ -26,7 +26,8 @@ NODES = [
     }
     for number in (1, 2)
 ]
-WEB, READY = install.echo_service("web"), install.echo_slice("web", ["n1"])
+WEB = install.echo_service("web")
+READY = install.echo_slice("web", ["n1"])
 CLUSTER = [*NODES, WEB, READY]
 DUAL = {**WEB, "spec": {**WEB["spec"], "ipFamilyPolicy": "RequireDualStack"}}
 IBGP = "myASN: 64512, peerASN: 64512, peerAddress: 198.18.0.2"

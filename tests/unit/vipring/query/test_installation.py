@@ -51,7 +51,8 @@ class Cluster:
     """The lab's API server as the context `lab`. The current context is another one."""
 
     def __init__(self, endpoint, api):
-        self.api, self.paths = api, []
+        self.api = api
+        self.paths = []
         config = yaml.safe_load(endpoint.kubeconfig.read_text())
         config["contexts"] = [
             {**config["contexts"][0], "name": "lab"},

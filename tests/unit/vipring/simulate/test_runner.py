@@ -25,7 +25,8 @@ def simulate(*args: str) -> tuple[int, str]:
 
 
 def test_figures_and_picture(tmp_path: Path) -> None:
-    facts, picture = tmp_path / "facts.json", tmp_path / "picture.svg"
+    facts = tmp_path / "facts.json"
+    picture = tmp_path / "picture.svg"
     code, output = simulate(
         "--members", "5", "--runs", "3", "--seed", "7", "--json", str(facts), "--plot", str(picture)
     )

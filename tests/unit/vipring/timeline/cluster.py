@@ -30,7 +30,8 @@ class Process:
     """One speaker. Its monotonic clock is `boot` ahead of virtual time, and its wall clock is `wrong_s` off."""
 
     def __init__(self, name: str, now: float) -> None:
-        self.boot, self.wrong_s = 1000.0 * int(name[1:]), 0.0
+        self.boot = 1000.0 * int(name[1:])
+        self.wrong_s = 0.0
         self.instance = f"{name}@{now}"
         self.decider = Decider(node=name, order=Order.CURRENT)
         self.journal = Journal(self.decider, self.boot + now)
@@ -56,7 +57,8 @@ class Cluster:
         self.now = 100.0
 
     def start(self, name: str) -> None:
-        process = self.up[name] = Process(name, self.now)
+        process = Process(name, self.now)
+        self.up[name] = process
         for each in self.names:
             process.decider.set_node(node(each))
         process.decider.set_config(CONFIG)
@@ -105,7 +107,8 @@ class Cluster:
         self.now += PROBE_S
         decider = next((process.decider for process in self.up.values()), None)
         for address in {*self.wire, *self.services.values()} if decider is not None else ():
-            owner, holder = decider.owner(address), self.holder(address)
+            owner = decider.owner(address)
+            holder = self.holder(address)
             if owner != holder:
                 if owner is not None:
                     self.announce(address, owner, holder)

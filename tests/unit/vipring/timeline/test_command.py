@@ -125,7 +125,8 @@ async def test_the_collector_asks_few_witnesses_and_later_only_for_what_is_new(t
         witnesses = [run for run in runs if run.sightings.entries]
         assert all(run.sightings.until == run.answered for run in witnesses), "else it counts as silent since"
 
-        revision, sizes[:] = collector.revision, []
+        revision = collector.revision
+        sizes[:] = []
         await collector.poll(client, pods)
         assert (collector.revision, len(sizes)) == (revision, 8)
         assert max(sizes) < 500

@@ -24,7 +24,8 @@ from vipring.timeline.select import select, until
 from vipring.ui.documents import history
 
 RECORDED = Path(__file__).with_name("recorded")
-THREE, SEVEN = ("n1", "n2", "n3"), tuple(f"n{number}" for number in range(1, 8))
+THREE = ("n1", "n2", "n3")
+SEVEN = tuple(f"n{number}" for number in range(1, 8))
 FAULTS = {
     "three-nodes": [
         (1798731912.35, 2.05, "paused", ("n1",)),

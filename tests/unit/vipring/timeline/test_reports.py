@@ -199,7 +199,8 @@ def test_the_collector_asks_each_replica_and_remembers_one_that_is_gone(tmp_path
 
     async def twice(where):
         async with where.client() as client:
-            collector, found = Collector(where, wait_s=30.0), []
+            collector = Collector(where, wait_s=30.0)
+            found = []
             for listed in (await reporters(client, where.namespace), ()):
                 await collector.poll(client, (), listed)
                 found.append(merge(collector.journals(), 0))

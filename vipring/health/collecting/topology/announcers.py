@@ -177,7 +177,8 @@ def _routing_nodes(decider: Decider, address: Address, known: Alike) -> tuple[st
 def _announcement(
     decider: Decider, config: Config, address: Address, known: Alike, eligible: list[str]
 ) -> Announcement:
-    users, owner = decider.users(address), decider.owner(address)
+    users = decider.users(address)
+    owner = decider.owner(address)
     others = (each for each in eligible if each != owner and decider.election.admits(address, each))
     nodes = _routing_nodes(decider, address, known)
     selecting = [each for key in users for each in matching(config.pool_of(address), decider.services[key])]

@@ -37,7 +37,8 @@ class Owners:
         self._unscaled = None if listed.autoscalers is None else ""
         self._autoscalers: dict[tuple[str, str], str] = {}
         for each in listed.autoscalers or ():
-            meta, target = each.metadata, each.spec.scale_target_ref
+            meta = each.metadata
+            target = each.spec.scale_target_ref
             # Name the autoscaler's owner if it has one, such as KEDA's ScaledObject, because the user must edit that.
             names = (f"{one.kind} {one.name}" for one in meta.owner_references)
             key = target.kind, f"{meta.namespace}/{target.name}"
@@ -51,7 +52,8 @@ class Owners:
         stem, _, revision = name.rpartition("-")
         deployed = ("Deployment", f"{meta.namespace}/{stem}") in self._workloads
         if kind == "ReplicaSet" and revision == meta.labels.get("pod-template-hash") and deployed:
-            kind, name = "Deployment", stem
+            kind = "Deployment"
+            name = stem
         owner = Owner(kind=kind, namespace=meta.namespace, name=name, ingress=ingress_product(meta.labels))
         key = kind, f"{meta.namespace}/{name}"
         if (workload := self._workloads.get(key)) is None:
@@ -61,7 +63,8 @@ class Owners:
         return self._known[key], workload
 
     def _described(self, owner: Owner, workload: Workload, autoscaler: str | None) -> Owner:
-        template, (source, chart) = workload.spec.template.spec, source_of(workload.metadata)
+        template = workload.spec.template.spec
+        (source, chart) = source_of(workload.metadata)
         ingress = TRAEFIK if runs_traefik(workload) else owner.ingress
         return replace(
             owner,
@@ -89,7 +92,8 @@ def source_of(meta: ObjectMeta) -> tuple[str, str]:
 
     Flux and Argo CD take precedence, because they run Helm.
     """
-    labels, notes = meta.labels, meta.annotations
+    labels = meta.labels
+    notes = meta.annotations
     chart = re.sub(r"-v?\d+\.\d.*", "", labels.get("helm.sh/chart", ""))
     part = "values" if chart or labels.get("app.kubernetes.io/managed-by") == "Helm" else "manifests"
     if name := labels.get(FLUX_RELEASE):
@@ -113,7 +117,8 @@ def eviction(pod: Placement) -> Toleration | None:
 
 
 def _is_exclusive(deployment: Workload) -> bool:
-    template, strategy = deployment.spec.template.spec, deployment.spec.strategy
+    template = deployment.spec.template.spec
+    strategy = deployment.spec.strategy
     variables = (one.name for each in template.containers for one in each.env or ())
     return (
         strategy.type == "Recreate"

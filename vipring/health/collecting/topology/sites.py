@@ -27,7 +27,9 @@ def sites(listed: Listed, controllers: Mapping[str, str]) -> tuple[Site, ...]:
 
     An Ingress with no address, or with those of nodes, may be behind any of `controllers`, so it depends on them all.
     """
-    traefik, names, nodes = Traefik(listed), _Names(listed), listed.node_addresses()
+    traefik = Traefik(listed)
+    names = _Names(listed)
+    nodes = listed.node_addresses()
     traefiks = {key for key, product in controllers.items() if product == TRAEFIK}
     own = ((host, None, passed) for host, passed in traefik.routes())
     found: dict[str, tuple[set[str], Passed]] = {}
@@ -53,7 +55,9 @@ def sites(listed: Listed, controllers: Mapping[str, str]) -> tuple[Site, ...]:
 def _site(name: str, found: Mapping[str, tuple[set[str], Passed]], names: _Names) -> Site:
     """Build a site, and resolve each login URL to a Service or a site. A URL's path is dropped, as it may be secret."""
     before, passed = found[name]
-    entrances, logins, unfollowed = set(before), set[str](), set(passed.unfollowed)
+    entrances = set(before)
+    logins = set[str]()
+    unfollowed = set(passed.unfollowed)
     for url in passed.logins:
         match = _URL_HOST.match(url)
         host = (match[1] or match[2]).lower() if match else ""
@@ -115,7 +119,9 @@ class _Names:
 
 def _of_ingresses(listed: Listed, traefik: Traefik) -> Iterator[_Rule]:
     for each in listed.ingresses:
-        meta, default, notes = each.metadata, each.spec.default_backend, each.metadata.annotations
+        meta = each.metadata
+        default = each.spec.default_backend
+        notes = each.metadata.annotations
         addresses = [one.ip or one.hostname for one in each.status.load_balancer.ingress]
         rules = [
             (rule.host, [path.backend for path in rule.http.paths] or [default]) for rule in each.spec.rules

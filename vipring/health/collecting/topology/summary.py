@@ -70,7 +70,8 @@ def _has_ring(speaker: Container) -> bool:
 
 
 def _silence_s(speaker: Container) -> float | None:
-    flags, default = speaker.flags, FastLaneConfig()
+    flags = speaker.flags
+    default = FastLaneConfig()
     if flags.get("fast-lane") == "off":
         return None
     misses = flags.get("fast-lane-misses") or ""

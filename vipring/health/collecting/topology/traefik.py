@@ -70,7 +70,8 @@ class Traefik:
     def routes(self) -> Iterator[tuple[str, Passed]]:
         """Yield each host of each rule of the IngressRoutes."""
         for each in self._routes:
-            home, points = each.metadata.namespace, each.spec.get("entryPoints")
+            home = each.metadata.namespace
+            points = each.spec.get("entryPoints")
             for rule in _trees(each.spec.get("routes")):
                 passed = Passed(entry_points=[*map(str, points)] if isinstance(points, list) else [])
                 self._services(passed, home, _trees(rule.get("services")))

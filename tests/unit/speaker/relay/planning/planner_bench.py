@@ -69,7 +69,8 @@ class Bench(Cluster):
         super().__init__(count, simulated=["n1"])
         self.start("n1")
         self.report("n1", ALIVE)
-        self.view, self.segments = self["n1"].decider, self["n1"].segments
+        self.view = self["n1"].decider
+        self.segments = self["n1"].segments
         self.restart(**options)
 
     def restart(self, **options):

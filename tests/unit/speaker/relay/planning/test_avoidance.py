@@ -15,7 +15,8 @@ from tests.unit.speaker.relay.simulated import endpoint, pod_ip
 POD = pod_ip("n2")
 LIVE, LOST, LOST_TOO, SIX = endpoint("n1"), endpoint("n2"), endpoint("n3"), endpoint("n1", "2001:2::9")
 DEAD, IN_GRACE = dead("n2", "n3"), dead("n2", "n3", in_grace=["n2"])
-SILENT, UNHEARD = dead(avoided=["n2"], in_grace=["n2"]), dead(avoided=["n2"])
+SILENT = dead(avoided=["n2"], in_grace=["n2"])
+UNHEARD = dead(avoided=["n2"])
 EVERY_RULE = {Avoided, Dropped, Rejected}
 
 
@@ -26,7 +27,8 @@ class Table(Avoidance):
 
     def set(self, results, now=0.0, address=VIP, **endpoints):
         """Each further argument names a namespace, and lists its Service's endpoints."""
-        users, commands = [User(f"{name}/web", name, True, each) for name, each in endpoints.items()], []
+        users = [User(f"{name}/web", name, True, each) for name, each in endpoints.items()]
+        commands = []
         self.update(address.packed, users, results, commands, now)
         self.rules.apply(commands)
         return self
@@ -126,7 +128,8 @@ def test_an_endpoint_that_is_removed_again_gets_a_new_deadline(between):
 
 def test_the_limit_counts_what_the_first_service_s_namespace_avoids_now(monkeypatch):
     monkeypatch.setattr("speaker.relay.planning.avoidance.MAX_A_NAMESPACE", 3)
-    table, addresses = Table(), [VIP, VIP + 1, VIP + 2]
+    table = Table()
+    addresses = [VIP, VIP + 1, VIP + 2]
     for address in addresses * 2:
         table.set(DEAD, address=address, a_tenant=[LOST, LOST_TOO], **{f"b{address}": []})
     assert [len(table.describe(each.packed)) for each in addresses] == [2, 1, 0]

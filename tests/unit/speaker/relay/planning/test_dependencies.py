@@ -10,7 +10,8 @@ from speaker.relay.planning.dependencies import Dependencies
 from tests.unit.speaker.relay.common import VIP, VIP6
 
 NODES = frozenset({"n1", "n2", "n3", "owner", "target", "host"})
-OTHERS, TARGETS = NODES - {"n1"}, frozenset({"n1", "target"})
+OTHERS = NODES - {"n1"}
+TARGETS = frozenset({"n1", "target"})
 LAYER2, BGP, BGP_ELSEWHERE = GroupRule("", SMALL), GroupRule("", LARGE), GroupRule("", LARGE, OTHERS)
 CASES = [
     # The rule, the shortlist with the next hop last, the owner, the spreading, and the expected peers.
@@ -30,7 +31,8 @@ CASES = [
 
 def tracker():
     """Returns a Dependencies, and a function that applies a case to an address."""
-    owners, views = {}, [ServiceView("a/web", (VIP,), False, (EndpointView("host", True, True),))]
+    owners = {}
+    views = [ServiceView("a/web", (VIP,), False, (EndpointView("host", True, True),))]
     view = SimpleNamespace(
         node="n1", owner=owners.get, node_names=lambda: NODES, cluster_views=lambda _: views
     )
@@ -49,7 +51,8 @@ def test_the_dependencies_are_those_of_the_addresses_whose_packets_arrive_now():
     (found, apply), state, before = tracker(), {}, set()
     for pair in product(CASES, CASES):
         for address, case in zip((VIP, VIP6), pair, strict=True):
-            repeated, state[address] = state.get(address) == case, case
+            repeated = state.get(address) == case
+            state[address] = case
             apply(address, case)
             peers = {node for each in state.values() for node in each[-1].split()}
             hosts = {"host"} if peers else set()

@@ -24,7 +24,8 @@ def test_a_former_owner_expires_counted_from_its_latest_move():
 
 
 def test_only_the_latest_former_owners_that_fit_in_a_group_are_kept():
-    former, names = FormerOwners(), tuple(map(str, range(LARGE + 2)))
+    former = FormerOwners()
+    names = tuple(map(str, range(LARGE + 2)))
     for name in reversed(names):
         former.add(VIP, [name], 0)
     assert former.of(VIP) == names[:LARGE]

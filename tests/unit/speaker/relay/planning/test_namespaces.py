@@ -13,7 +13,8 @@ from tests.unit.speaker.relay.simulated import endpoint, pod_ip
 
 class Index(Namespaces):
     def __init__(self):
-        self.bench, self.rules = Bench(), Rules()
+        self.bench = Bench()
+        self.rules = Rules()
         super().__init__(self.bench.view)
 
     def set(self, address, ports=(), **hosts):
@@ -42,7 +43,10 @@ def places(*addresses):
 
 
 def test_after_any_history_the_queries_describe_the_present_endpoints():
-    rng, index, state, touched = random.Random(chosen_seed()), Index(), {}, set()
+    rng = random.Random(chosen_seed())
+    index = Index()
+    state = {}
+    touched = set()
     for _ in range(80):
         address = VIP + rng.randrange(3)
         hosts = {name: rng.sample(ALL, rng.randrange(3)) for name in rng.sample("abc", rng.randrange(3))}
@@ -92,7 +96,8 @@ def test_one_udp_port_keeps_a_service_from_dropping_on_a_disputed_node():
 
 
 def test_without_endpoints_no_node_is_a_false_positive():
-    index, names = Index(), [f"n{number}" for number in range(3000)]
+    index = Index()
+    names = [f"n{number}" for number in range(3000)]
     assert not index.hosts_among(names)
     index.set(VIP, a=ALL)
     index.set(VIP, a=[])

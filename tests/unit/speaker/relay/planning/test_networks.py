@@ -55,7 +55,8 @@ def networks(*interfaces, elected=True, router="peerAddress: 198.18.4.254"):
     ],
 )
 def test_an_address_has_its_links_until_it_is_forgotten(address, kind, interfaces, expected):
-    found, address = networks(*interfaces, elected="routed" not in kind), ip_address(address)
+    found = networks(*interfaces, elected="routed" not in kind)
+    address = ip_address(address)
     links = found.assign(address, routed="routed" in kind, spread="spread" in kind)
     assert links == [Link(each, address.version) for each in expected]
     assert found.paths.keys() == {link for link in links if link.interface not in {LARGEST, SMALLER}}
@@ -64,7 +65,8 @@ def test_an_address_has_its_links_until_it_is_forgotten(address, kind, interface
 
 
 def test_a_secondary_network_stays_until_its_last_address_goes_or_it_is_unusable():
-    found, link = networks(BARE), Link(BARE, 4)
+    found = networks(BARE)
+    link = Link(BARE, 4)
     for offset in (0, 1, 5):
         found.assign(OUTSIDE + offset, routed=False, spread=False)
     found.forget(OUTSIDE + 1)

@@ -22,11 +22,15 @@ def test_a_node_whose_number_is_taken_gets_the_next_free_one(monkeypatch):
 
 def test_after_any_history_each_listed_neighbour_s_number_leads_to_its_first_link(monkeypatch):
     monkeypatch.setattr(origins, "NODE_NUMBERS", range(1, 7))
-    rng, table, rules = random.Random(chosen_seed()), origins.Origins("n9"), Rules()
-    numbers, links = origins.node_numbers(["n9"]), {}
+    rng = random.Random(chosen_seed())
+    table = origins.Origins("n9")
+    rules = Rules()
+    numbers = origins.node_numbers(["n9"])
+    links = {}
     for _ in range(100):
         if rng.random() < 0.5:
-            names, before = rng.sample(ALL, rng.randrange(5)), numbers["n9"]
+            names = rng.sample(ALL, rng.randrange(5))
+            before = numbers["n9"]
             numbers = origins.node_numbers(["n9", *names])
             assert (OwnNumber(numbers["n9"]) in rules.apply(table.set_names(names))) == (
                 numbers["n9"] != before
@@ -42,24 +46,22 @@ def test_after_any_history_each_listed_neighbour_s_number_leads_to_its_first_lin
 
 def test_after_any_history_each_namespace_has_its_own_list_and_the_lists_share_the_budget(monkeypatch):
     monkeypatch.setattr(clientlists, "CLIENT_LISTS", 4)
-    rng, lists, rules, state, size = (
-        random.Random(chosen_seed()),
-        clientlists.ClientLists(),
-        Rules(),
-        {},
-        None,
-    )
+    rng = random.Random(chosen_seed())
+    lists = clientlists.ClientLists()
+    rules = Rules()
+    state = {}
+    size = None
     for _ in range(200):
-        address, names = (
-            (rng.choice([VIP, VIP6]) + rng.randrange(2)).packed,
-            rng.sample("abcdef", rng.randrange(3)),
-        )
-        state[address], keys = tuple(sorted(names)[:1]), [f"{name}/web" for name in names]
+        address = (rng.choice([VIP, VIP6]) + rng.randrange(2)).packed
+        names = rng.sample("abcdef", rng.randrange(3))
+        state[address] = tuple(sorted(names)[:1])
+        keys = [f"{name}/web" for name in names]
         rules.apply(lists.set_address(address, keys))
         assert not lists.set_address(address, keys)
         found = {each.address: lists.namespaces_of(each.number) for each in rules.of(ClientList)}
         assert found == {address: first for address, first in state.items() if first}
-        lists.has_budget, before = rng.random() < 0.8, size
+        lists.has_budget = rng.random() < 0.8
+        before = size
         if used := {(len(each.address), each.number) for each in rules.of(ClientList)}:
             size = clientlists.BUDGET // len(used) if lists.has_budget else FULL_LIST_SIZE
         assert lists.take_size() == ([] if size == before else [ClientListSize(size)])

@@ -54,7 +54,8 @@ def short_steps(monkeypatch):
 
 def any_inputs(bench, rng):
     """Arguments for each of the planner's setters."""
-    names, segments = list(bench.machines), rng.sample([*bench.segments, SECOND], rng.choice([1, 3, 3]))
+    names = list(bench.machines)
+    segments = rng.sample([*bench.segments, SECOND], rng.choice([1, 3, 3]))
     links = LINK, LINK6, Link(3, 4), Link(4, 4)
     neighbours = proven(rng.sample(names, rng.choice([0, 3, 9, 10, 10])), links, rng.choice([0, 32]))
     return {
@@ -68,7 +69,8 @@ def any_inputs(bench, rng):
 
 def outcome(bench):
     """All that a planner has decided, without the numbers of maps and neighbours, which depend on the history."""
-    plan, numbered = bench.planner, BucketMap | messages.NeighbourNumber | messages.SpreadAddress
+    plan = bench.planner
+    numbered = BucketMap | messages.NeighbourNumber | messages.SpreadAddress
     groups = {(address, each) for address in ADDRESSES for each in plan.groups(address)}
     assert bench.rules.of(NextHop) == {
         NextHop(link.interface, address.packed, plan.results.proven[link][node], len(members) > SMALL_GROUP)
@@ -84,7 +86,9 @@ def outcome(bench):
 def test_after_any_history_the_rules_are_those_of_a_restart(monkeypatch, run):
     monkeypatch.setattr(formerowners, "LINGER_S", 0)
     monkeypatch.setattr(spreading, "LINGER_S", 0)
-    rng, bench, inputs = random.Random(chosen_seed() + run), settled(*ADDRESSES, count=10), {}
+    rng = random.Random(chosen_seed() + run)
+    bench = settled(*ADDRESSES, count=10)
+    inputs = {}
     for _ in range(40):
         name, arguments = rng.choice(list(any_inputs(bench, rng).items()))
         inputs[name] = arguments
@@ -99,7 +103,8 @@ def test_after_any_history_the_rules_are_those_of_a_restart(monkeypatch, run):
         for _ in range(2):
             bench.planner.set_time(0)
             bench.settle()
-        kept, expected = (bench.planner, bench.rules), outcome(bench)
+        kept = (bench.planner, bench.rules)
+        expected = outcome(bench)
         bench.restart()
         for name, arguments in inputs.items():
             getattr(bench.planner, name)(*arguments)
@@ -361,14 +366,16 @@ def test_an_address_is_held_until_the_last_of_its_lost_nodes_is_given_up(spread,
 
 
 def test_a_node_that_was_never_verified_holds_the_addresses_that_it_may_have_announced():
-    bench, lost = settled(VIP, on=["n2"], policy="Local"), ["n2", "n3"]
+    bench = settled(VIP, on=["n2"], policy="Local")
+    lost = ["n2", "n3"]
     for awaited in ([], ["n3"], lost, ["n2"], ["n3"]):
         assert holds(bench, lost, awaited) == ("n2" in awaited)
 
 
 def test_lost_members_are_replaced_only_after_their_grace_period_or_if_one_member_is_left():
     bench = settled(VIP, count=9)
-    group, ranking = set(bench.members_of(VIP)), others(bench)
+    group = set(bench.members_of(VIP))
+    ranking = others(bench)
     for count in range(1, SMALL - 1):
         holds(bench, ranking[:count], ranking[:count])
         assert set(bench.members_of(VIP)) == group - set(ranking[:count])

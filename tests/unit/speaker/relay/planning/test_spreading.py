@@ -35,7 +35,8 @@ class Maps(SpreadPlanner):
         self.set_address(address, links, how)
 
     def work(self, allowed=sys.maxsize):
-        pending, finished = self.pending, self.step(allowed)
+        pending = self.pending
+        finished = self.step(allowed)
         commands = self.rules.apply(self.take_commands())
         assert pending or not (commands or finished)
         assert finished or not any(each.hops for each in commands if isinstance(each, BucketMap))
@@ -63,7 +64,8 @@ class Maps(SpreadPlanner):
     ],
 )
 def test_a_map_has_the_elected_hops_although_the_neighbours_change_while_it_is_computed(rule, weights):
-    maps, moved = Maps(), proven(ALL, offset=8)
+    maps = Maps()
+    moved = proven(ALL, offset=8)
     maps.set(VIP, rule)
     assert BucketMap not in kinds(maps.work(1))
     maps.set_proven(moved)
@@ -122,7 +124,11 @@ def test_after_any_history_every_address_has_its_maps_or_all_slots_are_in_use(mo
     monkeypatch.setattr(spreading, "MAX_MAPS", limit)
     monkeypatch.setattr(spread, "BUCKETS", spread.PARTS)
     monkeypatch.setattr(spread, "buckets", lambda *_: [spread.Bucket("n1", ("n1",))])
-    rng, maps, state, lingering, nodes = random.Random(chosen_seed() + limit), Maps(), {}, set(), ALL
+    rng = random.Random(chosen_seed() + limit)
+    maps = Maps()
+    state = {}
+    lingering = set()
+    nodes = ALL
     for _ in range(300):
         address = rng.choice([VIP, VIP, VIP6]) + rng.randrange(4)
         links = rng.sample([each for each in LINKS if each.version == address.version], rng.randrange(3))
@@ -156,7 +162,8 @@ def test_after_any_history_every_address_has_its_maps_or_all_slots_are_in_use(mo
 
 
 def test_each_address_lingers_from_the_time_at_which_its_spreading_ended():
-    maps, addresses = Maps(), [VIP, VIP + 1, VIP + 2]
+    maps = Maps()
+    addresses = [VIP, VIP + 1, VIP + 2]
     for now, address in zip((10, 10, 20), addresses, strict=True):
         maps.set_time(now)
         maps.set(address, SpreadRule())
@@ -271,7 +278,8 @@ def test_one_step_gives_out_all_slots_that_are_due(monkeypatch):
     ],
 )
 def test_the_namespaces_get_one_whole_map_each_in_turn(history, later, order):
-    maps, done = play(Maps(), history), {}
+    maps = play(Maps(), history)
+    done = {}
     maps.work(1)
     play(maps, later)
     assert BucketMap in kinds(maps.work(1))

@@ -21,7 +21,8 @@ SEGMENTS = [
     if link
 ]
 CLIENTS = {SECOND: b"second", THIRD: b"third"}
-DUAL, ROUTED = (LAN, LAN6), (None,)
+DUAL = (LAN, LAN6)
+ROUTED = (None,)
 QUICK_S = QUICK_MISSES * RETRY_S
 PATIENT_S = QUICK_S + (PATIENT_MISSES - QUICK_MISSES) * WATCH_S
 
@@ -51,9 +52,14 @@ class Network:
     """
 
     def __init__(self, count=4, links=(LAN,), *, unseen=(), plain=(), lost=(), ring=True, **options):
-        self.now, self.ring, self.lost = 1002.345, ring, set(lost)
+        self.now = 1002.345
+        self.ring = ring
+        self.lost = set(lost)
         self.names = names(count)
-        self.sent, self.changes, self.endpoints, self.nodes = [], [], {}, {}
+        self.sent = []
+        self.changes = []
+        self.endpoints = {}
+        self.nodes = {}
         self.members = {name: ALIVE for name in self.names if name not in {*unseen, *plain}}
         self.probes = NodeProbes("n0", client_of=CLIENTS.get, **options)
         self.pods = PodProbes(

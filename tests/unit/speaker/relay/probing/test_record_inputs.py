@@ -22,7 +22,9 @@ from speaker.relay.topology import Link, Place
 
 LINK = Link("eth0", 4)
 END = pytest.approx(104.92)
-SILENT, ALIVE, PROVEN = State.SILENT, State.ALIVE, State.PROVEN
+SILENT = State.SILENT
+ALIVE = State.ALIVE
+PROVEN = State.PROVEN
 
 
 class Records(NodeRecords):
@@ -35,7 +37,8 @@ class Records(NodeRecords):
         self.members = Membership(ring=True, present={"n1", "n2"}, speakers=frozenset({"n1", "n2"}))
         self.table = TargetTable("n0", self.members, None, lambda: None)
         self.table.nodes.current = {"n1", "n2"}
-        self.votes_at, self.kubelet = math.inf, "True"
+        self.votes_at = math.inf
+        self.kubelet = "True"
         for number, name in enumerate(("n1", "n2", "n2")):
             target = Target(Place(name, ip_address("198.18.0.1") + number, LINK), 0, 0, PROVEN, answered_at=0)
             self.table.by_address[target.place.address.packed] = target
@@ -84,7 +87,8 @@ class Records(NodeRecords):
         return self.leaves_ring(now).falls_silent(now)
 
     def answers(self, now, state=ALIVE):
-        again, self.n1.state = self.n1.state is SILENT, state
+        again = self.n1.state is SILENT
+        self.n1.state = state
         self.answered(self.n1, now, again=again, relays=state is PROVEN)
         return self
 
@@ -99,7 +103,8 @@ class Records(NodeRecords):
         return list(self.count_majority(now))
 
     def hangs(self, *responder):
-        self.kubelet, self.n1.state = "Unknown", ALIVE
+        self.kubelet = "Unknown"
+        self.n1.state = ALIVE
         self.leaves_ring()
         for answer in responder:
             self.responder_probed("n1", answer)
@@ -199,7 +204,8 @@ def test_every_silent_address_needs_its_last_pings(records):
 
 
 def test_an_address_that_has_begun_to_miss_pings_delays_the_end(records):
-    records.n2.misses, records.n2_other.misses = 9, 1
+    records.n2.misses = 9
+    records.n2_other.misses = 1
     assert records.falls_silent(target=records.n2).pings(105, 5, records.n2).results().in_grace == {"n2"}
     records.n2_other.misses = 0
     assert records.pings(105, 1, records.n2).results().in_grace == set()

@@ -147,7 +147,8 @@ def test_only_relay_probes_that_are_missed_in_a_row_remove_a_neighbour():
         (RELAY_PROBE_MISSES - 1, []),
         (RELAY_PROBE_MISSES, [State.ALIVE, State.PROVEN]),
     ] * 2:
-        network.lost, network.changes = {RELAY_PROBES}, []
+        network.lost = {RELAY_PROBES}
+        network.changes = []
         network.record(0).until(network.times)
         network.run((misses - 0.5) * RELAY_PROBE_RETRY_S).lost.clear()
         assert [each.state for each in network.run(1).changes] == states

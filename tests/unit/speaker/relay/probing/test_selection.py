@@ -129,7 +129,8 @@ def test_a_new_node_that_is_needed_must_pass_a_relay_probe(need):
 
 def test_a_foreign_member_is_probed_and_never_assumed_to_relay():
     network = Large()
-    name, selection = network.idle[0], network.probes.table.selection
+    name = network.idle[0]
+    selection = network.probes.table.selection
     for foreign in True, False:
         selection.set_foreign(name, foreign=foreign)
         network.report(ALIVE, name)
@@ -155,7 +156,8 @@ def test_speakers_outside_the_ring_are_assumed_to_relay_for_the_time_of_a_restar
 @pytest.mark.parametrize("silent", ["unseen", "member", "dead"])
 def test_one_silent_speaker_that_was_never_seen_ends_the_trust_in_all_of_them(silent):
     other = Large()
-    name, (*unseen, left) = other.sample[0], other.idle[:3]
+    name = other.sample[0]
+    (*unseen, left) = other.idle[:3]
     network = Large(unseen=unseen + [name] * (silent == "unseen"), lost=[name] * (silent == "member"))
     network.report(LEFT, left)
     if silent == "dead":
@@ -300,7 +302,8 @@ def test_a_node_that_was_not_probed_is_dead_only_if_it_would_have_answered_until
 
 
 def test_members_without_an_address_are_not_sampled():
-    network, added = Large(), names(2 * ALL_UP_TO)[ALL_UP_TO:]
+    network = Large()
+    added = names(2 * ALL_UP_TO)[ALL_UP_TO:]
     network.set_nodes(**dict.fromkeys(added, NodeAddresses(frozenset(), None)))
     network.report(ALIVE, *added)
     assert network.probes.records.has_majority()

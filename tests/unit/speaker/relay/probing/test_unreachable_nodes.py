@@ -270,7 +270,8 @@ def test_each_address_keeps_its_history_when_the_own_segments_vanish():
 
 
 def test_a_recreated_node_is_probed_at_its_old_address_until_it_has_a_new_one():
-    network, bare = Network(1).run(1), NodeAddresses(frozenset(), None)
+    network = Network(1).run(1)
+    bare = NodeAddresses(frozenset(), None)
     for each in None, bare, None:
         network.set_nodes(n1=each)
         assert network.probed == {"n1"}
