@@ -123,15 +123,7 @@ def forward(
         ]
     if release.from_chart(metallb.daemon_set) and (keep_helm or not speaker.ours):
         move.helm_values = values.needed(cluster, metallb, new_speaker)
-    hiding = draft.release("helm", "vipring")
-    if before is None and metallb.release and not hiding and not keep_helm:
-        move.notes.append(
-            f"Helm's records are not in {namespace}: `helm uninstall` would still delete your configuration"
-        )
-    draft.step(
-        f"Hide the release {metallb.release} from Helm, since `helm uninstall` would delete your configuration",
-        hiding,
-    )
+    _hide_release(draft, metallb, note_if_absent=before is None and not keep_helm)
     draft.step(
         f"Keep {' and '.join(tools)} from pruning what vipring needs",
         draft.annotate(needed, lambda tree: pruning.protection(tree, guarded)),
@@ -215,6 +207,19 @@ def back(
     successor = release.applier(workloads(cluster, namespace)[0].tree) if to else ""
     draft.give_back([HandOver(ref, successor) for ref in to.objects] if to else [])
     return draft.move
+
+
+def _hide_release(draft: Draft, metallb: MetalLB, *, note_if_absent: bool) -> None:
+    """Add the step that hides MetalLB's release from Helm. `note_if_absent` adds a note if its records are missing."""
+    hiding = draft.release("helm", "vipring")
+    if note_if_absent and metallb.release and not hiding:
+        draft.move.notes.append(
+            f"Helm's records are not in {metallb.namespace}: `helm uninstall` would still delete your configuration"
+        )
+    draft.step(
+        f"Hide the release {metallb.release} from Helm, since `helm uninstall` would delete your configuration",
+        hiding,
+    )
 
 
 def _undo_other_file(draft: Draft, metallb: MetalLB, to: rendered.Rendered) -> None:
