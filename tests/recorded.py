@@ -1,19 +1,16 @@
 """A pytest plugin that compares what a test passes to `record` with a file (docs/internals/testing.md#recorded-outputs).
 
 The outputs of FOLDER/test_NAME.py are in FOLDER/recorded/NAME.txt, under a heading for each test.
-A long line stands there in full only once, and is abbreviated after that.
 """
 
 import difflib
 import functools
 import re
-import zlib
 from collections.abc import Callable, Generator, Iterable, Sequence
 from pathlib import Path
 
 import pytest
 
-_LONG = 60
 _lines: list[str] = []
 
 
@@ -57,6 +54,13 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--record", action="store_true", help="write the recorded outputs anew (without -n)")
 
 
+def pytest_cmdline_main(config: pytest.Config) -> None:
+    if config.getoption("record") and config.getoption("numprocesses", None):
+        raise pytest.UsageError(
+            "--record cannot be used with -n: the workers would overwrite each other's files"
+        )
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Function) -> Generator[None]:
     _lines.clear()
@@ -78,24 +82,10 @@ def _exists(name: str, sibling: pytest.Function) -> bool:
 @functools.cache
 def _read(path: Path) -> dict[str, list[str]]:
     parts = re.split(r"^=== (.*)\n", path.read_text("utf-8") if path.exists() else "", flags=re.MULTILINE)
-    whole = {_abbreviated(line): line for text in parts for line in text.splitlines() if len(line) > _LONG}
-    return {
-        name: [whole.get(line, line) for line in text.splitlines()]
-        for name, text in zip(parts[1::2], parts[2::2], strict=True)
-    }
+    return {name: text.splitlines() for name, text in zip(parts[1::2], parts[2::2], strict=True)}
 
 
 def _write(path: Path, outputs: dict[str, list[str]]) -> None:
     path.parent.mkdir(exist_ok=True)
-    lines = []
-    seen = set()
-    for name in sorted(outputs):
-        lines.append(f"=== {name}")
-        for line in outputs[name]:
-            lines.append(_abbreviated(line) if line in seen and len(line) > _LONG else line)
-            seen.add(line)
+    lines = [line for name in sorted(outputs) for line in (f"=== {name}", *outputs[name])]
     path.write_text("".join(f"{line}\n" for line in lines), "utf-8")
-
-
-def _abbreviated(line: str) -> str:
-    return f"{line[:40]}… {zlib.crc32(line.encode()):08x}"
