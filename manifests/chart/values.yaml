@@ -25,6 +25,9 @@ crds:
 
 rbac:
   create: true
+  # Leave out the rights that this release does not use: those that MetalLB's speakers need during a move from MetalLB,
+  # and without prometheus.secureMetricsPort the reviews of tokens. Set it only when no speaker of MetalLB is left.
+  minimal: false
   # Who may run the commands that only look, such as `vipring status`. For example: [{kind: Group, name: ops}].
   viewers: []
 

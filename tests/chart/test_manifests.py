@@ -68,6 +68,18 @@ def test_the_rights_are_those_of_the_manifest(like_plain: dict, part: str, more:
     assert rights(like_plain, part) == rights(PLAIN, part) | more
 
 
+@pytest.mark.parametrize("part", PARTS)
+def test_minimal_rights_include_the_reviews_only_with_the_port_for_https(helm: Helm, part: str) -> None:
+    minimal = {**LIKE_PLAIN, "rbac": {"minimal": True}}
+    with_https = {**minimal, "prometheus": {"secureMetricsPort": 9120}}
+    reviews = {
+        ("ClusterRole", "authentication.k8s.io", "tokenreviews", "create", ""),
+        ("ClusterRole", "authorization.k8s.io", "subjectaccessreviews", "create", ""),
+    }
+    assert rights(helm.render(minimal), part) == rights(PLAIN, part) - reviews
+    assert rights(helm.render(with_https), part) == rights(PLAIN, part)
+
+
 def test_viewers_get_the_roles_of_the_manifest(helm: Helm) -> None:
     found = helm.render({"rbac": {"viewers": [{"kind": "Group", "name": "ops"}]}})
     plain = objects((MANIFESTS / "viewer.yaml").read_text()).values()

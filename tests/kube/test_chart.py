@@ -230,3 +230,15 @@ async def test_the_pods_form_a_ring_and_serve_after_each_step(tmp_path):
         await lab.wait(serves, 60, "nginx and a ring of three after the rollback")
         refused = {call[:4] for call in AuditLog(lab.run_dir).requests() if call.code == 403}
         assert refused == set()
+
+
+def test_minimal_rights_are_refused_while_metallbs_speakers_run(cluster):
+    old = cluster("helm4")
+    old.helm("install", "metallb", CHART, "--no-hooks")
+    old.kubectl("label", "daemonset/metallb-speaker", "app.kubernetes.io/part-of-")
+    move = ("upgrade", "metallb", CHART, "--no-hooks")
+    assert "Move without this key" in old.helm(*move, "--set=rbac.minimal=true", fails=True)
+
+    old.helm(*move)
+    old.helm(*move, "--set=rbac.minimal=true")
+    assert "frrconfigurations" not in old.helm("get", "manifest", "metallb")

@@ -12,6 +12,7 @@ crds:
   enabled: true
 rbac:
   create: true
+  minimal: false
   viewers: []
 apiServer:
   address: ""

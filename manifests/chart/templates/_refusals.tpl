@@ -210,6 +210,9 @@ prometheus.secureMetricsPort: the DaemonSet {{ first $holders }} has the nodes' 
 crds.enabled: false would delete this release's CRDs, and all pools with them. Set it to true, or first run `kubectl annotate crd {{ join " " $lost }} helm.sh/resource-policy=keep`.
 {{- end }}
 {{- end }}
+{{- if and $v.rbac.create $v.rbac.minimal (eq (include "vipring.liveSpeakers" .) "other") }}
+rbac.minimal: MetalLB's speakers would lose rights that they need until the last one is replaced. Move without this key, and set it afterwards.
+{{- end }}
 {{- range include "vipring.objectsOf" (list "addresspools.metallb.io" $namespace) | fromJsonArray }}
 AddressPool {{ . }}: vipring does not read this kind. Write it as an IPAddressPool with an advertisement, and delete it.
 {{- end }}

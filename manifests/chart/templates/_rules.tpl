@@ -1,6 +1,7 @@
 {{/*
 The rules of each role, named vipring.rules.KIND.PART. They grant what the roles of manifests/vipring.yaml, reporter.yaml and viewer.yaml grant.
 Helm writes the roles before it replaces the first speaker, so MetalLB's speakers keep the right to read what they watch.
+rbac.minimal leaves those rights out.
 */}}
 
 {{/* To check the logins of the HTTPS port. */}}
@@ -14,6 +15,7 @@ Helm writes the roles before it replaces the first speaker, so MetalLB's speaker
 {{- end -}}
 
 {{- define "vipring.rules.ClusterRole.controller" -}}
+{{- $v := include "vipring.values" . | fromJson -}}
 - apiGroups: [""]
   resources: [services]
   verbs: [get, list, watch]
@@ -26,16 +28,19 @@ Helm writes the roles before it replaces the first speaker, so MetalLB's speaker
 - apiGroups: [""]
   resources: [events]
   verbs: [create, patch, list]
-{{- if (include "vipring.values" . | fromJson).apiServer.address }}
+{{- if $v.apiServer.address }}
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   resourceNames: [kubernetes]
   verbs: [list, watch]
 {{- end }}
+{{- if or $v.prometheus.secureMetricsPort (not $v.rbac.minimal) }}
 {{ include "vipring.rules.reviews" . }}
+{{- end }}
 {{- end -}}
 
 {{- define "vipring.rules.ClusterRole.speaker" -}}
+{{- $v := include "vipring.values" . | fromJson -}}
 - apiGroups: [""]
   resources: [services, nodes, endpoints]
   verbs: [list, watch]
@@ -45,7 +50,10 @@ Helm writes the roles before it replaces the first speaker, so MetalLB's speaker
 - apiGroups: [""]
   resources: [events]
   verbs: [create, patch]
+{{- if or $v.prometheus.secureMetricsPort (not $v.rbac.minimal) }}
 {{ include "vipring.rules.reviews" . }}
+{{- end }}
+{{- if not $v.rbac.minimal }}
 # The rest is for MetalLB's speakers.
 - apiGroups: [""]
   resources: [namespaces]
@@ -56,6 +64,7 @@ Helm writes the roles before it replaces the first speaker, so MetalLB's speaker
 - apiGroups: [frrk8s.metallb.io]
   resources: [frrconfigurations]
   verbs: [list, watch]
+{{- end }}
 {{- end -}}
 
 {{- define "vipring.rules.ClusterRole.reporter" -}}
@@ -133,6 +142,7 @@ Helm writes the roles before it replaces the first speaker, so MetalLB's speaker
 - apiGroups: [metallb.io]
   resources: [servicel2statuses/status, servicebgpstatuses/status]
   verbs: [patch]
+{{- if not (include "vipring.values" . | fromJson).rbac.minimal }}
 # The rest is for MetalLB's speakers.
 - apiGroups: [""]
   resources: [pods]
@@ -140,6 +150,7 @@ Helm writes the roles before it replaces the first speaker, so MetalLB's speaker
 - apiGroups: [metallb.io]
   resources: [addresspools]
   verbs: [list, watch]
+{{- end }}
 {{- end -}}
 
 {{- define "vipring.rules.Role.reporter" -}}
