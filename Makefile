@@ -195,7 +195,7 @@ test-newest: $(STAMP)  ## the wheel, the command line and TLS on the newest Pyth
 PARTS ?= $(foreach stage,$(STAGES),"test STAGES=$(stage) SLOW=all") test-newest test-claims \
   $(foreach stage,$(LAB_STAGES),"test-interop STAGES=$(stage) SLOW=all VIPRING_WHOLE_BGP=1" "test-kube STAGES=$(stage) SLOW=all") \
   test-kube-newest test-kernels test-differential $(foreach bench,relay spread nodes website,"test-$(bench) ARGS=--trial") \
-  $(foreach check,decide false_deaths interruptions dns_and_edits routers forecast apiaddress,"bench ARGS=$(check)")
+  $(foreach check,decide false_deaths interruptions dns_and_edits routers forecast apiaddress cautious,"bench ARGS=$(check)")
 
 test-all:  ## every test, with the slow ones; goes on after a failure, ends with a table, and records no figure (hours; PARTS names others)
 	@$(PYTHON) -m tools.run_parts $(PARTS)

@@ -7,7 +7,7 @@ import itertools
 import re
 import sys
 from collections import Counter
-from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address
 from pathlib import Path
@@ -419,13 +419,19 @@ class Site:
 
 
 @contextlib.asynccontextmanager
-async def running_site(variant: Variant, *, api_in_client: bool = False) -> AsyncIterator[Site]:
+async def running_site(
+    variant: Variant,
+    *,
+    api_in_client: bool = False,
+    install_chart: Callable[[Site], Awaitable[None]] | None = None,
+) -> AsyncIterator[Site]:
     """Start a lab and install everything. Raises ChaosError, LabError or ClusterError.
 
     `api_in_client` takes a port of the client. The cases cannot spare one, because they bind nearly every port in turn.
+    `install_chart` replaces the usual `helm install`. The nodes then have only today's image.
     """
     routed = variant.announce != "layer2"
-    async with await _lab(variant, api_in_client=api_in_client) as lab:
+    async with await _lab(variant, api_in_client=api_in_client, released_image=install_chart is None) as lab:
         if variant.layout:
             await layouts.arrange(lab, variant.layout)
         way, family, names = None, variant.family, (*SERVICES, SPARE)
@@ -439,7 +445,7 @@ async def running_site(variant: Variant, *, api_in_client: bool = False) -> Asyn
             addresses = {name: address for name, (address,) in zip(names, found.values(), strict=True)}
         site = Site(Stage(lab, way, family), variant, addresses)
         await _taint(lab, lab.nodes[_AT_ONCE:], [{"key": "later", "effect": "NoSchedule"}])
-        await _install(site)
+        await _install(site, install_chart)
         for started in range(_AT_ONCE, variant.nodes, _AT_ONCE):
             await site.stage.ring_is(lab.nodes[:started], WITHIN_S)
             await _taint(lab, lab.nodes[started : started + _AT_ONCE], [])
@@ -453,7 +459,7 @@ async def running_site(variant: Variant, *, api_in_client: bool = False) -> Asyn
         yield site
 
 
-async def _lab(variant: Variant, *, api_in_client: bool) -> Lab:
+async def _lab(variant: Variant, *, api_in_client: bool, released_image: bool) -> Lab:
     settings = LabSettings(
         kubernetes="real",
         proxy_mode=variant.proxy_mode,
@@ -471,19 +477,24 @@ async def _lab(variant: Variant, *, api_in_client: bool) -> Lab:
     )
     if not variant.helm:
         return Lab(variant.nodes, settings=settings)
-    archives = {"today": await build_image(), released.LATEST: await build_image(released.LATEST)}
+    archives = {"today": await build_image()}
+    if released_image:
+        archives[released.LATEST] = await build_image(released.LATEST)
     settings = msgspec.structs.replace(settings, kubelet=True, ipv6=False)
     return Lab(variant.nodes, settings=settings, archives=archives)
 
 
-async def _install(site: Site) -> None:
+async def _install(site: Site, install_chart: Callable[[Site], Awaitable[None]] | None) -> None:
     lab = site.lab
     way = site.stage.way
     variant = site.variant
     await lab.apply(install.manifest("namespace.yaml"))
     if variant.helm:
         site.stage.daemon_set = SPEAKERS
-        await site.helm.install()
+        if install_chart is None:
+            await site.helm.install()
+        else:
+            await install_chart(site)
     else:
         await lab.apply(install.manifest("crds.yaml"))
         await lab.apply([install.secret(install.random_key()), *install.documents(variant.manifest)])
