@@ -82,6 +82,7 @@ async def _paste(site: Site, *, block: str) -> None:
         f"PATH={programs}:{tool_environment()['PATH']}",
         f"HOME={site.lab.run_dir}",
         f"KUBECONFIG={site.lab.kubeconfig}",
+        "RELEASE=vipring",
         "CHART=manifests/chart",
         f"VERSION={__version__}",
     )

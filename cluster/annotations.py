@@ -101,7 +101,7 @@ RESERVED: Final = declare("vipring.io/reserved-ips", "Service", by_controller=Tr
 FORMER: Final = declare("vipring.io/former-ips", "Service", by_controller=True)
 """Records the addresses that a Service lost when their pool was deleted, so that it gets them back with the pool."""
 PING: Final = declare("vipring.io/ping", "IPAddressPool", "ConfigMap", parser=flag, except_on="ConfigMap")
-"""Makes the owners of a pool's addresses answer ping (docs/ping.md). On the ConfigMap, it lists pools."""
+"""Makes the owners of a pool's addresses answer ping (docs/layer2.md). On the ConfigMap, it lists pools."""
 SPREAD: Final = declare(
     "vipring.io/spread", "Service", "IPAddressPool", "ConfigMap", parser=flag, except_on="ConfigMap"
 )

@@ -271,7 +271,7 @@ def _say_how_to_install(registry: Registry, charts: str, *, plain: bool) -> None
         say(f"where the manual says oci://$REGISTRY/charts, use oci://{charts}")
     if plain:
         say(f"each node must allow plain HTTP for {registry.host}; see docs/registries.md#without-tls")
-    say("pushed. To move from MetalLB, see docs/helm.md. For a new installation:")
+    say("pushed. To move from MetalLB, see docs/guide/from-metallb.md. For a new installation:")
     print("  kubectl apply -f manifests/namespace.yaml")
     options = "-n metallb-system --set reporter.enabled=true --wait" + (" --plain-http" if plain else "")
     print(f"  helm install vipring oci://{charts}/vipring {options}")

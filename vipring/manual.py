@@ -1,4 +1,4 @@
-"""Reads the pages of `docs/` for `vipring help`, from the installed package or from the root of a checkout."""
+"""Reads the pages of `docs/` for `vipring help`, from the installed package or from a checkout."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, NamedTuple
+
+from vipring.manualmoves import current_place
 
 FINDINGS: Final = "trouble.md"
 """The manual's troubleshooting page, which has a heading for each finding id."""
@@ -37,8 +39,10 @@ def entry(topic: str) -> str | None:
     """
     name, _, anchor = topic.removeprefix("docs/").partition("#")
     known = pages()
-    for page, section in ((f"{name.removesuffix('.md')}.md", anchor), (FINDINGS, topic)):
-        if page in known and (text := _section(known[page].read_text(encoding="utf-8"), section.lower())):
+    as_page = current_place(f"{name.removesuffix('.md')}.md", anchor.lower())
+    as_finding = (FINDINGS, topic.lower())
+    for page, section in (as_page, as_finding):
+        if page in known and (text := _section(known[page].read_text(encoding="utf-8"), section)):
             return _with_commands(re.sub(r"<!--.*?-->\n?", "", text), page).strip()
     return None
 
@@ -46,20 +50,24 @@ def entry(topic: str) -> str | None:
 def search(words: str) -> list[Heading]:
     """Return the headings in which each of the words begins a word, in any letter case.
 
-    Troubleshooting comes first, then the other guides, and last the pages in subfolders.
+    The guide comes first, then the findings and the other pages, and last the pages in other subfolders.
     """
-    patterns = [re.compile(f"{_WORD_START}(?i:{re.escape(_singular(each))})") for each in words.split()]
+    patterns = [re.compile(f"{_WORD_START}(?i:{re.escape(_singular(word))})") for word in words.split()]
     if not patterns:
         return []
     known = pages()
     found: dict[str, Heading] = {}
-    for page in sorted(known, key=lambda name: (name != FINDINGS, "/" in name, name)):
+    for page in sorted(known, key=_search_order):
         for heading in _headings(known[page].read_text(encoding="utf-8")):
             title = heading[2]
-            if all(each.search(title) for each in patterns):
+            if all(pattern.search(title) for pattern in patterns):
                 topic = page if heading[1] == "#" else f"{page}#{anchor_of(title)}"
                 found.setdefault(topic, Heading(title, topic))
     return list(found.values())
+
+
+def _search_order(page: str) -> tuple[bool, bool, bool, str]:
+    return not page.startswith("guide/"), page != FINDINGS, "/" in page, page
 
 
 def _singular(word: str) -> str:
@@ -83,7 +91,7 @@ def _section(text: str, anchor: str) -> str:
     headings = _headings(text)
     for first in headings:
         if anchor_of(first[2]) == anchor:
-            end = next((each.start() for each in headings if len(each[1]) <= len(first[1])), None)
+            end = next((later.start() for later in headings if len(later[1]) <= len(first[1])), None)
             return text[first.start() : end]
     return ""
 

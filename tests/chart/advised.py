@@ -68,7 +68,7 @@ class Advised(Applications):
         self.deploy(
             named["Deployment/nginx"], address=EXAMPLE_ADDRESS, service=named["Service/nginx"]["spec"]
         )
-        self.deploy(only(examples(page("docs/recommended.md")), "Deployment"))
+        self.deploy(only(examples(page("docs/guide/websites.md")), "Deployment"))
 
     def _run_part(self, part: str, made: dict) -> None:
         nodes = PARTS[part]

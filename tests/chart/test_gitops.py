@@ -145,10 +145,11 @@ def test_an_image_that_kustomize_changes_gives_the_job_another_name(tmp_path: Pa
     assert job("first", "") == job("again", "") != job("changed", image)
 
 
-def test_the_manuals_helm_upgrade_finds_the_chart(helm: Helm, prefix: str) -> None:
-    page = (MANIFESTS.parent / "docs/helm.md").read_text().replace("$REGISTRY", prefix).replace("\\\n", "")
-    (words,) = re.findall(r"^helm upgrade (.*) -f values.yaml$", page, re.MULTILINE)
-    assert "--ignore-exclude-lb=false" in helm("template", *words.split(), "--plain-http")
+def test_the_guides_chart_for_a_move_has_metallbs_defaults(helm: Helm, prefix: str) -> None:
+    page = (MANIFESTS.parent / "docs/guide/from-metallb.md").read_text().replace("${REGISTRY:?}", prefix)
+    variables = dict(re.findall(r'^export (\w+)="?(.*?)"?$', page, re.MULTILINE))
+    words = variables["RELEASE"], variables["CHART"], f"--version={variables['VERSION']}"
+    assert "--ignore-exclude-lb=false" in helm("template", *words, "--plain-http")
 
 
 def test_the_page_shows_lines_of_the_flux_example() -> None:

@@ -11,6 +11,7 @@ from anyio.from_thread import start_blocking_portal
 from tests.chart.helm import CHART, MANIFESTS, Helm, container, objects
 from tests.kube.registry import registry
 from tools.publish import CHARTS
+from vipring import __version__
 
 ROOT = MANIFESTS.parent
 SECTION = (ROOT / "docs/install.md").read_text().partition("### With Docker")[2].partition("\n##")[0]
@@ -18,8 +19,9 @@ SECTION = (ROOT / "docs/install.md").read_text().partition("### With Docker")[2]
 
 def arguments(program: str, prefix: str) -> list[str]:
     """What follows `program` in the section's only command that begins with it."""
-    (line,) = re.findall(rf"^{program} (.*)$", SECTION, re.MULTILINE)
-    return shlex.split(line.replace("$REGISTRY", prefix))
+    (line,) = re.findall(rf"^{program} (.*)$", SECTION.replace("\\\n", ""), re.MULTILINE)
+    variables = {"REGISTRY": prefix, "RELEASE": "vipring", "CHART": str(CHART), "VERSION": __version__}
+    return shlex.split(re.sub(r"\$\{(\w+):\?\}", lambda found: variables[found[1]], line))
 
 
 def test_every_chart_names_the_image_that_docker_pushed(helm: Helm, tmp_path: Path) -> None:
@@ -35,8 +37,7 @@ def test_every_chart_names_the_image_that_docker_pushed(helm: Helm, tmp_path: Pa
             check=True,
         )
         texts = [helm("template", name, f"oci://{prefix}/charts/{name}", "--plain-http") for name in CHARTS]
-    words = [CHART if word == "manifests/chart" else word for word in arguments("helm install", prefix)]
-    texts.append(helm("template", *words))
+    texts.append(helm("template", *arguments("helm install", prefix)))
     build = arguments("docker buildx build --platform linux/amd64,linux/arm64", prefix)
     for text in texts:
         # Helm first prints what it has pulled.

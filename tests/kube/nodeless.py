@@ -24,16 +24,21 @@ def identity(tree):
     return tree["metadata"]["uid"], tree["metadata"]["generation"]
 
 
+def report_pods_ready(http, namespace):
+    """Do for the Pods of Deployments what a kubelet would do."""
+    pods = f"/api/v1/namespaces/{namespace}/pods"
+    ready = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
+    for pod in http.get(pods, params={"labelSelector": "pod-template-hash"}).json()["items"]:
+        path = f"{pods}/{pod['metadata']['name']}/status"
+        http.patch(path, json=ready, headers={"content-type": "application/merge-patch+json"})
+
+
 def migrate(plane, namespace, *flags):
     """`vipring migrate`, while the Pods of Deployments are reported ready."""
     words = "migrate", "--yes", f"--kubeconfig={plane.kubeconfig}", "-n", namespace, *flags
-    pods = f"/api/v1/namespaces/{namespace}/pods"
-    ready = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
     with subprocess.Popen([sys.executable, "-m", "vipring", *words]) as process, plane.client() as http:
         while process.poll() is None:
-            for pod in http.get(pods, params={"labelSelector": "pod-template-hash"}).json()["items"]:
-                path = f"{pods}/{pod['metadata']['name']}/status"
-                http.patch(path, json=ready, headers={"content-type": "application/merge-patch+json"})
+            report_pods_ready(http, namespace)
             with suppress(subprocess.TimeoutExpired):
                 process.wait(0.5)
     assert process.returncode == 0

@@ -112,10 +112,10 @@ def rights() -> list[Right]:
 
 
 def manual_commands() -> str:
-    page = "".join((ROOT / "docs" / name).read_text() for name in ("install.md", "first-service.md"))
-    blocks = re.findall(r"<!-- tested: manifests -->\n```\n(.*?)```", page, re.DOTALL)
-    # No Pod has written a ConfigurationState that early.
-    return "\n".join(re.findall(r"^kubectl (?!get configurationstates).*", "".join(blocks), re.MULTILINE))
+    page = "".join((ROOT / "docs" / name).read_text() for name in ("install.md", "guide/first-service.md"))
+    blocks = re.findall(r"<!-- tested: manifests -->\n```(?:sh)?\n(.*?)```", page, re.DOTALL)
+    # The lab has no controller that reports a Deployment's rollout.
+    return "\n".join(re.findall(r"^kubectl (?!rollout status).*", "".join(blocks), re.MULTILINE))
 
 
 @pytest.fixture(scope="module")

@@ -108,7 +108,7 @@ async def user(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[User]:
         await found(f"echo {running.password} | {login} --username={USER} --password-stdin")
         said = await found(push)
         assert "image: building" not in said
-        assert f"  {readme_commands()[2]}\n".replace("$REGISTRY", found.prefix) in said
+        assert f"  {readme_commands()[2]}\n".replace("${REGISTRY:?}", found.prefix) in said
         yield found
 
 

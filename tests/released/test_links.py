@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from chaos import released
-from tests.unit.pages import ROOT, resolves
+from tests.unit.pages import ROOT, anchors, resolves
 from vipring import manual
 
 # git reads the releases from the history.
@@ -69,3 +69,11 @@ def test_every_printed_link_leads_to_its_section(commit: str, among: set[str]) -
     links = printed(commit)
     assert among <= links
     assert not [link for link in links if not resolves(link, ROOT / "README.md") or not manual.entry(link)]
+
+
+def test_vipring_help_finds_every_page_and_section_of_the_last_release() -> None:
+    docs = released.sources(released.LATEST) / "docs"
+    pages = {page.relative_to(docs).as_posix(): page for page in docs.rglob("*.md")}
+    sections = [f"{name}#{anchor}" for name, page in pages.items() for anchor in anchors(page)]
+    assert "doctor.md#the-bundle" in sections
+    assert [topic for topic in (*pages, *sections) if not manual.entry(topic)] == []

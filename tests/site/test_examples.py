@@ -42,14 +42,15 @@ ELSEWHERE = {
     ("docs/metrics.md", "yaml"): "tests/kube/test_secure_metrics.py",
     ("docs/migration.md", "yaml"): "tests/chart/test_architectures.py",
     ("docs/helm.md", "yaml"): "tests/kube/test_admission.py",
-    ("docs/recommended.md", "yaml"): "tests/kube/test_reporter_install.py",
+    ("docs/guide/websites.md", "yaml"): "tests/kube/test_reporter_install.py",
     ("docs/registries.md", "toml"): "tests/kube/test_published.py",
     ("docs/python.md", "python"): "tests/unit/gossip/test_example.py",
     **{
         (page, "yaml"): "tests/unit/test_examples.py"
         for page in (
             "docs/api-address.md",
-            "docs/first-service.md",
+            "docs/guide/first-service.md",
+            "docs/guide/services.md",
             *(f"docs/{n}.md" for n in ("bgp", "bgp-peers", "configmap", "layer2", "resources", "services")),
         )
     },
@@ -219,12 +220,15 @@ def test_a_module_takes_the_flags_and_cases(called: list[list[str]], tmp_path, m
         parsers[module]([word for word in arguments if word != "--help"])
 
 
-def test_a_command_that_changes_a_value_keeps_the_charts_version() -> None:
-    changing = [
-        words for page in calls("helm", BLOCKS) for words in page.values[0] if "--reuse-values" in words
-    ]
-    assert changing
-    assert [words for words in changing if "--version" not in words] == []
+def test_every_upgrade_needs_a_version() -> None:
+    upgrades = [words for page in calls("helm", BLOCKS) for words in page.values[0] if words[0] == "upgrade"]
+    assert upgrades
+    assert [words for words in upgrades if "--version ${VERSION:?}" not in " ".join(words)] == []
+
+
+def test_an_empty_variable_stops_its_command() -> None:
+    unguarded = re.compile(r"\$(?:RELEASE|CHART|VERSION|REVISION|REGISTRY|HOST|ACCOUNT|TOKEN)\b")
+    assert [block for block in (*BLOCKS, *INLINED) if unguarded.search(block.text)] == []
 
 
 @pytest.mark.parametrize("called", calls("flux"))

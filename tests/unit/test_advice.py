@@ -17,7 +17,9 @@ def values(page: str, word: str) -> dict:
     return yaml.safe_load(text)
 
 
-@pytest.mark.parametrize("page", ["recommended", "traefik", "ingress-nginx", "envoy-gateway", "k3s"])
+@pytest.mark.parametrize(
+    "page", ["guide/websites", "recommended", "traefik", "ingress-nginx", "envoy-gateway", "k3s"]
+)
 def test_no_step_changes_a_policy_or_spreads(page: str) -> None:
     assert not re.findall(r"externalTrafficPolicy|vipring\.io/spread", "".join(blocks(page)))
 

@@ -8,10 +8,12 @@ import pytest
 
 from announcer.layer2.claims.states import Reason
 from speaker.layer2.claims import STATES
-from tests.unit.pages import DOCS, PAGES, ROOT, anchors, headings, name, resolves
+from tests.unit.pages import DOCS, GUIDE, PAGES, ROOT, anchors, headings, name, resolves
 
 FIGURES = DOCS / "figures"
 INTERNALS = DOCS / "internals"
+FORWARDING = "docs/migration-configmap.md"
+"""It only keeps a link of 0.1.0 alive."""
 SOURCES = [
     path
     for path in (*ROOT.glob("*.*"), ROOT / "Makefile", ROOT / "Dockerfile", *ROOT.glob("[a-z]*/**/*.*"))
@@ -41,9 +43,7 @@ def navigation(entry: str | list | dict) -> list[str]:
 def test_the_navigation_of_the_site_has_every_page_once() -> None:
     listed = navigation(tomllib.loads((ROOT / "zensical.toml").read_text())["project"]["nav"])
     decisions = [f"docs/decisions/{link}" for link in links(DOCS / "decisions" / "README.md")]
-    # It only keeps a link of 0.1.0 alive.
-    forwarding = "docs/migration-configmap.md"
-    assert sorted([*listed, *decisions, forwarding]) == sorted(map(name, PAGES))
+    assert sorted([*listed, *decisions, FORWARDING]) == sorted(map(name, PAGES))
 
 
 def test_the_index_of_limits_names_every_section_of_limits() -> None:
@@ -61,8 +61,25 @@ def test_the_index_of_limits_names_every_section_of_limits() -> None:
     assert sections - set(links(DOCS / "limits.md")) == set()
 
 
-def test_no_guide_has_its_own_section_of_limits() -> None:
-    assert [page.name for page in DOCS.glob("*.md") if "limits" in anchors(page)] == ["limits.md"]
+def test_no_other_page_has_its_own_section_of_limits() -> None:
+    pages = [*DOCS.glob("*.md"), *GUIDE]
+    assert [name(page) for page in pages if "limits" in anchors(page)] == ["docs/guide/limits.md"]
+
+
+def test_the_site_and_the_guides_contents_have_the_same_order() -> None:
+    listed = navigation(tomllib.loads((ROOT / "zensical.toml").read_text())["project"]["nav"])
+    contents = [link for link in links(DOCS / "guide/README.md") if "/" not in link]
+    assert [page.removeprefix("docs/guide/") for page in listed if "/guide/" in page] == [
+        "README.md",
+        *contents,
+    ]
+
+
+def test_the_index_of_the_reference_has_every_page() -> None:
+    index = DOCS / "reference/README.md"
+    listed = {(index.parent / link).resolve() for link in links(index)}
+    pages = {*DOCS.glob("*.md"), *DOCS.glob("reference/*.md"), *FIGURES.glob("*.md")}
+    assert pages - listed == {index, ROOT / FORWARDING}
 
 
 def test_every_page_and_anchor_that_the_source_names_is_there() -> None:

@@ -30,6 +30,7 @@ def kinds(text):
 
 EXAMPLES = {
     **{page.name: examples(page) for page in (ROOT / "README.md", *sorted(ROOT.glob("docs/*.md")))},
+    **{f"guide/{page.name}": examples(page) for page in sorted(ROOT.glob("docs/guide/*.md"))},
     **{file.name: file.read_text() for file in sorted(MANIFESTS.glob("example-*.yaml"))},
 }
 CONFIGURATIONS = {
@@ -67,10 +68,17 @@ def test_each_service_gets_the_addresses_of_its_mark(addresses, text):
     )
 
 
+def test_the_guides_service_gets_its_fixed_address():
+    files = [(name, EXAMPLES[name]) for name in ("example-resources.yaml", "guide/services.md")]
+    result = plan(load(files))
+    assert result.errors == []
+    assert result.allocations["default/web"].ips == ["192.168.1.230"]
+
+
 def test_the_first_service_gets_the_address_that_the_tutorial_names():
     result = plan(load([(name, EXAMPLES[name]) for name in ("example-resources.yaml", "example-nginx.yaml")]))
     (address,) = result.allocations["default/nginx"].ips
-    assert f"curl http://{address}\n" in (ROOT / "docs/first-service.md").read_text()
+    assert f"curl http://{address}\n" in (ROOT / "docs/guide/first-service.md").read_text()
 
 
 def test_every_kind_has_an_example():
@@ -84,6 +92,7 @@ def test_only_one_page_has_an_example_of_the_config_map():
 
 def test_the_tutorial_shows_the_resources_that_it_applies():
     shown, applied = (
-        list(yaml.safe_load_all(EXAMPLES[name])) for name in ("first-service.md", "example-resources.yaml")
+        list(yaml.safe_load_all(EXAMPLES[name]))
+        for name in ("guide/first-service.md", "example-resources.yaml")
     )
     assert shown == applied

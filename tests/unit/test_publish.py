@@ -116,8 +116,14 @@ def test_an_archive_counts_as_tested_only_with_its_own_digest(tmp_path):
 
 
 def test_the_manual_names_the_image_of_this_version():
-    text = "".join(page.read_text() for page in (ROOT / "README.md", *ROOT.glob("docs/*.md")))
-    assert set(re.findall(r"(?:\.invalid|REGISTRY)/vipring:v(\d[\w.-]*\w)", text)) == {__version__}
+    text = "".join(
+        page.read_text()
+        for page in (ROOT / "README.md", *ROOT.glob("docs/*.md"), *ROOT.glob("docs/guide/*.md"))
+    )
+    assert set(re.findall(r"(?:\.invalid|REGISTRY|REGISTRY:\?\})/vipring:v(\d[\w.-]*\w)", text)) == {
+        __version__
+    }
+    assert set(re.findall(r"export VERSION=(\S+)", text)) == {__version__}
 
 
 def make(*arguments):
@@ -206,7 +212,7 @@ def test_the_form_for_bug_reports_agrees_with_the_manual():
     note, *fields = form["body"]
     (bundle,) = (field["attributes"]["description"] for field in fields if field["id"] == "bundle")
     (command,) = re.findall(r"`(vipring doctor --.*?)`", bundle)
-    assert command in (ROOT / "docs/doctor.md").read_text().splitlines()
+    assert command in (ROOT / "docs/status.md").read_text().splitlines()
     way = "**Report a vulnerability**"
     assert way in note["attributes"]["value"]
     assert way in (ROOT / "SECURITY.md").read_text()

@@ -10,6 +10,7 @@ from vipring.cli import app
 
 PAGES = {
     "decisions/001-pools.md": "# 001: Pools are stored\n",
+    "guide/services.md": "# Services\n\n## Add a pool\n",
     "bgp.md": "# BGP\n\n## AS path prepending\n\n## A pool (for DNS)\n\n```\n# a pool in code\n```\n\n## DNAT\n",
     "trouble.md": "# Troubleshooting\n\n## A Service stays pending\n\nLook.\n\n### UnknownPool\n",
 }
@@ -32,10 +33,10 @@ def _small_manual(tmp_path, monkeypatch):
     ("word", "shown"),
     [
         ("pending", "vipring help trouble.md#servicepending\n"),
-        ("pool", "vipring help first-service.md#1-create-an-address-pool\n"),
-        ("secret", "vipring help operate.md#rotate-the-memberlist-secret\n"),
-        ("uninstall", "helm uninstall vipring"),
-        ("drain", "kubectl drain n1"),
+        ("pool", "vipring help guide/first-service.md#1-create-an-address-pool\n"),
+        ("secret", "vipring help guide/routine-tasks.md#rotate-the-memberlist-secret\n"),
+        ("uninstall", "helm uninstall"),
+        ("drain", "speaker.cordonIsMaintenance=true"),
     ],
 )
 def test_an_operators_word_leads_to_its_section(word, shown, case):
@@ -54,8 +55,10 @@ def test_every_heading_that_is_listed_can_be_printed():
 
 @pytest.mark.usefixtures("_small_manual")
 @pytest.mark.parametrize("word", ["pool", "Pools", "poo"])
-def test_several_matches_are_listed_with_troubleshooting_first(word):
+def test_several_matches_are_listed_with_the_guide_and_the_findings_first(word):
     assert run(word).stdout.splitlines() == [
+        "Add a pool",
+        "  vipring help guide/services.md#add-a-pool",
         "UnknownPool",
         "  vipring help trouble.md#unknownpool",
         "A pool (for DNS)",
