@@ -26,7 +26,7 @@ from bench.forecast.__main__ import parse as parse_forecast
 from bench.routers.__main__ import parse as parse_routers
 from bench.visitors.__main__ import parse as parse_visitors
 from chaos.relay.__main__ import parse as parse_relay
-from tests.chart.helm import CHART, Helm
+from tests.chart.helm import CHART, VALUES, Helm
 from tests.contract.kubectl import Kubectl
 from tests.namespaces import in_user_namespace
 from tests.unit.pages import PAGES, ROOT, name
@@ -276,6 +276,17 @@ def test_an_unknown_flag_fails_in_spite_of_help(kubectl: Kubectl, helm: Helm) ->
     assert "unknown flag" in helm("upgrade", "--no-such-flag", "--help", fails=True)
 
 
+def is_default(setting: str) -> bool:
+    """Whether KEY=VALUE names a key of the chart and its default, as a command does that undoes an earlier one."""
+    path, _, value = setting.partition("=")
+    found = VALUES
+    for key in path.split("."):
+        if not isinstance(found, dict) or key not in found:
+            return False
+        found = found[key]
+    return found == yaml.safe_load(value)
+
+
 @pytest.mark.system
 @pytest.mark.parametrize("called", calls("helm"))
 def test_helm_takes_the_flags_and_each_value_has_an_effect(called: list[list[str]], helm: Helm) -> None:
@@ -284,6 +295,8 @@ def test_helm_takes_the_flags_and_each_value_has_an_effect(called: list[list[str
         # A value may have its effect only together with those before it.
         earlier: list[str] = []
         for value in re.findall(r"--set[ =](\S+)", " ".join(arguments)):
+            if is_default(value):
+                continue
             assert helm("template", CHART, *earlier, f"--set={value}") != helm("template", CHART, *earlier)
             earlier.append(f"--set={value}")
 
