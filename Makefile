@@ -33,10 +33,14 @@ endif
 
 .PHONY: help setup venv tools main-tools test-tools node-tools kernel-tools image-tools docs-tools image push wheel docs check-tag needs-lab demo lab check check-tests test needs-every-test needs-main needs-all test-extended test-newest test-all test-interop kube-programs kube-tools test-kube test-kube-newest test-kernels test-differential test-relay test-spread node-programs released-image test-nodes test-website test-bgp test-claims bench bench-failover soak fuzz mutate example generate lint lock
 
-help:  ## list the targets
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 19
+##@ Get started
 
-setup: tools test-tools $(STAMP)  ## virtual environment from the lock file, and the system packages
+help:  ## this list
+	@awk -F ':.*## ' '/^##@ / { printf "%s:\n", gap substr($$0, 5); gap = "\n" } \
+	  /^[a-z-]+:.*## / { printf "  %-19s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@printf '\n%s\n' "For options and needs, see testing.md and releasing.md in docs/internals/."
+
+setup: tools test-tools $(STAMP)  ## the virtual environment and the system packages
 
 venv: $(STAMP)
 
@@ -80,25 +84,6 @@ $(STAMP): requirements/dev.txt pyproject.toml
 	$(call install,requirements/dev.txt)
 	@touch $@ $(RUN_STAMP)
 
-IMAGE_OPTIONS = $(if $(BASE),--base $(BASE)) $(if $(PLATFORM),--platform $(PLATFORM))
-
-image: image-tools  ## the container image, built without a Docker daemon: vipring-image.tar (PLATFORM=linux/arm64; BASE=debian asks no registry)
-	@$(PYTHON) -m tools.build_image $(IMAGE_OPTIONS)
-
-push: image-tools  ## the image for amd64 and arm64, and its chart as vipring and as metallb, to REGISTRY=HOST/PATH (needs helm; PLATFORM and BASE as for image; PLAIN_HTTP=1 needs no TLS; CHART_LAYOUT=flat or nested; TESTED=CHECKSUMS builds nothing; SIGN=KEY adds signatures and SBOMs)
-	@$(PYTHON) -m tools.publish "$(REGISTRY)" $(IMAGE_OPTIONS) $(if $(TESTED),--tested "$(TESTED)") $(if $(SIGN),--sign "$(SIGN)") \
-	  $(if $(CHART_LAYOUT),--chart-layout "$(CHART_LAYOUT)") $(if $(filter 1 true yes,$(PLAIN_HTTP)),--plain-http)
-
-wheel: $(STAMP)  ## the wheel, in dist/
-	$(BIN)/python -m hatchling build --clean -t wheel
-
-docs: docs-tools $(STAMP)  ## the manual as a site with search, in build/docs/site; a broken link fails it
-	$(BIN)/python -m tools.build_docs
-
-check-tag:  ## fail unless TAG is v and this checkout's version
-	@version=$$(sed -n 's/^__version__ = "\(.*\)"$$/\1/p' vipring/__init__.py); \
-	[ "$${TAG:-}" = "v$$version" ] || { echo "the tag is '$${TAG:-}', but vipring/__init__.py asks for v$$version" >&2; exit 1; }
-
 # Fails before anything is installed.
 needs-lab:
 	@[ -z "$(NO_LAB)" ] || { echo "No lab can run, because $(why.$(LAB)). $(way.$(LAB))." >&2; exit 1; }
@@ -106,7 +91,7 @@ needs-lab:
 # IMAGE and JSON ask for a real run, so a simulation must not stand in for it.
 SIMULATED = $(if $(IMAGE)$(JSON),,$(NO_LAB))
 
-demo: $(if $(SIMULATED),,needs-lab tools) $(RUN_STAMP)  ## a failover in a local test cluster, or in the simulator where no lab can run (JSON=FILE keeps the results, IMAGE=FILE runs an image)
+demo: $(if $(SIMULATED),,needs-lab tools) $(RUN_STAMP)  ## a failover in a local test cluster, or in the simulator
 ifeq ($(SIMULATED),)
 	$(BIN)/vipring demo $(if $(JSON),--json $(JSON)) $(if $(IMAGE),--image $(IMAGE))
 else
@@ -117,8 +102,10 @@ else
 	@echo "  $(BIN)/vipring ui --from example --open"
 endif
 
-lab: needs-lab tools $(RUN_STAMP)  ## that cluster, left running: prints its status, its page, and how to cut a node's power
+lab: needs-lab tools $(RUN_STAMP)  ## that cluster, left running for your own experiments
 	$(BIN)/vipring lab $(if $(IMAGE),--image $(IMAGE))
+
+##@ Develop
 
 # Tests run in stages, by their markers: check, heavy, system, alone (tests/selection.py).
 STAGES ?= check heavy system alone
@@ -146,7 +133,7 @@ stages = @result=5; \
   stage() { echo "$$*"; if "$$@"; then result=0; else status=$$?; [ $$status = 5 ] || exit $$status; fi; }; \
   $(foreach name,$(1),stage $(call pytest,$(name),$(2));) exit $$result
 
-check: $(STAMP)  ## lint, and the tests that need no root, socket or system package (2 minutes)
+check: $(STAMP)  ## lint, and the tests that need no root (2 min)
 	@$(MAKE) --no-print-directory -j2 lint check-tests
 
 check-tests: $(STAMP)
@@ -158,7 +145,7 @@ LEFT_OUT = $(if $(filter main,$(SUITE)),$(if $(NO_LAB),system,$(if $(filter root
 PORTABLE_TESTS = $(if $(and $(LEFT_OUT),$(filter other,$(LAB))),tests/unit/gossip tests/unit/election)
 MAIN_STAGES = $(if $(NO_LAB),check,$(filter-out heavy,$(STAGES)))
 
-test: needs-$(SUITE)  ## the quick tests, the relay's rules, the responders, a power cut and a restart (6 minutes)
+test: needs-$(SUITE)  ## the quick tests, and the main ones in a lab (6 min)
 	$(call stages,$(if $(filter main,$(SUITE)),$(MAIN_STAGES),$(STAGES)),--suite=$(SUITE) $(if $(LEFT_OUT),-m 'not $(LEFT_OUT)') $(PORTABLE_TESTS))
 ifneq ($(PORTABLE_TESTS),)
 	@echo "The tests of the ring and the election have passed. All others were left out, because they need Linux. $(way.other)."
@@ -180,7 +167,7 @@ test: workers.system += $(if $(filter main,$(SUITE)),--dist=worksteal)
 needs-all: setup
 	@$(MAKE) --no-print-directory kube-tools || echo "the tests that need these tools will fail"
 
-test-extended: setup kube-tools  ## what test leaves out: chart, site, browser, routers, the other scenarios and heavy tests (15 minutes; needs Go or micromamba; SLOW=sample adds slow tests)
+test-extended: setup kube-tools  ## what test leaves out, except the slow tests (15 min)
 	$(call stages,$(STAGES),--suite=extended)
 
 # pipx takes whichever Python a user has. Pythons differ most in TLS, and in what their builds leave out.
@@ -188,7 +175,7 @@ NEWEST ?= 3.15
 NEWEST_TESTS = tests/unit/vipring/test_cli.py tests/unit/vipring/drill/test_website.py tests/unit/vipring/daemon/test_https.py \
   tests/unit/cluster/api/test_transport.py tests/unit/announcer/test_memoryfile.py
 
-test-newest: $(STAMP)  ## the wheel, the command line and TLS on the newest Python, which it installs (under a minute; NEWEST=3.13 takes another)
+test-newest: $(STAMP)  ## the wheel, the commands and TLS on the newest Python
 	tools/test-newest.sh $(NEWEST) $(NEWEST_TESTS) $(ARGS)
 
 # Each stage is a part of its own, because a target stops after the first stage that fails.
@@ -197,16 +184,39 @@ PARTS ?= $(foreach stage,$(STAGES),"test STAGES=$(stage) SLOW=all") test-newest 
   test-kube-newest test-kernels test-differential $(foreach bench,relay spread nodes website,"test-$(bench) ARGS=--trial") \
   $(foreach check,decide false_deaths interruptions dns_and_edits routers forecast apiaddress cautious,"bench ARGS=$(check)")
 
-test-all:  ## every test, with the slow ones; goes on after a failure, ends with a table, and records no figure (hours; PARTS names others)
+test-all:  ## every test, with the slow ones (hours)
 	@$(PYTHON) -m tools.run_parts $(PARTS)
 
-test-interop: setup  ## our members in rings with real ones: hashicorp/memberlist (Go 1.25 or later builds it) and serf
+generate: $(STAMP)  ## rewrite the CRDs, docs/cli.md and other generated files
+	$(BIN)/python -m tools.generate
+
+lint: $(STAMP)  ## ruff, mypy --strict and the import contracts
+	$(BIN)/ruff check .
+	$(BIN)/ruff format --check .
+	$(BIN)/mypy
+	$(BIN)/python -m tools.check_systems
+	$(BIN)/lint-imports
+
+COMPILE = $(BIN)/uv pip compile --quiet --universal --generate-hashes --no-emit-index-url --no-header --python-version 3.11 $(ARGS)
+
+lock: $(STAMP)  ## renew the lock files (ARGS=--upgrade for newer versions)
+	$(BIN)/python -m pip install --quiet uv
+	$(COMPILE) pyproject.toml --all-extras -o requirements/dev.txt
+	$(COMPILE) pyproject.toml -o requirements/image.txt
+	echo hatchling | $(COMPILE) - --constraint requirements/dev.txt --no-annotate -o requirements/build.txt
+
+##@ Test with real routers, kernels and Kubernetes
+
+test-interop: setup  ## rings with memberlist and serf, and BGP with routers
 	$(call stages,$(LAB_STAGES),-m interop $(if $(PATHS),,tests/interop))
 
-kube-programs: $(STAMP)  ## Kubernetes for test-kube (Go 1.25 or later builds it once; KUBEBUILDER_ASSETS names programs that you have)
+test-bgp: setup  ## BGP with FRR, BIRD and GoBGP in every combination
+	VIPRING_WHOLE_BGP=1 $(BIN)/python -m pytest -m interop tests/interop/bgp $(ARGS)
+
+kube-programs: $(STAMP)  ## build Kubernetes for test-kube
 	$(BIN)/python -m chaos.lab.kubernetes.programs
 
-kube-tools: $(STAMP)  ## Helm 3 and 4, kubectl, kustomize and actionlint for the tests (from conda-forge if micromamba exists, else Go builds them once)
+kube-tools: $(STAMP)  ## install Helm, kubectl, kustomize and actionlint
 	$(BIN)/python -m chaos.lab.kubernetes.programs tools
 
 # An API server computes more than it waits, so each gets a core.
@@ -219,22 +229,22 @@ NEWEST_KUBERNETES ?= v1.38.0-rc.0
 NEWEST_GO ?= go1.27.3
 NEWEST_KUBE_TESTS = $(foreach name,contract chart reporter_install reporter_policy,tests/kube/test_$(name).py) tests/kube/test_relay.py::test_a_power_cut
 
-test-kube-newest: setup kube-tools  ## the contract tests, the chart, the reporter's policies and a power cut on the newest Kubernetes (10 minutes; Go first builds it, once)
+test-kube-newest: setup kube-tools  ## a part of those on the newest Kubernetes (10 min)
 	assets=$$(GOTOOLCHAIN=$(NEWEST_GO) $(BIN)/python -m chaos.lab.kubernetes.programs release $(NEWEST_KUBERNETES)); \
 	  export KUBEBUILDER_ASSETS=$$assets; \
 	  $(BIN)/python -m chaos.lab.kubernetes.programs; \
 	  $(BIN)/python -m pytest -m kube $(NEWEST_KUBE_TESTS) $(ARGS)
 
-test-kernels: tools kernel-tools $(STAMP)  ## the relay and the responders on Debian's Linux 5.10, 6.1 and 6.12 in QEMU (up to 90 minutes; ARGS="-k 5.10")
+test-kernels: tools kernel-tools $(STAMP)  ## the relay and the responders on three kernels (90 min)
 	$(BIN)/python -m pytest -m kernels tests/kernels $(ARGS)
 
-test-differential: setup  ## 500 situations and 500 schedules of faults, on the real rules of the relay, as root (about half an hour; ARGS=--help)
+test-differential: setup  ## random faults on the relay's real rules (30 min)
 	$(BIN)/python -m tests.lab.differential $(ARGS)
 
-test-relay: setup kube-programs  ## failed requests and broken connections with real kube-proxy (50 minutes; ARGS=--short 11 minutes; ARGS=--help)
+test-relay: setup kube-programs  ## failed requests and broken connections (50 min)
 	$(BIN)/python -m bench.services $(ARGS)
 
-test-spread: setup kube-programs  ## shares, broken connections and throughput of spread Services (12 minutes; ARGS=--short 9; ARGS=--help)
+test-spread: setup kube-programs  ## shares and throughput of spread Services (12 min)
 	$(BIN)/python -m bench.spread $(ARGS)
 
 node-programs: node-tools $(STAMP)
@@ -244,52 +254,54 @@ node-programs: node-tools $(STAMP)
 released-image: image-tools $(STAMP)
 	$(BIN)/python -c 'import anyio; from chaos import helm, released; anyio.run(helm.build_image, released.LATEST)'
 
-test-nodes: setup kube-programs kube-tools node-programs  ## image and chart under real kubelets, as root (16 minutes; ARGS=--help)
+test-nodes: setup kube-programs kube-tools node-programs  ## the image and the chart under real kubelets (16 min)
 	$(BIN)/python -m bench.nodes $(ARGS)
 
-test-website: setup kube-programs kube-tools node-programs  ## a website behind Traefik with the reporter, as root (an hour; ARGS=--help)
+test-website: setup kube-programs kube-tools node-programs  ## a website behind Traefik, with the reporter (1 h)
 	$(BIN)/python -m bench.website $(ARGS)
 
-example: setup kube-programs kube-tools node-programs  ## record the power cut that --from example shows, as root (3 minutes)
-	$(BIN)/python -m chaos.example
-	$(BIN)/python -m pytest -q tests/unit/vipring/test_example_bundle.py
+##@ Measure, and search for bugs
 
-test-bgp: setup  ## BGP with FRR, BIRD and GoBGP in every combination, of which test-interop plays the essence
-	VIPRING_WHOLE_BGP=1 $(BIN)/python -m pytest -m interop tests/interop/bgp $(ARGS)
-
-test-claims: $(STAMP)  ## 10,000 random schedules of faults against the claims, with both settings of failure detection, and 1,000 storms against the timeline (20 to 45 minutes; VIPRING_SEED=N begins elsewhere)
+test-claims: $(STAMP)  ## random faults against claims and timeline (20 to 45 min)
 	VIPRING_SCHEDULES=$${VIPRING_SCHEDULES:-10000} VIPRING_STORMS=$${VIPRING_STORMS:-1000} $(BIN)/python -m pytest -s tests/simulation/announcer $(ARGS)
 
-bench: setup kube-programs kube-tools node-programs  ## every figure of the README and docs/figures/, as root (110 minutes; the comparison needs ARGS="--metallb DIR --traefik FILE"; ARGS=--list)
+bench: setup kube-programs kube-tools node-programs  ## every figure of the README and docs/figures/ (110 min)
 	@PYTHON=$(PYTHON) bash tools/setup-tools.sh bench
 	$(BIN)/python -m bench $(ARGS)
 
-bench-failover: setup  ## every scenario on five nodes, against its promises (an hour; ARGS=--three, --quick)
+bench-failover: setup  ## every scenario on five nodes, against its promises (1 h)
 	$(BIN)/python -m bench.failover $(ARGS)
 
-soak: setup kube-programs  ## random, overlapping faults on real processes, with checks and a look for growth, as root (90 minutes; ARGS="--minutes 10 --seed 1")
+example: setup kube-programs kube-tools node-programs  ## record the power cut that --from example shows (3 min)
+	$(BIN)/python -m chaos.example
+	$(BIN)/python -m pytest -q tests/unit/vipring/test_example_bundle.py
+
+soak: setup kube-programs  ## random, overlapping faults on real processes (90 min)
 	$(BIN)/python -m chaos.soak $(ARGS)
 
-fuzz: setup  ## mutated bytes against every decoder and a living member (ARGS="--seconds 600 --seed 1")
+fuzz: setup  ## mutated bytes against every decoder and a living member
 	$(BIN)/python -m tests.fuzz $(ARGS)
 
-mutate: $(STAMP)  ## plant small bugs in the code that decides, and list those that no test notices (ARGS="controller/lease.py", ARGS="--sample 300 --seed 1"; ARGS=--help)
+mutate: $(STAMP)  ## plant small bugs, and list those that no test notices
 	env -u PYTHONDONTWRITEBYTECODE $(BIN)/python -m tests.mutation $(ARGS)
 
-generate: $(STAMP)  ## rewrite the files that repeat something: the CRDs, the chart's schema and files/, docs/cli.md and the tables of remedies
-	$(BIN)/python -m tools.generate
+##@ Build and publish
 
-lint: $(STAMP)  ## ruff, mypy --strict (the command line also for macOS and Windows), import contracts
-	$(BIN)/ruff check .
-	$(BIN)/ruff format --check .
-	$(BIN)/mypy
-	$(BIN)/python -m tools.check_systems
-	$(BIN)/lint-imports
+IMAGE_OPTIONS = $(if $(BASE),--base $(BASE)) $(if $(PLATFORM),--platform $(PLATFORM))
 
-COMPILE = $(BIN)/uv pip compile --quiet --universal --generate-hashes --no-emit-index-url --no-header --python-version 3.11 $(ARGS)
+image: image-tools  ## vipring-image.tar, built without a Docker daemon
+	@$(PYTHON) -m tools.build_image $(IMAGE_OPTIONS)
 
-lock: $(STAMP)  ## renew the lock files from pyproject.toml (ARGS=--upgrade takes the newest versions)
-	$(BIN)/python -m pip install --quiet uv
-	$(COMPILE) pyproject.toml --all-extras -o requirements/dev.txt
-	$(COMPILE) pyproject.toml -o requirements/image.txt
-	echo hatchling | $(COMPILE) - --constraint requirements/dev.txt --no-annotate -o requirements/build.txt
+push: image-tools  ## the image and its charts, to REGISTRY=HOST/PATH
+	@$(PYTHON) -m tools.publish "$(REGISTRY)" $(IMAGE_OPTIONS) $(if $(TESTED),--tested "$(TESTED)") $(if $(SIGN),--sign "$(SIGN)") \
+	  $(if $(CHART_LAYOUT),--chart-layout "$(CHART_LAYOUT)") $(if $(filter 1 true yes,$(PLAIN_HTTP)),--plain-http)
+
+wheel: $(STAMP)  ## the wheel, in dist/
+	$(BIN)/python -m hatchling build --clean -t wheel
+
+docs: docs-tools $(STAMP)  ## the manual as a site, in build/docs/site
+	$(BIN)/python -m tools.build_docs
+
+check-tag:  ## fail unless TAG is v and this checkout's version
+	@version=$$(sed -n 's/^__version__ = "\(.*\)"$$/\1/p' vipring/__init__.py); \
+	[ "$${TAG:-}" = "v$$version" ] || { echo "the tag is '$${TAG:-}', but vipring/__init__.py asks for v$$version" >&2; exit 1; }

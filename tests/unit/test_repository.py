@@ -84,7 +84,9 @@ def test_lock_files_have_hashes_and_no_addresses(name: str) -> None:
 def test_every_make_target_has_a_line_of_help() -> None:
     shown = subprocess.run(["make", "help"], cwd=ROOT, capture_output=True, text=True, check=True).stdout
     for target in ("setup", "image", "push", "docs", "demo", "lab", "test", "bench", "lint"):
-        assert re.search(rf"^{target}\s+\S", shown, re.MULTILINE), target
+        assert re.search(rf"^  {target} +\S", shown, re.MULTILINE), target
+    assert shown.startswith("Get started:\n  help ")
+    assert [line for line in shown.splitlines() if len(line) > 80] == []
 
 
 def test_the_image_is_built_from_all_that_the_wheel_holds() -> None:
