@@ -23,7 +23,11 @@ API_PORT_NAME: Final = "https"
 CONTROL_PLANE: Final = "node-role.kubernetes.io/control-plane"
 _READY: Final = EndpointConditions(ready=True)
 _STOPPED: Final = EndpointConditions(ready=False, serving=True, terminating=True)
-"""For a control-plane node without a running server. Its kube-proxy keeps the rule, and speakers choose it last."""
+"""The conditions of a control-plane node whose API server is not listed in `default/kubernetes`.
+
+The node's kube-proxy often uses only that server, and learns of its return up to a minute late. With these conditions
+it keeps its rule for the server meanwhile. Speakers choose such a node only if no node with a ready server is left.
+"""
 
 
 class NamedPort(Object, frozen=True):
@@ -57,7 +61,11 @@ class ApiServers(msgspec.Struct, frozen=True):
 
 
 def wanted_slice(service: Service, source: ServerSlice, nodes: Collection[Node]) -> ServerSlice | None:
-    """Return the slice for `service` with the ready servers of `source`, or None if there is none."""
+    """Return the slice for `service` with the ready servers of `source`, or None if there is none.
+
+    An empty slice would make kube-proxy refuse the address. A worker's kube-proxy that reaches the API servers by
+    this address could then never learn of their return.
+    """
     family = next(iter(service.spec.ip_families), source.address_type)
     ready = (each for each in source.endpoints or () if each.conditions.ready is not False)
     found = dict(_located(address, family, nodes) for each in ready for address in each.addresses[:1])
