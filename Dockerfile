@@ -1,6 +1,7 @@
 # The image of all processes. Entry point: vipring; the manifests pass "speaker …", "controller …" or "reporter …".
 # Only the stage `build` runs programs, and those are the host's. So no platform needs emulation (docs/decisions/094-only-what-runs.md#the-build).
-# Keep bookworm: sets that a newer libnftables writes crash the nft of kube-proxy (docs/decisions/049-relay.md).
+# The build refuses a libnftables that is newer than 1.1.1, because its sets crash the nft of kube-proxy.
+# So read docs/internals/releasing.md#a-newer-base before you replace bookworm.
 ARG BASE=python:3.11-slim-bookworm
 ARG BUILD_BASE=python:3.11-slim-bookworm
 

@@ -54,6 +54,9 @@ _UNUSED: Final = re.compile(
 _LOADED_BY_NAME: Final = ("libnftables.so.1", "libgcc_s.so.1")
 """The relay loads the first. glibc loads the second when a thread exits."""
 
+_CRASHING_LIBNFTABLES: Final = (1, 1, 2)
+"""From this version on, the library writes sets that crash older `nft` programs (docs/decisions/049-relay.md)."""
+
 _LIBRARY_PATH: Final = re.compile(r"(/usr(/local)?)?/lib(/[^/]+-linux-gnu)?/[^/]+|/venv/.*\.libs/[^/]+")
 _WRITTEN: Final = {
     "etc/passwd": "root:x:0:0::/root:/nonexistent\nnobody:x:65534:65534::/nonexistent:/nonexistent\n",
@@ -74,7 +77,7 @@ _DT_STRTAB = 5
 
 
 class RootError(Exception):
-    """The base lacks something that the image needs."""
+    """The base lacks something that the image needs, or has an unsuitable version of it."""
 
 
 class Sources:
@@ -186,6 +189,24 @@ def select(sources: Sources, stdlib: str) -> set[str]:
     return chosen
 
 
+def check_libnftables(sources: Sources, chosen: Iterable[str]) -> None:
+    """Raise RootError if the image would get a libnftables that crashes older `nft` programs, or of unknown version."""
+    way_out = "use Debian 12's package libnftables1 (docs/internals/releasing.md#a-newer-base)"
+    for name in sorted(chosen):
+        if not posixpath.basename(name).startswith("libnftables.so"):
+            continue
+        # The file's name has only the version of the library's interface, so dpkg's record must tell.
+        record = sources.records.get(sources.owners.get(name, ""), "")
+        found = re.search(r"^Version: (?:\d+:)?(\d+(?:\.\d+)*)", record, re.MULTILINE)
+        if found is None:
+            raise RootError(f"dpkg does not know the version of {name}; {way_out}")
+        version = found[1]
+        if tuple(map(int, version.split("."))) >= _CRASHING_LIBNFTABLES:
+            raise RootError(
+                f"libnftables {version} would crash the older nft of kube-proxy, Calico or a node; {way_out}"
+            )
+
+
 def _is_module(name: str) -> bool:
     return name.endswith(".py")
 
@@ -256,7 +277,7 @@ def write(sources: Sources, chosen: Collection[str], root: Path) -> None:
 
 
 def main() -> None:
-    """Write the root, or exit with a line that says what the base lacks."""
+    """Write the root, or exit with a line that says what is wrong with the base."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--base", type=Path, required=True, help="the base image's root")
     parser.add_argument("--debs", type=Path, required=True, help="the packages that the base lacks, if any")
@@ -273,7 +294,9 @@ def main() -> None:
                 fields = subprocess.check_output(["dpkg-deb", "--field", package], encoding="utf-8")
                 sources.add_tree(tree, record=f"{fields}Status: install ok installed")
             sources.add_tree(given.venv, at="/venv")
-            write(sources, select(sources, sysconfig.get_path("stdlib")), given.root)
+            chosen = select(sources, sysconfig.get_path("stdlib"))
+            check_libnftables(sources, chosen)
+            write(sources, chosen, given.root)
         except RootError as error:
             sys.exit(f"image: {error}")
 
