@@ -37,13 +37,19 @@ PUBLISHED: Final = {
 CHECKS: Final = (
     "apiaddress", "cautious", "decide", "dns_and_edits", "false_deaths", "forecast", "interruptions", "nodes",
     "relay_planning", "resets", "routers", "services", "spread", "spread_maps", "spread_sync",
-)  # fmt: skip
+)  # many short words  # fmt: skip
 """These modules check limits and publish nothing. `make test-all` runs each, or a test that plays it."""
 REMOVED: Final = {
-    "arp": "`make test ARGS=tests/lab/test_responder.py` asks a responder with 10,000 addresses, but times no single reply",
+    "arp": (
+        "`make test ARGS=tests/lab/test_responder.py` asks a responder with 10,000 addresses, "
+        "but times no single reply"
+    ),
     "controlplane": "`make test ARGS=tests/unit/controller` counts the controller's requests, but times none",
     "heartbeat": '`make bench ARGS="outages fastlane false_deaths"` times failovers and counts false deaths',
-    "new_service": "`make test ARGS=tests/unit/controller` checks that a new Service gets its address, but does not time that",
+    "new_service": (
+        "`make test ARGS=tests/unit/controller` checks that a new Service gets its address, "
+        "but does not time that"
+    ),
     "other_services": "`make test ARGS=tests/unit/cluster/services` checks which EndpointSlices a speaker keeps",
     "status": "`make bench ARGS=scale` times `vipring status` in large clusters",
 }

@@ -1,7 +1,9 @@
-"""DNS queries after a node's death, and connections through a change of the traffic policy, with Kubernetes' own kube-proxy.
+"""DNS queries after a node's death, and connections through a change of the traffic policy.
 
-`python -m bench.dns_and_edits [--again] [SERIES ...]`, about 7 minutes. Each series has a lab of its own. The results go to
-.lab/results/dns_and_edits/. Exits with 1 if a promise was broken.
+Both use Kubernetes' own kube-proxy.
+
+`python -m bench.dns_and_edits [--again] [SERIES ...]`, about 7 minutes. Each series has a lab of its own. The results
+go to .lab/results/dns_and_edits/. Exits with 1 if a promise was broken.
 """
 
 import sys

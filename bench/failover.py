@@ -1,8 +1,9 @@
 """Every scenario of the lab, several times each, to check its promises.
 
-`python -m bench.failover [--three | --bgp | --ipv6 | --quick | --published] [--budget MINUTES] [CASE ...]` takes about an hour. bench/plan.py
-has the number of runs. Scenarios that mostly wait run in further labs, beside the others. The results go to .lab/failover, and
-are printed as a table. Where a promise was broken, .lab/broken has the run's records.
+`python -m bench.failover [--three | --bgp | --ipv6 | --quick | --published] [--budget MINUTES] [CASE ...]` takes
+about an hour. bench/plan.py has the number of runs. Scenarios that mostly wait run in further labs, beside the
+others. The results go to .lab/failover, and are printed as a table. Where a promise was broken, .lab/broken has the
+run's records.
 """
 
 import argparse
@@ -49,7 +50,10 @@ LABS_BESIDE: Final = 2
 
 _KNOWN: Final = dict.fromkeys((*CASES, *ROUTED, *IN_IPV6, *ON_THREE))
 _LEEWAY: Final = 1.1
-"""The parallel labs start once the remaining scenarios need at most this multiple of their time, so that all end together."""
+"""The parallel labs start once the remaining scenarios need at most this multiple of their time.
+
+All then end together.
+"""
 
 
 def command(name: str, plan: Plan, *, quick: bool, seed: int) -> list[str]:
@@ -196,7 +200,8 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
         parser.error("--json needs --published")
     if (args.three or args.bgp or args.ipv6 or args.published) and args.names:
         parser.error(
-            f"--three, --bgp, --ipv6 and --published measure all: name single cases, on three nodes as SCENARIO:{FEWER_NODES}"
+            "--three, --bgp, --ipv6 and --published measure all: "
+            f"name single cases, on three nodes as SCENARIO:{FEWER_NODES}"
         )
     for name in args.names:
         if name not in _KNOWN:

@@ -1,7 +1,8 @@
 """How long it takes until all members know of a death, by the size of the ring, in virtual time.
 
-`python -m bench.fastlane [--runs N] [--json FILE]`, about a minute. The simulated network has 0.1 % loss and 1 ms of latency,
-and a datagram costs 150 us of CPU time. Exits with 1 if a median or a single run exceeds its limit, or a live member is declared dead.
+`python -m bench.fastlane [--runs N] [--json FILE]`, about a minute. The simulated network has 0.1 % loss and 1 ms of
+latency, and a datagram costs 150 us of CPU time. Exits with 1 if a median or a single run exceeds its limit, or a
+live member is declared dead.
 """
 
 import argparse

@@ -1,7 +1,7 @@
 """Open connections through pauses, restarts of the switch and deaths, with Kubernetes' own kube-proxy.
 
-`python -m bench.interruptions [--again] [SERIES ...]`, about 25 minutes. Each series has a lab of its own. The results go to
-.lab/results/interruptions/. Exits with 1 if a promise was broken.
+`python -m bench.interruptions [--again] [SERIES ...]`, about 25 minutes. Each series has a lab of its own. The
+results go to .lab/results/interruptions/. Exits with 1 if a promise was broken.
 """
 
 import sys

@@ -41,7 +41,8 @@ class Limit(msgspec.Struct, frozen=True):
 def undecided(figures: Sequence[float], bound: float) -> bool:
     """Whether a noisy figure needs another run before its median is judged.
 
-    A first run within the bound decides. Otherwise most runs must keep it, or three must miss it, which takes five at most.
+    A first run within the bound decides. Otherwise most runs must keep it, or three must miss it, which takes five at
+    most.
     """
     misses = sum(not figure <= bound for figure in figures)
     return 0 < misses < _MOST_MISSES and 2 * misses >= len(figures)

@@ -1,7 +1,7 @@
 """What a Service's clients notice under real kubelets, with the image and the chart.
 
-`python -m bench.nodes [SERIES ...]` plays the cases of chaos/relay/nodes.py, each series in a lab of its own. It needs root. The
-results go to .lab/results/nodes/. Exits with 1 if a promise was broken.
+`python -m bench.nodes [SERIES ...]` plays the cases of chaos/relay/nodes.py, each series in a lab of its own. It
+needs root. The results go to .lab/results/nodes/. Exits with 1 if a promise was broken.
 """
 
 import sys

@@ -1,7 +1,7 @@
 """An API server with so many Services in it, as a process of its own: `python -m bench.objects --help`.
 
-Prints `ready` once it serves. Every Service has an address of each family asked for, and for each an EndpointSlice of two
-endpoints, whose nodes are those of the cluster in turn.
+Prints `ready` once it serves. Every Service has an address of each family asked for, and for each an EndpointSlice of
+two endpoints, whose nodes are those of the cluster in turn.
 """
 
 import argparse

@@ -1,6 +1,9 @@
-"""The part `sync` of bench.relay: how soon each node's kube-proxy applies an unrelated change, beside many open connections.
+"""The part `sync` of bench.relay: how soon each node's kube-proxy applies an unrelated change.
 
-Some versions of kube-proxy read the elements of all nftables sets at each sync, and so those of the relay's client lists.
+Many connections are open meanwhile.
+
+Some versions of kube-proxy read the elements of all nftables sets at each sync, and so those of the relay's client
+lists.
 """
 
 import itertools

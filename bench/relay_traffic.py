@@ -1,8 +1,10 @@
-"""The part `traffic` of bench.relay: the CPU time of wrk, nginx and the nodes' kernels for one request, in several labs.
+"""The part `traffic` of bench.relay: the CPU time of wrk, nginx and the nodes' kernels for one request.
 
-Over veth, the sender's process carries a packet through every node. So the CPU time of wrk and nginx includes the rules.
-A shared machine changes its speed within seconds, and wrk runs for at least one. So each lab's wrk is stopped and continued
-by signals, and all labs have their turn within a fraction of a second.
+It is measured in several labs.
+
+Over veth, the sender's process carries a packet through every node. So the CPU time of wrk and nginx includes the
+rules. A shared machine changes its speed within seconds, and wrk runs for at least one. So each lab's wrk is stopped
+and continued by signals, and all labs have their turn within a fraction of a second.
 """
 
 import os

@@ -1,7 +1,7 @@
 """From a verdict to the committed transaction, with the real Decider, RelayCore, relay process and kernel.
 
-bench.relay runs `python -m bench.relay_verdict ADDRESSES RUNS FILE` in a network namespace of its own. The other nodes are
-only objects, whose probes this module answers.
+bench.relay runs `python -m bench.relay_verdict ADDRESSES RUNS FILE` in a network namespace of its own. The other
+nodes are only objects, whose probes this module answers.
 """
 
 import select

@@ -1,7 +1,7 @@
 """The resets of one busy speaker: 100,000 conntrack entries, of which 5,000 lead to the 110 marked Pods of a dead node.
 
-`python -m bench.resets [--runs 3] [--json FILE]`, about 40 s a run, as root. Three speakers in network namespaces of their own, and
-an embedded API server. This program plays the reporter, and holds both ends of every connection.
+`python -m bench.resets [--runs 3] [--json FILE]`, about 40 s a run, as root. Three speakers in network namespaces of
+their own, and an embedded API server. This program plays the reporter, and holds both ends of every connection.
 """
 
 import argparse

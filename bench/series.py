@@ -42,7 +42,10 @@ def _share(number: int) -> tuple[str, ...]:
 
 
 MEDIAN_S: Final = {"layer2": 0.7, "next-hops": 0.7, "bgp": 1.2}
-"""How long requests may fail after a death: the README's half second, or BFD's 0.9 s, and the time to act on the verdict."""
+"""How long requests may fail after a death.
+
+That is the README's half second, or BFD's 0.9 s, and the time to act on the verdict.
+"""
 SINGLE_RUN_S: Final = 3.0
 """The limit of a single run.
 
@@ -194,8 +197,8 @@ def broken(variant: Variant, result: Result) -> list[str]:
     """The promises that one run broke. `--relay=off` makes none."""
     if variant == OFF:
         return []
-    # With ECMP, earlier cases leave closed conntrack entries for the clients' ports on every node. A connection that meets
-    # one can hang, with or without the relay (docs/internals/limits-rare.md).
+    # With ECMP, earlier cases leave closed conntrack entries for the clients' ports on every node. A connection that
+    # meets one can hang, with or without the relay (docs/internals/limits-rare.md).
     some_hang = variant.announce != "layer2"
     found = broken_promises(CASES[result.case], result, recovery_s=single_run_s(variant), some_hang=some_hang)
     return [f"{result.case}: {promise}" for promise in found]
@@ -222,7 +225,8 @@ def slow_recoveries(variant: Variant, results: Iterable[Result]) -> list[str]:
 def to_repeat(variant: Variant, results: Iterable[Result]) -> list[str]:
     """The deaths that were slow, and need another run to tell the machine's noise from the product.
 
-    That run needs a new lab, because the ring stays patient with a node that has stalled. Beyond SINGLE_RUN_S it is no noise.
+    That run needs a new lab, because the ring stays patient with a node that has stalled. Beyond SINGLE_RUN_S it is
+    no noise.
     """
     return [
         case

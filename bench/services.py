@@ -1,8 +1,9 @@
 """What a Service's clients notice, through Kubernetes' own kube-proxy, in the cases of chaos/relay.
 
-`python -m bench.services [--short] [--again] [SERIES ...]`, about 50 minutes. It plays every case on layer 2, and all but the upgrades
-in one of five other variants. The main cases run in every variant, and three times with and without the relay. One lab has 30 nodes. Each series has a lab of its
-own. The results go to .lab/results/services/. Exits with 1 if a promise was broken.
+`python -m bench.services [--short] [--again] [SERIES ...]`, about 50 minutes. It plays every case on layer 2, and all
+but the upgrades in one of five other variants. The main cases run in every variant, and three times with and without
+the relay. One lab has 30 nodes. Each series has a lab of its own. The results go to .lab/results/services/. Exits
+with 1 if a promise was broken.
 """
 
 import argparse

@@ -1,11 +1,11 @@
 """The memory and CPU time of an idle speaker, with its responders and its relay.
 
-`python -m bench.speaker_rest [--seconds 60] [--json FILE]`, about 9 min. Five speakers run with the manifest's flags and probes,
-each in a network namespace on one bridge. They announce 10, 200 and 2000 Services, and finally 2000 dual-stack ones.
-The measurement begins 45 s after all addresses are announced.
+`python -m bench.speaker_rest [--seconds 60] [--json FILE]`, about 9 min. Five speakers run with the manifest's flags
+and probes, each in a network namespace on one bridge. They announce 10, 200 and 2000 Services, and finally 2000
+dual-stack ones. The measurement begins 45 s after all addresses are announced.
 
-Each cluster runs three times at once: with --relay=off, with the relay and its resets, and with the latest release's code.
-The comparisons between them need no quiet machine.
+Each cluster runs three times at once: with --relay=off, with the relay and its resets, and with the latest release's
+code. The comparisons between them need no quiet machine.
 """
 
 import argparse
@@ -292,7 +292,8 @@ def main() -> int:
         each = args.seconds + args.settle + 2 * PATIENCE_S
         return enter("bench.speaker_rest", [*sys.argv[1:], "--inside"], timeout_s=each * len(cases))
     print(
-        f"{'services':>20}  {'process':<12}{'RSS':>8}{'max':>8}{'PSS':>8}{'dirty':>8}{'core %':>9}{'min':>7}{'max':>7}{'waits/s':>9}"
+        f"{'services':>20}  {'process':<12}{'RSS':>8}{'max':>8}{'PSS':>8}{'dirty':>8}"
+        f"{'core %':>9}{'min':>7}{'max':>7}{'waits/s':>9}"
     )
     measured = commit()
     rows = []

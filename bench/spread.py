@@ -1,4 +1,6 @@
-"""What `vipring.io/spread` does for a Service's clients, through Kubernetes' own kube-proxy, beside a baseline without it.
+"""What `vipring.io/spread` does for a Service's clients, beside a baseline without it.
+
+The nodes run Kubernetes' own kube-proxy.
 
 `python -m bench.spread [--short] [--again] [SERIES ...]` plays the cases of chaos/relay/spread.py, each series in a lab
 of its own. The results go to .lab/results/spread/. Exits with 1 if a promise was broken.

@@ -1,7 +1,7 @@
 """What the maps of spreading cost: the time to apply a node's death, the longest slice of planning, and memory.
 
-`python -m bench.spread_maps [--quick] [--json FILE]`, about 1 min. It runs the real Decider, RelayCore, relay process and
-kernel in a network namespace of its own. The other nodes are only objects.
+`python -m bench.spread_maps [--quick] [--json FILE]`, about 1 min. It runs the real Decider, RelayCore, relay process
+and kernel in a network namespace of its own. The other nodes are only objects.
 """
 
 import random

@@ -15,7 +15,8 @@ RECOVERY_S: Final = {"layer2": 0.7, "next-hops": 0.8}
 PROBING_S: Final = 0.2
 """The allowance for more than four nodes, where the new owner may not have watched the dead one's heartbeats.
 
-It then starts its five probes only at the ring's verdict. They take 0.1 s, and up to twice that while all speakers share two cores.
+It then starts its five probes only at the ring's verdict. They take 0.1 s, and up to twice that while all speakers
+share two cores.
 """
 
 

@@ -1,7 +1,7 @@
 """Real speakers, each in a network namespace of its own, on one bridge, around one embedded API server.
 
-Everything is made inside the namespaces of the calling process: `enter` runs a bench in namespaces of its own, as root or
-as a user who may make user namespaces.
+Everything is made inside the namespaces of the calling process: `enter` runs a bench in namespaces of its own, as
+root or as a user who may make user namespaces.
 """
 
 import compileall
@@ -146,9 +146,9 @@ class Host:
 class Yard:
     """The bridge, the API server, the nodes and their speakers; a context manager.
 
-    Services have an IPv4 address each, and with `dual` also an IPv6 one. A speaker's second responder is not started where
-    `pools` has no range of IPv6. `relay` is the speakers' --relay. Without it they find no kube-proxy, so the relay is unavailable.
-    `flags` are further ones of the speakers. With a `release`, they run that commit's code.
+    Services have an IPv4 address each, and with `dual` also an IPv6 one. A speaker's second responder is not started
+    where `pools` has no range of IPv6. `relay` is the speakers' --relay. Without it they find no kube-proxy, so the
+    relay is unavailable. `flags` are further ones of the speakers. With a `release`, they run that commit's code.
     """
 
     def __init__(

@@ -108,7 +108,10 @@ def _parser() -> argparse.ArgumentParser:
         "--keep",
         type=Path,
         metavar="DIR",
-        help="copy the records of client, observer and tap and the speakers' logs there, of each run that breaks a promise",
+        help=(
+            "copy the records of client, observer and tap and the speakers' logs there, "
+            "of each run that breaks a promise"
+        ),
     )
     run.add_argument("--json", metavar="FILE", help="write the facts of every run and their summary")
     return parser

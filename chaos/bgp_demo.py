@@ -1,4 +1,7 @@
-"""`vipring demo --bgp`: the steps of demo_steps.py with a router between client and nodes, which learns by BGP where addresses are."""
+"""`vipring demo --bgp`: the steps of demo_steps.py with a router between client and nodes.
+
+The router learns by BGP where the addresses are.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +22,11 @@ _ANNOTATION: Final = "vipring.io/next-hops"
 
 
 class BgpDemoFacts(DemoFacts, frozen=True, kw_only=True):
-    """What the demo found. `owner_before` and `owner_after` are the nodes through which the router sent the client's connections,
-    `router_routes` are the next hops of each prefix in the router's table while all nodes were up."""
+    """What the demo found.
+
+    `owner_before` and `owner_after` are the nodes through which the router sent the client's connections.
+    `router_routes` are the next hops of each prefix in the router's table while all nodes were up.
+    """
 
     router_routes: Mapping[str, tuple[str, ...]]
 

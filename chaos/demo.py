@@ -1,7 +1,7 @@
 """`make demo`: install vipring, cut the power of the node that owns nginx's address, and count what the client loses.
 
-Speakers, packets and nginx are real. The API server, the kubelet and kube-proxy are the lab's stand-ins. Nothing outside
-the lab's own network namespaces is touched, and everything is gone at the end.
+Speakers, packets and nginx are real. The API server, the kubelet and kube-proxy are the lab's stand-ins. Nothing
+outside the lab's own network namespaces is touched, and everything is gone at the end.
 """
 
 from __future__ import annotations
@@ -75,9 +75,15 @@ def demo_parser() -> argparse.ArgumentParser:
     """The parser of `vipring demo`; --help prints it."""
     parser = argparse.ArgumentParser(
         prog="vipring demo",
-        description="Install vipring in a local test cluster, cut a node's power, and count failed requests and broken connections.\n"
+        description=(
+            "Install vipring in a local test cluster, cut a node's power, "
+            "and count failed requests and broken connections.\n"
+        )
         + STAND_IN,
-        epilog="examples:\n  vipring demo\n  vipring demo --bgp\n  vipring demo --json facts.json\n  vipring demo --nodes 5",
+        epilog=(
+            "examples:\n  vipring demo\n  vipring demo --bgp\n"
+            "  vipring demo --json facts.json\n  vipring demo --nodes 5"
+        ),
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("--json", metavar="FILE", help="write the results to this file")

@@ -200,7 +200,10 @@ class Demo:
         seconds: float = 30,
         wanted: str = "",
     ) -> str:
-        """The one node that answers ARP for the address and that all speakers on `up` call its owner; `wanted`, or one of `up`."""
+        """The one node that answers ARP for the address, and that all speakers on `up` call its owner.
+
+        It is `wanted`, or one of `up`.
+        """
         owner: str | None = None
 
         async def agreed() -> bool:
@@ -338,7 +341,10 @@ class Demo:
     async def _bring_back(
         self, observer: running.Observer, address: str, node: str, *, held: str, relay: Relay
     ) -> tuple[int, int]:
-        """Power the node on, so that it takes its address back; the TCP connections that were open, and how many broke."""
+        """Power the node on, so that it takes its address back.
+
+        Returns how many TCP connections were open, and how many broke.
+        """
         path = self._directory / "connections.jsonl"
         client = await running.start_traffic(
             self._client_exec, path, "connections", address, 80, _SOURCE_PORTS, http=True

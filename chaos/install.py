@@ -193,7 +193,10 @@ def echo_slice(name: str, nodes: Iterable[str]) -> dict[str, object]:
 def echo_objects(
     nodes: Iterable[str], services: Mapping[str, Sequence[str]], family: Family = Family.IPV4
 ) -> list[dict[str, object]]:
-    """One echo Pod on each node and the Services in front of them, by name, each with its addresses or (none) with any."""
+    """One echo Pod on each node, and the Services in front of them by name.
+
+    Each Service asks for its addresses. One without addresses takes any.
+    """
     return [
         *(echo_pod(node) for node in nodes),
         *(echo_service(name, *addresses, family=family) for name, addresses in services.items()),

@@ -52,7 +52,8 @@ async def services_of_one(
 ) -> dict[str, tuple[str, ...]]:
     """`count` names of Services with their addresses, all of which one and the same node will own while all are alive.
 
-    That is `owner`, or else the node that owns most. Raises ChaosError when there are too few, LabError when `vipring plan` fails.
+    That is `owner`, or else the node that owns most. Raises ChaosError when there are too few, LabError when
+    `vipring plan` fails.
     """
     networks = (map(str, ip_network(pool)) for pool in family.wide_pool)
     services = {f"echo-{number}": each for number, each in enumerate(zip(*networks, strict=True), 1)}
@@ -76,7 +77,9 @@ async def services_of_one(
 
 
 class Election:
-    """The owner that each address of a running cluster has to have. The speakers are not asked: `vipring plan` reads the API.
+    """The owner that each address of a running cluster has to have.
+
+    The speakers are not asked: `vipring plan` reads the API.
 
     `flags` are further ones of `vipring plan`.
     """
@@ -87,7 +90,9 @@ class Election:
         self._known: dict[tuple[str, ...], dict[str, str]] = {}
 
     async def owners(self, members: Iterable[str], vips: Collection[str]) -> dict[str, str]:
-        """The owner of each of the VIPs while these are the live members; asked once, as the Services stay what they are.
+        """The owner of each of the VIPs while these are the live members.
+
+        The plan is made once, because the Services stay what they are.
 
         Raises ChaosError where the election names none for one, LabError when `vipring plan` fails, ClusterError.
         """

@@ -59,8 +59,10 @@ async def until_at_rest(
     probes: Iterable[running.Probe] = (),
     fault: float = float("-inf"),
 ) -> None:
-    """Wait until the `right` owner of each VIP alone answers, all speakers on `up` agree on ring and owners, and no answer
-    is missing.
+    """Wait until the cluster is at rest.
+
+    The `right` owner of each VIP alone answers then, all speakers on `up` agree on ring and owners, and no answer is
+    missing.
 
     What was before `fault` (monotonic seconds) does not count as rest.
     """

@@ -29,8 +29,10 @@ class Run(msgspec.Struct, frozen=True):
     vip: str
     victim: str
     outage_s: float | None
-    """Longest gap between two answers; the probe's own interval is part of it. Behind a router: how long after the fault the last of the
-    flows was answered again that had lost something."""
+    """The longest gap between two answers, which includes the probe's own interval.
+
+    Behind a router, it is the time from the fault until every flow that had lost something was answered again.
+    """
     sent: int
     lost: int
     owner_before: str | None
@@ -68,8 +70,10 @@ class Run(msgspec.Struct, frozen=True):
     whole_s: float | None = None
     """The last echo without an answer was sent so long after the fault; 0 when there was none."""
     strays: int | None = None
-    """Packet record: frames by which a victim claimed an address after another had announced it and before it asked again
-    or was offered it by that one."""
+    """From the packet record: frames by which a victim claimed an address after another node had announced it.
+
+    They count until the victim asked again, or that node offered it the address.
+    """
     moves: int | None = None
     """Packet record: addresses that a node other than their owner announced."""
     misplaced: int | None = None
@@ -81,8 +85,10 @@ class Run(msgspec.Struct, frozen=True):
     writes: dict[str, int] = {}
     """The same for the time from the fault on, by what they were."""
     flows: dict[str, float | None] = {}
-    """Behind a router: each flow that lost echoes, by the client's port and the node that it went through, and when it was answered
-    again, seconds after the fault; None for never."""
+    """Behind a router: each flow that lost echoes, by the client's port and the node that it went through.
+
+    The value is when it was answered again, in seconds after the fault, or None for never.
+    """
     facts: dict[str, float] = {}
     """Figures of this scenario alone."""
     kept: bool | None = None

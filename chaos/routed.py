@@ -1,4 +1,7 @@
-"""A cluster behind a BGP router: what the nodes tell it, what it has to know, and the node that each flow goes through."""
+"""A cluster behind a BGP router.
+
+This has what the nodes tell the router, what it has to know, and the node that each flow goes through.
+"""
 
 from __future__ import annotations
 
@@ -145,7 +148,10 @@ class Way:
         return ""
 
     async def nodes_of(self, client: ProbeStart, owners: Mapping[str, str]) -> dict[int, str]:
-        """The node that the router sends each flow to, by the client's port; `owners` has the holders of the next hops."""
+        """The node that the router sends each flow to, by the client's port.
+
+        `owners` has the holders of the next hops.
+        """
         nodes = {self.peer(node): node for node in self._lab.nodes} | dict(owners)
         name = ROUTERS[self.routing.router].name
         found: dict[int, str] = {}

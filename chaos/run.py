@@ -34,7 +34,10 @@ RESTS: Final = 5
 """In so many runs of a lab, from the first on, this is waited for: it costs each of them a second."""
 
 EVENTS_AT_ONCE: Final = 50
-"""Events that a speaker writes without a pause; where a fault moves more addresses, theirs come in the seconds after it."""
+"""So many Events does a speaker write without a pause.
+
+Where a fault moves more addresses, theirs come in the seconds after it.
+"""
 
 SEGMENT: Final = "br-data"
 """The bridge of the lab's data network."""
@@ -280,11 +283,14 @@ class _Run:
             promise.pop("rest_writes", None)
         run = results.judge(run, promise, scene.broken)
         if run.broken and run.failure is None and run.starved_s > run_figures.STARVED_S:
-            why = f"{run_figures.TOO_BUSY}: the client did not run for {run.starved_s:.1f} s of {run_figures.TAKEOVER_S:g}"
+            why = (
+                f"{run_figures.TOO_BUSY}: "
+                f"the client did not run for {run.starved_s:.1f} s of {run_figures.TAKEOVER_S:g}"
+            )
             run = msgspec.structs.replace(run, failure=why)
         if run_figures.too_busy(run):
-            # A busy machine makes everything late, and speakers that had to wait announce anew, with an Event. It makes no
-            # second owner, and no wrong one.
+            # A busy machine makes everything late, and speakers that had to wait announce anew, with an Event. It
+            # makes no second owner, and no wrong one.
             promise = {
                 name: bound
                 for name, bound in promise.items()
@@ -408,7 +414,10 @@ def more_victims(
 
 
 def watched_of(scene: Scene) -> tuple[str, ...]:
-    """The addresses that the observer asks for: all, or where they are too many, the client's and others of the victims."""
+    """The addresses that the observer asks for.
+
+    These are all or, if they are too many, the client's and others of the victims.
+    """
     if len(scene.owners) <= MAX_VIPS:
         return tuple(sorted(scene.owners))
     asked = [scene.vip, *scene.twins]

@@ -66,7 +66,7 @@ TOO_BUSY = "the machine was too busy"
 """How the reason of such a failure begins (`too_busy`)."""
 
 BLIND_S = 0.5
-"""A client or an observer that stalled for so long at a stretch may have slept through a whole takeover, or two owners."""
+"""A client or an observer that stalled for so long at a stretch may have missed a whole takeover, or two owners."""
 STARVED_S = 1.0
 """Where the client stalled for so long altogether while a takeover may come, times that were too long say nothing."""
 TAKEOVER_S = 10.0
@@ -185,7 +185,10 @@ def together(runs: Sequence[Run]) -> Run:
 
 
 def _by_flow(evidence: Evidence, run: Run) -> Run:
-    """Behind a router some flows may be silent while others are answered: the outage is over when all are answered again."""
+    """Behind a router, the outage is over when all flows are answered again.
+
+    Some may be silent while others are answered.
+    """
     back = probe_figures.flows_back(evidence.probe, since=evidence.fault) if evidence.ways else {}
     if not back:
         return run
@@ -226,8 +229,10 @@ def _starved_s(evidence: Evidence) -> float:
 
 
 def _delivered(evidence: Evidence) -> probe_figures.ProbeRecord:
-    """The client's record without the questions that its own kernel threw away: what is sent through a neighbour entry while that
-    is deleted goes with it (Linux, net/core/neighbour.c)."""
+    """The client's record without the questions that its own kernel threw away.
+
+    What is sent through a neighbour entry while that is deleted goes with it (Linux, net/core/neighbour.c).
+    """
     if not evidence.cold or evidence.neighbour is None:
         return evidence.probe
     spans = (

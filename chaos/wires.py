@@ -38,8 +38,8 @@ _EXPERIMENT: Final = 253
 _SOLICITED: Final = 0x40000000
 _ALL_NODES: Final = ipaddress.IPv6Address("ff02::1").packed
 _SO_ATTACH_FILTER: Final = 26
-# Over the whole frame: the IPv6 packet is a solicitation or an advertisement, and no router passed it on. Else every echo would
-# be read.
+# Over the whole frame: the IPv6 packet is a solicitation or an advertisement, and no router passed it on. Else every
+# echo would be read.
 _ND_ONLY: Final[Program] = (
     (0x28, 0, 0, 20),
     (0x15, 0, 4, _ICMPV6 << 8 | 255),
@@ -75,7 +75,10 @@ class Said(NamedTuple):
 
     @property
     def probes(self) -> bool:
-        """Whether it asks since the sender may want the address: a host that has none yet (RFC 5227, RFC 4862), or a member."""
+        """Whether it asks because the sender may want the address.
+
+        Such a sender is a host that has none yet (RFC 5227, RFC 4862), or a member.
+        """
         return self.asks and (not any(self.sender) or self.kind == QUESTION)
 
     @property
@@ -138,8 +141,8 @@ def _read_nd(frame: bytes) -> Said | None:
         elif kind == _EXPERIMENT:
             mark = _mark(value)
     if form == _ADVERTISEMENT:
-        # Who speaks for an address names it as the target. What is for all hosts is an announcement, also where it answers one who
-        # has no address yet.
+        # Who speaks for an address names it as the target. What is for all hosts is an announcement, also where it
+        # answers one who has no address yet.
         if receiver[0] == 0xFF:
             receiver = target
         elif not flags & _SOLICITED and not mark:

@@ -1,4 +1,6 @@
-"""Finds evidence that speakers are wanted although none runs. No speaker can post an Event then, so the controller does.
+"""Finds evidence that speakers are wanted although none runs.
+
+No speaker can post an Event then, so the controller does.
 
 A cluster without any trace of speakers gets no warning, because another program, such as Calico, may advertise there.
 """

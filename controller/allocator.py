@@ -224,7 +224,10 @@ class Allocator(Ledger):
         return named + "".join(self._clash(states, version, terms) for version in versions)
 
     def _clash(self, states: Sequence[PoolState], version: Version, terms: Terms) -> str:
-        """Return an error suffix on why a Service with a sharing key cannot share an address of these pools, or empty."""
+        """Return an error suffix on why a Service with a sharing key cannot share an address of these pools.
+
+        It is empty if there is nothing to say.
+        """
         for address in self._shared.get(terms.keys, ()) if terms.sharing_key else ():
             assignment = self._assignments[address]
             if (
@@ -288,7 +291,7 @@ class Allocator(Ledger):
         return [entry for entry in shared.items() if entry[1].clash("", terms) is None]
 
     def _preferred(self, service: str, terms: Terms) -> list[Address]:
-        """Return the addresses in a Service's status, then in its spec.externalIPs, that could be newly assigned to it."""
+        """Return the addresses that could be newly assigned to a Service, from its status and then its externalIPs."""
         found = []
         held = self._held.get(service, ())
         own = (

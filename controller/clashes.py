@@ -72,7 +72,8 @@ def clash_warning(key: str, allocator: Allocator) -> tuple[EventFact, ...]:
         # load balancer and vipring would both announce it.
         if via is Via.OTHER_CLASS or allocator.holders(address)[holder].common_port(terms):
             text = (
-                f"{used_by(address, user, via)}, but it is the address of {holder}, so clients may reach the wrong Service; "
+                f"{used_by(address, user, via)}, but it is the address of {holder}, "
+                "so clients may reach the wrong Service; "
                 "give one of them another address"
             )
             return (EventFact("Warning", "addressClash", text),)

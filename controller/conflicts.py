@@ -162,7 +162,8 @@ def _text(addresses: Sequence[str], others: str, annotations: Sequence[str]) -> 
     """Build the Event message for a write conflict. `cluster.services.recall` parses its "in place of" phrase."""
     if annotations:
         return (
-            f"another controller removes or changes the annotation {' and '.join(annotations)} of this Service again and again, "
+            "another controller removes or changes the annotation "
+            f"{' and '.join(annotations)} of this Service again and again, "
             "so vipring corrects it once a minute at most; have the Service's owner ignore it"
         )
     if not addresses:

@@ -60,7 +60,10 @@ class ExternalUses:
                 self._of_other_class[address] = count
 
     def users(self, address: Address) -> Mapping[str, Via]:
-        """Return the Services that have the address in spec.externalIPs or from another load balancer, earliest first."""
+        """Return the Services that have the address in spec.externalIPs or from another load balancer.
+
+        The earliest comes first.
+        """
         return self.by_address.get(address, {})
 
     def examined(self, address: Address) -> list[str]:

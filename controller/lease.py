@@ -135,7 +135,9 @@ class Candidate:
         self._read_at = 0.0
         self._unchanged_s = 0.0
         self._longest_gap_s = 0.0
-        """A cap on the time that one read adds to `_unchanged_s`, the timer after which an unrenewed Lease is taken over.
+        """A cap on the time that one read adds to `_unchanged_s`.
+
+        That is the timer after which an unrenewed Lease is taken over.
 
         A longer gap between two reads may be an API server outage, during which the leader could not renew.
         """

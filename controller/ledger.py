@@ -354,7 +354,7 @@ class Ledger:
         return Taken(self._assignments, self._shown, self.external_uses.by_address)
 
     def _give_back(self, address: Address) -> None:
-        """Mark an address as free in its pool, unless it is still taken, for example by a status or spec.externalIPs."""
+        """Mark an address as free in its pool, unless it is still taken, such as by a status or spec.externalIPs."""
         if address in self._taken:
             return
         if (state := self._pools.find(address)) is not None:

@@ -1,4 +1,7 @@
-"""The controller process: it stands by until it holds the Lease, and leads (`leader.py`) until another process holds it."""
+"""The controller process.
+
+It stands by until it holds the Lease, and leads (`leader.py`) until another process holds it.
+"""
 
 from __future__ import annotations
 
@@ -156,7 +159,10 @@ class Controller:
         events.give_up()
 
     async def _elect(self, client: ApiClient) -> None:
-        """Join the leader election, after waiting for older controller Pods that might assign addresses without a Lease."""
+        """Join the leader election.
+
+        It first waits for older controller Pods, which might assign addresses without a Lease.
+        """
         namespace = self._options.namespace or client.namespace
         while True:
             try:

@@ -38,7 +38,7 @@ class Notices:
         Failed allocations are tracked in `pending` instead.
         """
         self._hopeful: dict[str, None] = {}
-        """The dual-stack Services with one address that may still get a second, because their pool has both families."""
+        """The dual-stack Services with one address that may still get a second, as their pool has both families."""
 
     def waiting(self) -> dict[str, None]:
         """Return the keys of the Services to retry when an address becomes free."""

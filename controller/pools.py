@@ -127,7 +127,7 @@ class Pools:
         self.full: dict[int, set[str]] = {4: set(), 6: set()}
         """The names of the pools known to be exhausted, by IP version. A pool is removed when an address is freed."""
         self.refusals: dict[object, tuple[str, PendingCode, tuple[Allocation, tuple[str, ...]]]] = {}
-        """Caches the error message and code of failed allocation requests, because building a message reads all pools."""
+        """Caches the error message and code of failed allocation requests, as building a message reads all pools."""
         self._homes = Lookup(
             (network, state) for state in self.states.values() for network in state.pool.networks
         )

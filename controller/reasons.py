@@ -86,7 +86,10 @@ def used_by(address: Address, user: str, via: Via) -> str:
 def held_while_deleted(address: Address, holder: str, finalizers: Sequence[str]) -> str:
     """Return the error for an address whose Service is terminating, but still waits for finalizers."""
     plural = "s" if len(finalizers) > 1 else ""
-    return f'"{address}" is still held by {holder}, which is being deleted and waits for the finalizer{plural} {few(finalizers)}'
+    return (
+        f'"{address}" is still held by {holder}, '
+        f"which is being deleted and waits for the finalizer{plural} {few(finalizers)}"
+    )
 
 
 def unknown_pool(asked: str, pools: Sequence[str]) -> str:

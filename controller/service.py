@@ -122,8 +122,10 @@ def left_alone(service: Service, allocator: Allocator, lb_class: str = "") -> Ou
     else:
         text += (
             f'spec.loadBalancerClass "{shown(service.spec.load_balancer_class or "")}" asks for another load balancer. '
-            "If a Gateway or an operator owns the Service, have it omit the class and ask for the address by the annotation "
-            f"{ADDRESS_ANNOTATIONS[0]}. Otherwise change the Service's type to ClusterIP and back to LoadBalancer, without a class"
+            "If a Gateway or an operator owns the Service, "
+            "have it omit the class and ask for the address by the annotation "
+            f"{ADDRESS_ANNOTATIONS[0]}. "
+            "Otherwise change the Service's type to ClusterIP and back to LoadBalancer, without a class"
         )
     return Outcome(None, events=(EventFact("Warning", "otherLoadBalancerClass", text),))
 

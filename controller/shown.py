@@ -38,7 +38,7 @@ class Statuses:
         return held if held and self._overwritten(service) else current_addresses(service)
 
     def preempted(self, before: Service, after: Service) -> bool:
-        """Whether another program gave a Service its first pool address before this controller's own write was confirmed.
+        """Whether another program gave a Service its first pool address before this controller's write was confirmed.
 
         Velero does that when it restores a status. The controller then drops its choice, and validates that address.
         """
@@ -72,6 +72,6 @@ class Statuses:
         return reserved_addresses(service) or self.recalled.get(service.metadata.uid, ())
 
     def _overwritten(self, service: Service) -> bool:
-        """Whether the status is not empty but has no address of any pool, which means that another controller wrote it."""
+        """Whether the status is not empty, but has no address of any pool. Another controller wrote it then."""
         shown = status_addresses(service)
         return bool(shown) and not any(each is not None and self._allocator.covers(each) for each in shown)

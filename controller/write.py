@@ -23,8 +23,8 @@ class Write:
 
     `sent` are the addresses that the server may have stored. `echoes` are all statuses sent since the watch was last
     up to date. `written_for` is the version of the Service on which the last write was based, and `stored` is the
-    server's response. `overdue_checks` counts the calls of `Writes.overdue` since then. `resend` marks an overdue write,
-    which is sent again.
+    server's response. `overdue_checks` counts the calls of `Writes.overdue` since then. `resend` marks an overdue
+    write, which is sent again.
     """
 
     outcome: Outcome
@@ -63,7 +63,10 @@ class Writes:
     def __init__(self) -> None:
         self.open: dict[str, Write] = {}
         self.stood: dict[str, tuple[Address, ...]] = {}
-        """For each Service, the last assigned addresses that the watch confirmed in its status, to detect overwrites."""
+        """For each Service, the last assigned addresses that the watch confirmed in its status.
+
+        They serve to detect overwrites.
+        """
         self.last: dict[str, _Content] = {}
         """The addresses and pool of each Service's last finished write, kept until its desired state changes."""
 
@@ -94,7 +97,10 @@ class Writes:
             self.last[key] = write.outcome.addresses, write.outcome.pool
 
     def note_stripped(self, key: str) -> None:
-        """Mark a write as undone and due again, because the server stored another status, as after a mutating webhook."""
+        """Mark a write as undone and due again, because the server stored another status.
+
+        A mutating webhook can cause that.
+        """
         write = self.open[key]
         write.written_for = None
         write.stripped = True

@@ -400,7 +400,10 @@ class ReporterCore:
         return self._policy_fault == ""
 
     def undone(self, now: float) -> dict[str, list[str]]:
-        """Return {"ConfigMap": [name]} if another program keeps undoing the writes to the list of marked Pods, else {}."""
+        """Return {"ConfigMap": [name]} if another program keeps undoing the writes to the list of marked Pods.
+
+        Otherwise return {}.
+        """
         return self._publisher.undone(now)
 
     def reports(self) -> tuple[ReportStatus, ...]:

@@ -141,7 +141,10 @@ class Probes:
             entry.failures = 0
 
     def pods_changed(self, pods: Iterable[Pod]) -> None:
-        """Handle `pods` joining or leaving Services: probe their nodes early if those need more Pods as probe targets."""
+        """Handle `pods` joining or leaving Services.
+
+        Their nodes are probed early if those need more Pods as probe targets.
+        """
         for node, group in {(pod.node, _group(pod)) for pod in pods}:
             if (entry := self._nodes.get(node)) is not None and _has_room(self._accepting(entry), group):
                 entry.due = min(entry.due, entry.probed + RETRY_S)

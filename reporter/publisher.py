@@ -100,7 +100,10 @@ class Publisher:
             self._outdate(rivals, now)
 
     def slice_changed(self, namespace: str, now: float) -> None:
-        """Schedule an update after an EndpointSlice change, which may alter the ports of the namespace's marked Pods."""
+        """Schedule an update after an EndpointSlice change.
+
+        The change may alter the ports of the namespace's marked Pods.
+        """
         self._outdate((node for node in self._view.marked if namespace in self._view.pods_on(node)), now)
 
     def fault(self) -> str:
@@ -114,7 +117,10 @@ class Publisher:
         )
 
     def undone(self, now: float) -> dict[str, list[str]]:
-        """Return {"ConfigMap": [NAME]} if its writes were undone so often that their backoff is at its maximum, else {}."""
+        """Return {"ConfigMap": [NAME]} if its writes were undone so often that their backoff is at its maximum.
+
+        Otherwise return {}.
+        """
         lasts = self._overrule_s == OVERRULE_S[1] and now - self._stored_at < SETTLED_S
         return {"ConfigMap": [NAME]} if lasts else {}
 

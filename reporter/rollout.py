@@ -1,4 +1,7 @@
-"""Finds out whether a rollout would replace a working reporter with this one (docs/decisions/071-reporter.md#the-installation)."""
+"""Finds out whether a rollout would replace a working reporter with this one.
+
+See docs/decisions/071-reporter.md#the-installation.
+"""
 
 from __future__ import annotations
 

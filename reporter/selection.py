@@ -29,8 +29,9 @@ class Selection:
         return None if safe else Spared.LAST_ENDPOINT
 
     def has_other_endpoint(self, piece: Slice) -> bool:
-        """Whether the Service of the EndpointSlice `piece` has a ready endpoint on a node that is not dead or suspected.
+        """Whether the Service of the EndpointSlice `piece` has a ready endpoint on another node.
 
+        That node must be neither dead nor suspected.
         The endpoint's Pod must be ready too, because EndpointSlices lag behind Pods.
         """
         key = piece.service, piece.address_type

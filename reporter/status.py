@@ -119,4 +119,7 @@ class ReporterStatus(msgspec.Struct, frozen=True):
     reports: tuple[ReportStatus, ...] = ()
     oversized: tuple[Oversized, ...] = ()
     undone: dict[str, list[str]] = {}
-    """Names the ConfigMap of marked Pods, as {"ConfigMap": [name]}, while another program keeps undoing the writes to it."""
+    """Names the ConfigMap of marked Pods while another program keeps undoing the writes to it.
+
+    Its form is {"ConfigMap": [name]}.
+    """

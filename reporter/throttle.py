@@ -62,7 +62,7 @@ class Throttle:
 
     def __init__(self) -> None:
         self._used: dict[str, str] = {}
-        """For each object's path, the resourceVersion that a write has already used, which prevents duplicate writes."""
+        """For each object's path, the resourceVersion that a write has already used. It prevents duplicate writes."""
         self._repeats: dict[str, dict[tuple[str, frozenset[str], bool], _Repeat]] = {}
         """The backoff state of each earlier write, by node and then by (path, Pod UIDs, readiness)."""
         self._under_way: Counter[str] = Counter()

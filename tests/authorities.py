@@ -56,7 +56,8 @@ def issue(
 ) -> Pair:
     """A certificate valid from the first to the second of `days` from now; signed by itself without an issuer.
 
-    `key_ids`: whether it and its issuer are known by key identifiers. `issuer_serial`: it names its issuer by name and number.
+    `key_ids`: whether it and its issuer are known by key identifiers. `issuer_serial`: it names its issuer by name
+    and number.
     """
     key = key or ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])

@@ -120,8 +120,8 @@ def pytest_sessionfinish(exitstatus: int) -> None:
 def pytest_unconfigure(config: pytest.Config) -> Generator[None]:
     """End without dismantling the interpreter.
 
-    msgspec 0.22 sometimes crashes while its Struct types are collected at exit (msgspec/msgspec#717), which would turn a
-    finished run into a segmentation fault.
+    msgspec 0.22 sometimes crashes while its Struct types are collected at exit (msgspec/msgspec#717), which would
+    turn a finished run into a segmentation fault.
     """
     if _status == pytest.ExitCode.INTERRUPTED:
         # What Ctrl-C has torn apart is no finding.

@@ -1,4 +1,7 @@
-"""Gives a generated `Cluster` the addresses of its Kubernetes objects, with the nodes that the real election chooses."""
+"""Gives a generated `Cluster` the addresses of its Kubernetes objects.
+
+The real election chooses their nodes.
+"""
 
 from speaker.status import AddressStatus, ClaimStatus, VipStatus
 from tests.clusters import Cluster

@@ -1,4 +1,7 @@
-"""Random nodes with several interfaces, addresses, values of rp_filter, and routes with gateways, tables and multipath."""
+"""Random nodes with several interfaces, addresses and values of rp_filter.
+
+Their routes have gateways, tables and multipath.
+"""
 
 import random
 from ipaddress import ip_interface, ip_network

@@ -1,7 +1,7 @@
 """A pytest plugin that keeps `make check` free of sockets and system packages.
 
-A test without the marker `system` fails if it opens a network socket, or runs a program outside the virtual environment.
-Python's audit events report both. They do not report what a child process does.
+A test without the marker `system` fails if it opens a network socket, or runs a program outside the virtual
+environment. Python's audit events report both. They do not report what a child process does.
 """
 
 import os

@@ -20,21 +20,41 @@ from types import ModuleType
 
 SYSTEMS = ("darwin", "win32")
 _OWN = frozenset(
-    ("announcer", "chaos", "cluster", "controller", "election", "gossip", "reporter", "speaker", "tools", "vipring")
-)  # fmt: skip
+    (
+        "announcer",
+        "chaos",
+        "cluster",
+        "controller",
+        "election",
+        "gossip",
+        "reporter",
+        "speaker",
+        "tools",
+        "vipring",
+    )
+)
 _ONLY_LINUX = {
     "os": ("memfd_create", "pidfd_open", "sched_", "eventfd", "pipe2"),
     "select": ("epoll", "EPOLL"),
-    "socket": ("AF_NETLINK", "AF_PACKET", "PACKET_", "MSG_ERRQUEUE", "SO_BINDTODEVICE", "SO_MARK", "TCP_INFO", "TCP_USER_"),
+    "socket": (
+        "AF_NETLINK",
+        "AF_PACKET",
+        "PACKET_",
+        "MSG_ERRQUEUE",
+        "SO_BINDTODEVICE",
+        "SO_MARK",
+        "TCP_INFO",
+        "TCP_USER_",
+    ),
     "time": ("CLOCK_BOOTTIME",),
-}  # fmt: skip
+}
 _ONLY_UNIX = {
     "os": ("fork", "getuid", "geteuid", "killpg", "setsid", "uname", "O_CLOEXEC", "O_NONBLOCK", "WNOHANG"),
     "select": ("poll", "POLL"),
     "signal": ("SIGHUP", "SIGKILL", "SIGCHLD", "SIGPIPE", "SIGUSR", "SIGALRM", "SIGSTOP", "pthread_", "alarm"),
     "socket": ("AF_UNIX", "MSG_DONTWAIT", "SO_REUSEPORT"),
     "time": ("CLOCK_", "clock_gettime", "tzset"),
-}  # fmt: skip
+}  # a table  # fmt: skip
 """The beginnings of the names that the other systems lack, by module."""
 _UNIX_MODULES = ("fcntl", "grp", "pty", "pwd", "resource", "termios", "tty")
 _CODE_PAGE = "cp1252"

@@ -1,8 +1,8 @@
 """A pytest plugin that lets root run the tests in a checkout below another user's private home directory.
 
-The speaker's child processes drop root's capabilities, and then import modules. They cannot pass a directory of mode 0700
-that belongs to somebody else. So the tests get a mount namespace, in which an open directory with the same subdirectories
-covers each such one. The machine's own directories do not change.
+The speaker's child processes drop root's capabilities, and then import modules. They cannot pass a directory of mode
+0700 that belongs to somebody else. So the tests get a mount namespace, in which an open directory with the same
+subdirectories covers each such one. The machine's own directories do not change.
 """
 
 import contextlib

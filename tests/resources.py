@@ -1,4 +1,7 @@
-"""Resources in one line each, and a table of all that can be wrong with them: for vipring's reading and for a real API server."""
+"""Resources in one line each, and a table of all that can be wrong with them.
+
+They serve for vipring's reading and for a real API server.
+"""
 
 from typing import NamedTuple
 
@@ -376,31 +379,38 @@ RIGHT = (
     ),
     pool(
         "autoAssign: false, avoidBuggyIPs: true, serviceAllocation: {priority: 5, namespaces: [shop], "
-        "namespaceSelectors: [{matchLabels: {team: x}}], serviceSelectors: [{matchExpressions: [{key: app, operator: Exists}]}]}",
+        "namespaceSelectors: [{matchLabels: {team: x}}], "
+        "serviceSelectors: [{matchExpressions: [{key: app, operator: Exists}]}]}",
         "b",
         "198.19.200.0/24",
     ),
     l2(),
     l2(
-        f"ipAddressPoolSelectors: [{{matchLabels: {{zone: x}}}}], {RACK}, interfaces: [eth0], preferredNodeSelectors: [{{weight: 100, preference: {{}}}}]",
+        f"ipAddressPoolSelectors: [{{matchLabels: {{zone: x}}}}], {RACK}, "
+        "interfaces: [eth0], preferredNodeSelectors: [{weight: 100, preference: {}}]",
         "b",
     ),
     aliases("{name: NO_EXPORT, value: 65535:65281}, {name: wide, value: 'large:4294967295:0:1'}"),
     bgp(
-        "ipAddressPools: [b], aggregationLength: 24, localPref: 7, asPathPrepend: 10, communities: [NO_EXPORT, wide, 64512:50], peers: [a]"
+        "ipAddressPools: [b], aggregationLength: 24, localPref: 7, "
+        "asPathPrepend: 10, communities: [NO_EXPORT, wide, 64512:50], peers: [a]"
     ),
     bgp("serviceSelectors: [{matchLabels: {routed: 'yes'}}]", "b"),
     bfd(
-        "receiveInterval: 10, transmitInterval: 60000, detectMultiplier: 2, echoInterval: 70, echoMode: true, passiveMode: true, minimumTtl: 9"
+        "receiveInterval: 10, transmitInterval: 60000, detectMultiplier: 2, "
+        "echoInterval: 70, echoMode: true, passiveMode: true, minimumTtl: 9"
     ),
     secret(password="aHVudGVyMg=="),
     peer(
-        f"{SECRET}, bfdProfile: a, holdTime: 1m30s, keepaliveTime: 10s, connectTime: 2m, routerID: 198.18.0.9, sourceAddress: 198.18.0.11, "
-        f"peerPort: 1179, localASN: 4200000000, ebgpMultiHop: true, vrf: red, enableGracefulRestart: false, dualStackAddressFamily: true, {RACK}"
+        f"{SECRET}, bfdProfile: a, holdTime: 1m30s, keepaliveTime: 10s, "
+        "connectTime: 2m, routerID: 198.18.0.9, sourceAddress: 198.18.0.11, "
+        "peerPort: 1179, localASN: 4200000000, ebgpMultiHop: true, vrf: red, "
+        f"enableGracefulRestart: false, dualStackAddressFamily: true, {RACK}"
     ),
     {
         **peer(
-            "peerAddress: '2001:2::1', holdTime: 0s, keepaliveTime: 0s, peerPort: 0, passwordSecret: {}, password: x, disableMP: true",
+            "peerAddress: '2001:2::1', holdTime: 0s, keepaliveTime: 0s, "
+            "peerPort: 0, passwordSecret: {}, password: x, disableMP: true",
             "b",
         ),
         "apiVersion": "metallb.io/v1beta1",

@@ -50,7 +50,8 @@ class Truth(NamedTuple):
     """`deaths` has the time, node and duration of each. `owners` has who answers for each address in the end.
 
     In the `unnoticed` periods a speaker without a live peer was cut off, and could not know that it was no witness.
-    Only the simulator knows the `troubles`, which include each node's start. Gaps, causes and periods are judged by them.
+    Only the simulator knows the `troubles`, which include each node's start. Gaps, causes and periods are judged by
+    them.
     """
 
     frames: list[Frame]

@@ -170,9 +170,14 @@ def run(command: Sequence[str], what: str, *, show: bool = False, with_errors: b
     """
     errors = subprocess.STDOUT if with_errors else subprocess.PIPE
     done = subprocess.run(
-        command, stdin=subprocess.DEVNULL, stdout=None if show else subprocess.PIPE, stderr=None if show else errors,
-        encoding="utf-8", errors="replace", check=False,
-    )  # fmt: skip
+        command,
+        stdin=subprocess.DEVNULL,
+        stdout=None if show else subprocess.PIPE,
+        stderr=None if show else errors,
+        encoding="utf-8",
+        errors="replace",
+        check=False,
+    )
     if done.returncode != 0:
         reason = "see above" if show else " ".join((done.stderr or done.stdout).split())[-800:]
         raise BuildError(f"{what} failed: {reason}")
@@ -216,7 +221,8 @@ mkdir -p usr/local/bin
 ln -s ../../bin/python3 usr/local/bin/python
 # tools/image_root.py reads which packages there are, and which files each has.
 for package in var/cache/apt/archives/*.deb; do
-  dpkg-deb --fsys-tarfile "$package" | tar --list | cut -c2- > "var/lib/dpkg/info/$(dpkg-deb --field "$package" Package).list"
+  dpkg-deb --fsys-tarfile "$package" | tar --list | cut -c2- \
+> "var/lib/dpkg/info/$(dpkg-deb --field "$package" Package).list"
   dpkg-deb --field "$package"
   printf 'Status: install ok installed\\n\\n'
 done > var/lib/dpkg/status
@@ -383,11 +389,19 @@ def build(source: str, archives: Mapping[str, Path]) -> None:
             }
             say(f"building {name} for {platform}")
             buildah(
-                "build", "--isolation=chroot", "--pull-never", "--network=host", "--format=docker",
-                *(f"--volume={volume}" for volume in volumes), f"--platform={platform}",
+                "build",
+                "--isolation=chroot",
+                "--pull-never",
+                "--network=host",
+                "--format=docker",
+                *(f"--volume={volume}" for volume in volumes),
+                f"--platform={platform}",
                 *(f"--build-arg={key}={value}" for key, value in arguments.items()),
-                f"--label={_INPUTS}={digest}", f"--tag={name}", str(ROOT), show=True,
-            )  # fmt: skip
+                f"--label={_INPUTS}={digest}",
+                f"--tag={name}",
+                str(ROOT),
+                show=True,
+            )
             with _whole(archive) as file:
                 buildah("push", name, f"docker-archive:{file}:{name}")
 
@@ -432,9 +446,14 @@ def attempt(action: Callable[[], None], *, uses_buildah: bool = True) -> int:
 def add_base_option(parser: argparse.ArgumentParser) -> None:
     """Add `--base`."""
     parser.add_argument(
-        "--base", choices=("auto", "registry", "debian"), default="auto",
-        help="where the base image comes from: its registry, or made from Debian's packages where that is not reachable",
-    )  # fmt: skip
+        "--base",
+        choices=("auto", "registry", "debian"),
+        default="auto",
+        help=(
+            "where the base image comes from: its registry, "
+            "or made from Debian's packages where that is not reachable"
+        ),
+    )
 
 
 def main() -> int:
@@ -456,7 +475,8 @@ def main() -> int:
     say(f"{default_image()} for {given.platform} is in {file} ({size_mb:.0f} MB). To bring it to a node:")
     print(f"  scp {file} NODE:/tmp/{file.name}")
     print(
-        f"  ssh NODE sudo ctr -n k8s.io images import /tmp/{file.name}    # with Docker: sudo docker load -i /tmp/{file.name}"
+        f"  ssh NODE sudo ctr -n k8s.io images import /tmp/{file.name}    "
+        f"# with Docker: sudo docker load -i /tmp/{file.name}"
     )
     return 0
 

@@ -30,7 +30,7 @@ _PORTABLE: Final = frozenset((
     "__future__", "base64", "bisect", "collections", "contextlib", "copy", "dataclasses", "datetime", "enum",
     "functools", "hashlib", "heapq", "ipaddress", "itertools", "json", "math", "operator", "random", "re",
     "statistics", "struct", "types", "typing",
-))  # fmt: skip
+))  # many short words  # fmt: skip
 """These parts of the standard library are alike on all systems.
 
 Leaving out the modules that need no others saves time.

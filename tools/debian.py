@@ -1,4 +1,7 @@
-"""Packages of any Debian release, from this machine's mirror. apt gets a state directory of its own, and installs nothing."""
+"""Packages of any Debian release, from this machine's mirror.
+
+apt gets a state directory of its own, and installs nothing.
+"""
 
 from __future__ import annotations
 

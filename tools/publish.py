@@ -1,4 +1,6 @@
-"""Pushes the image for all platforms, and the Helm chart under both its names, to a registry. The charts name the pushed image.
+"""Pushes the image for all platforms, and the Helm chart under both its names, to a registry.
+
+The charts name the pushed image.
 
 On request it pushes only archives that were tested, and adds signatures by cosign and SBOMs by syft.
 `make push` runs it. Like build_image.py, it needs only the standard library.
@@ -251,7 +253,10 @@ def _naming_the_way_out(registry: Registry, *, plain: bool) -> Iterator[None]:
     except BuildError as error:
         said = str(error)
         if not plain and _NO_TLS.search(said):
-            advice = f"{host} does not answer with TLS; to push without encryption, add PLAIN_HTTP=1 to make, or --plain-http"
+            advice = (
+                f"{host} does not answer with TLS; "
+                "to push without encryption, add PLAIN_HTTP=1 to make, or --plain-http"
+            )
         elif "unknown authority" in said:
             advice = f"the certificate of {host} is not trusted; set SSL_CERT_DIR to a directory with its authority"
         elif _REFUSED.search(said):
@@ -355,24 +360,33 @@ def main() -> int:
     add_base_option(parser)
     parser.add_argument("--platform", choices=PLATFORMS, help="only this one; default: all")
     parser.add_argument(
-        "--tested", type=Path, metavar="FILE",
+        "--tested",
+        type=Path,
+        metavar="FILE",
         help="build nothing, and push only archives whose digest is in this output of sha256sum",
-    )  # fmt: skip
+    )
     parser.add_argument(
-        "--sign", metavar="KEY",
+        "--sign",
+        metavar="KEY",
         help=f"add signatures and SBOMs: a key of cosign, or {KEYLESS}, which writes to Sigstore's public log",
-    )  # fmt: skip
+    )
     parser.add_argument(
-        "--chart-layout", choices=LAYOUTS, default="auto",
-        help="nested is REGISTRY/charts/NAME, and flat is REGISTRY/NAME; default: nested, unless the registry refuses that",
-    )  # fmt: skip
+        "--chart-layout",
+        choices=LAYOUTS,
+        default="auto",
+        help=(
+            "nested is REGISTRY/charts/NAME, and flat is REGISTRY/NAME; "
+            "default: nested, unless the registry refuses that"
+        ),
+    )
     parser.add_argument(
         "--plain-http", action="store_true", help="allow a registry without TLS beyond loopback"
     )
     parser.add_argument(
-        "--charts-only", action="store_true",
+        "--charts-only",
+        action="store_true",
         help="push only the charts, after Docker has pushed REGISTRY/vipring; works on macOS and Windows too",
-    )  # fmt: skip
+    )
     given = parser.parse_args()
     if given.charts_only:
         if given.platform or given.tested or given.sign:

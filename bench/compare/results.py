@@ -98,8 +98,8 @@ class Cost(msgspec.Struct, frozen=True):
 class Run(msgspec.Struct, kw_only=True):
     """One lab, which may have played only some steps. After an `error` it has only the steps before that.
 
-    `costs` has the Pods of each component. `window` has, by client, the sent and the failed requests of each second after the
-    power cut. `load` is the machine's load average at the end.
+    `costs` has the Pods of each component. `window` has, by client, the sent and the failed requests of each second
+    after the power cut. `load` is the machine's load average at the end.
     """
 
     product: Product

@@ -83,7 +83,8 @@ def origin(part: str, builds: Iterable[tuple[str, str]], loads: Sequence[float],
     software = ", ".join(dict.fromkeys([*ours, *others]))
     return [
         "",
-        f"Measured with {software}, at a load average of {statistics.median(loads):.1f}. `make bench ARGS={part}` renews this.",
+        f"Measured with {software}, at a load average of {statistics.median(loads):.1f}. "
+        f"`make bench ARGS={part}` renews this.",
     ]
 
 

@@ -1,4 +1,7 @@
-"""A bar chart in SVG: the share of requests without a prompt answer in each second after a power cut, with one strip for each product."""
+"""A bar chart in SVG: the share of requests without a prompt answer in each second after a power cut.
+
+Each product has one strip.
+"""
 
 from collections.abc import Mapping, Sequence
 from html import escape
@@ -80,7 +83,8 @@ def svg(groups: Mapping[str, Sequence[Strip]]) -> str:
     height = y + 52
     return "\n".join(
         [
-            f'<svg xmlns="http://www.w3.org/2000/svg" width="{_WIDTH}" height="{height}" viewBox="0 0 {_WIDTH} {height}">',
+            '<svg xmlns="http://www.w3.org/2000/svg" '
+            f'width="{_WIDTH}" height="{height}" viewBox="0 0 {_WIDTH} {height}">',
             f"<title>{_TITLE}</title>",
             f"<style>{_STYLE}</style>",
             f'<rect class="paper" width="{_WIDTH}" height="{height}" rx="6"/>',

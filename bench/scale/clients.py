@@ -1,7 +1,9 @@
-"""`python -m bench.scale.clients ADDRESS...`: holds TCP connections to chaos/instruments/backend.py, and keeps opening new ones.
+"""Holds TCP connections to chaos/instruments/backend.py, and keeps opening new ones.
 
-It prints a line once the first connections are open. When its standard input ends, every connection sends a last request.
-It then prints the counts as JSON. Standard error gets a line for each connection that fails.
+Run it as `python -m bench.scale.clients ADDRESS...`.
+
+It prints a line once the first connections are open. When its standard input ends, every connection sends a last
+request. It then prints the counts as JSON. Standard error gets a line for each connection that fails.
 """
 
 import asyncio

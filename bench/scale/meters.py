@@ -68,7 +68,10 @@ def broadcasts() -> Counter[str]:
 
 
 def avoided_after(nodes: Collection[str], pairs: Collection[bytes], since: float) -> list[float]:
-    """For each node, the seconds from `since` until its kernel avoids all pairs of a Service's and a Pod's packed address."""
+    """For each node, the seconds from `since` until its kernel avoids all pairs.
+
+    A pair is a Service's and a Pod's packed address.
+    """
     waiting = []
     took = []
 

@@ -1,7 +1,8 @@
 """A light cluster: the lab's switch, a real API server, and the lab's stand-in for kube-proxy's rules.
 
-The usual lab runs an agent on each node, which is too much for thirty nodes on two cores. Here the benchmark starts the speakers
-and writes their Nodes and Pods. It must be PID 1 of its own namespaces (`bench.yard.enter`), so that everything ends with it.
+The usual lab runs an agent on each node, which is too much for thirty nodes on two cores. Here the benchmark starts
+the speakers and writes their Nodes and Pods. It must be PID 1 of its own namespaces (`bench.yard.enter`), so that
+everything ends with it.
 """
 
 import contextlib

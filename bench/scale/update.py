@@ -66,7 +66,10 @@ class Update:
         self._site.start_speaker(node)
 
     def roll(self, percent: int) -> Figures:
-        """Replace all speakers as the DaemonSet controller does: it rounds the share up, and goes on whenever a Pod is ready."""
+        """Replace all speakers as the DaemonSet controller does.
+
+        It rounds the share up, and goes on whenever a Pod is ready.
+        """
         site = self._site
         at_once = math.ceil(len(self._nodes) * percent / 100)
         order = random.Random(percent).sample(self._nodes, len(self._nodes))

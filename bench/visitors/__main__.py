@@ -1,7 +1,7 @@
 """The errors and the longest wait of visitors with Chromium, when a node of the ordinary cluster dies or pauses.
 
-Each product gets one lab, which needs root. Its runs replace that product's in bench/results/visitors/, in the README and in
-docs/figures/visitors.md. Exits with 1 if a promise was broken, or a lab has failed.
+Each product gets one lab, which needs root. Its runs replace that product's in bench/results/visitors/, in the README
+and in docs/figures/visitors.md. Exits with 1 if a promise was broken, or a lab has failed.
 
 examples:
   python -m bench.visitors --trial --product reporter               one power cut and one pause, not recorded

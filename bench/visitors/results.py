@@ -20,7 +20,9 @@ SHORT_PAUSE_S: Final = 4
 
 
 class Run(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """One fault: a pause, or a power cut if `pause_s` is 0. A run that could not be measured has an `error` and no `visit`.
+    """One fault: a pause, or a power cut if `pause_s` is 0.
+
+    A run that could not be measured has an `error` and no `visit`.
 
     `version` is MetalLB's, or vipring's commit. `release` is vipring's version number.
     `load` is the machine's load average at the end.

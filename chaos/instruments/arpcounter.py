@@ -4,7 +4,8 @@ Runs as a script of its own in the network namespace of the switch, until it is 
 
     python -I -S chaos/instruments/arpcounter.py FILE
 
-FILE gets the line `ready`, and then a line for each frame: the port, the kernel's time stamp, and the frame in hexadecimal.
+FILE gets the line `ready`, and then a line for each frame: the port, the kernel's time stamp, and the frame in
+hexadecimal.
 """
 
 import ctypes

@@ -1,7 +1,8 @@
 """The server in the Pods that traffic.py talks to. It uses the standard library only.
 
-Port 7: each line by TCP and each datagram is answered with `POD PEER`, the Pod's name and the source address that it sees.
-The answer is padded to the size of the request.
+Port 7: each line by TCP and each datagram is answered with `POD PEER`, the Pod's name and the source address that it
+sees. The answer is padded to the size of the request.
+
 Port 9, TCP: sends that line and then zeros without end, and discards what it receives.
 
 It has no handler for SIGTERM. As PID 1 of a container it therefore serves until its grace period ends.

@@ -1,10 +1,13 @@
-"""Visitors with a headless Chromium, until this program is killed. It writes the lines of chaos/instruments/webclient.py.
+"""Visitors with a headless Chromium, until this program is killed.
+
+It writes the lines of chaos/instruments/webclient.py.
 
 It runs as a script in a host's network namespace, with the standard library only:
 
     python -I -S chaos/instruments/browser.py FILE '[{"name": "open", "address": "198.18.1.0", "domain": "a.test"}]'
 
-Each object of the list is a `Group`. Each visitor is a host name, so it has connections of its own. One page simulates all visitors.
+Each object of the list is a `Group`. Each visitor is a host name, so it has connections of its own. One page
+simulates all visitors.
 """
 
 from __future__ import annotations

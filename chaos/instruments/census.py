@@ -4,8 +4,9 @@ It runs as a script in the client's network namespace, with the standard library
 
     python -I -S chaos/instruments/census.py 198.18.1.0 7 --ports 10000 14000
 
-It prints a JSON array with `[source, pod, peer, send_s]` for each source port. After a failure `pod` is empty, and `peer` says why.
-`send_s` is the median CPU time of a send. Over veth, that includes what every kernel on the way does with the packet.
+It prints a JSON array with `[source, pod, peer, send_s]` for each source port. After a failure `pod` is empty, and
+`peer` says why. `send_s` is the median CPU time of a send. Over veth, that includes what every kernel on the way does
+with the packet.
 """
 
 from __future__ import annotations

@@ -2,7 +2,8 @@
 
 It runs as a script in a host's or a Pod's network namespace. Only the kind `grpc` needs more than the standard library:
 
-    /usr/bin/python3 -I chaos/instruments/heldconnections.py FILE '[{"name": "a", "kind": "idle", "address": "198.18.1.0"}]'
+    /usr/bin/python3 -I chaos/instruments/heldconnections.py FILE \\
+        '[{"name": "a", "kind": "idle", "address": "198.18.1.0"}]'
 
 Each object of the list is a `Connection`. FILE gets two lines for each, with seconds of the monotonic clock:
 
@@ -42,7 +43,10 @@ Opened = Callable[[], None]
 
 
 class Connection(NamedTuple):
-    """`idle` is silent after one HTTP request, and `api` is the same with TLS. `websocket` is silent after its handshake.
+    """A connection of one kind.
+
+    `idle` is silent after one HTTP request, and `api` is the same with TLS. `websocket` is silent after its
+    handshake.
 
     `pooled` and `grpc` send one request after the other, and wait for each answer without a limit.
     """

@@ -7,17 +7,17 @@ open a packet socket:
 
 --network may be given several times, with networks of both families.
 
-A bridge in promiscuous mode receives a copy of every frame that it forwards. FILE gets one JSON array per line, with times
-in seconds of the monotonic clock, in the order in which the frames passed:
+A bridge in promiscuous mode receives a copy of every frame that it forwards. FILE gets one JSON array per line, with
+times in seconds of the monotonic clock, in the order in which the frames passed:
 
     ["recorder", interface, monotonic, wall]   once, first
     ["f", kind, mac, to, sender, target, at]   a frame from `mac` to `to`; sender and target are its protocol addresses
-    ["end", at, lost]                          after SIGTERM or SIGINT; `lost` counts the frames that the sockets dropped
+    ["end", at, lost]                          after SIGTERM or SIGINT; `lost` counts the sockets' dropped frames
 
 The times are the kernel's timestamps, so a delay of this process does not affect them.
 
-kind is "announcement" (sender and target are the same VIP), "reply", "request" (with a VIP as sender), "probe" (a request for
-a VIP by a member, or by a host that has no address yet), or "offer" (a reply in which the owner offers
+kind is "announcement" (sender and target are the same VIP), "reply", "request" (with a VIP as sender), "probe" (a
+request for a VIP by a member, or by a host that has no address yet), or "offer" (a reply in which the owner offers
 the VIP to `to`, see docs/internals/claims-wire.md). Other hosts' ordinary requests are left out.
 """
 

@@ -163,8 +163,8 @@ def out_of_turn(
     """Count the repeated announcements that a node sent while its first announcement of another VIP was due.
 
     Only announcements of `vips` between `since` and `until` count. A first one is due `ASKED_S` after the node's
-    last probe for that VIP, or after the last reply or offer that it got. The first announcement after a new probe is no
-    repeat, because a node that has stalled claims its addresses again.
+    last probe for that VIP, or after the last reply or offer that it got. The first announcement after a new probe is
+    no repeat, because a node that has stalled claims its addresses again.
 
     A node takes up to `batch` frames from its queue, and then sends them. If it loses the CPU in between, they leave
     after further announcements have become due. So that many repeats may pass a due announcement without counting.

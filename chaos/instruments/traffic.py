@@ -9,9 +9,10 @@ It runs as a script in the client's network namespace, with the standard library
 * `connections` keeps 100 connections open. Half of them send four lines a second. The others send only at the
   end, but notice a reset at once.
 * `downloads` keeps ten connections open, and reads 1 MB a second from each. It records them as connections.
-* `arrivals` opens five connections a second, and keeps them as `connections` does. One that cannot be opened is not recorded.
-* `reconnections` keeps 36 busy connections open. After a reset, each reconnects from its old port, as an NFS client does.
-  It records those that have reconnected or hang, as connections. It needs NET_ADMIN.
+* `arrivals` opens five connections a second, and keeps them as `connections` does. One that cannot be opened is
+  not recorded.
+* `reconnections` keeps 36 busy connections open. After a reset, each reconnects from its old port, as an NFS client
+  does. It records those that have reconnected or hang, as connections. It needs NET_ADMIN.
 * `flows` starts 20 UDP flows a second, each with 100 datagrams in a second.
 * `download` and `upload` move data on one connection. After SIGTERM they move 1 GB more.
 
@@ -340,7 +341,8 @@ class ReconnectingClient(Client):
         error = ""
         while error != TIMEOUT and not self._stopped.is_set():
             with self._socket(port=port) as sock:
-                # Conntrack ignores only numbers below an old entry's. The kernel's own are higher for the first two minutes.
+                # Conntrack ignores only numbers below an old entry's.
+                # The kernel's own are higher for the first two minutes.
                 _set_initial_sequence_number(sock, -(resets + 1) * 2**26)
                 try:
                     async with asyncio.timeout(self._hang_s) as limit:

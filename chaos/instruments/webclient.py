@@ -8,9 +8,9 @@ Each object of the list is a `Client`. FILE gets this line for each request:
 
     [name, started, body, error, waited, outcome]
 
-`started` is in seconds of the monotonic clock. `error` is what a client gets that neither repeats nor waits for more than TIMEOUT_S.
-`outcome` is what a patient one gets after `waited` seconds. Both are empty for the status 200.
-A request that goes on after its `error` has two lines, and `waited` is null in the first.
+`started` is in seconds of the monotonic clock. `error` is what a client gets that neither repeats nor waits for more
+than TIMEOUT_S. `outcome` is what a patient one gets after `waited` seconds. Both are empty for the status 200. A
+request that goes on after its `error` has two lines, and `waited` is null in the first.
 """
 
 from __future__ import annotations

@@ -186,8 +186,11 @@ def lab_parser() -> argparse.ArgumentParser:
     """The parser of `vipring lab`; --help prints it."""
     parser = argparse.ArgumentParser(
         prog="vipring lab",
-        description="Run a local test cluster in network namespaces until Ctrl-C, with vipring and the example Service.\n"
-        "The API server, the kubelets and kube-proxy are simulated.",
+        description=(
+            "Run a local test cluster in network namespaces until Ctrl-C, "
+            "with vipring and the example Service.\n"
+            "The API server, the kubelets and kube-proxy are simulated."
+        ),
         epilog="examples:\n  vipring lab --nodes 5\nthen in another shell:\n  export KUBECONFIG=…\n"
         "  vipring lab --power-off n1\n  vipring timeline",
         formatter_class=argparse.RawDescriptionHelpFormatter,

@@ -1,4 +1,6 @@
-"""System calls that Python's os module lacks: namespaces, mounts, capabilities (unshare(2), setns(2), mount(2), prctl(2)).
+"""System calls that Python's os module lacks: namespaces, mounts and capabilities.
+
+See unshare(2), setns(2), mount(2) and prctl(2).
 
 Every function raises OSError naming what failed. Nothing here is undone: call these in a process made for it.
 """

@@ -78,7 +78,8 @@ class Lab:
 
     An async context manager: entering returns when every Node is Ready, leaving takes everything away. `say` gets
     progress lines. `run_dir` (made in the temporary directory where not given) holds the kubeconfig and logs and is
-    removed at the end. `archives` are files with images (`make image`), by the name that Pods call them. Raises LabError.
+    removed at the end. `archives` are files with images (`make image`), by the name that Pods call them. Raises
+    LabError.
     """
 
     def __init__(
@@ -397,7 +398,10 @@ class Lab:
         return (await self._ask("connect", node=node, what=network)).at
 
     async def control_plane(self, op: PlaneOp) -> float:
-        """Back up or restore etcd, or restart the API server of a real control plane; returns when it is ready again."""
+        """Back up or restore etcd, or restart the API server of a real control plane.
+
+        Returns when it is ready again.
+        """
         at = (await self._ask(op, node="")).at
         # The first requests may find a connection to the server that has ended.
         await self.wait(lambda: self.api.raw("GET", "/version"), _START_WITHIN_S, "the API server")

@@ -62,7 +62,7 @@ def twin(address: IPv4Address) -> IPv6Address:
 
 
 def link_local(mac: str) -> IPv6Address:
-    """The link-local address that the kernel makes for an interface from its MAC address (EUI-64, RFC 4291 appendix A)."""
+    """The link-local address that the kernel makes from an interface's MAC address (EUI-64, RFC 4291 appendix A)."""
     octets = bytes.fromhex(mac.replace(":", ""))
     return IPv6Address(
         b"\xfe\x80" + bytes(6) + bytes([octets[0] ^ 2]) + octets[1:3] + b"\xff\xfe" + octets[3:]
@@ -104,8 +104,11 @@ class RouterPlan(HostPlan):
 
 @dataclass(frozen=True, slots=True)
 class NodePlan:
-    """One node. `address` is on the data network; `mgmt_address` is how it reaches the API server; `internal_ip` is the one
-    of the two that Kubernetes knows it by, and so the one that its speaker has in the ring."""
+    """One node.
+
+    `address` is on the data network, and by `mgmt_address` it reaches the API server. `internal_ip` is the one of the
+    two that Kubernetes knows it by, and so the one that its speaker has in the ring.
+    """
 
     index: int
     name: str

@@ -28,7 +28,10 @@ class LabSettings(msgspec.Struct, frozen=True):
 
     nodes: int = 3
     internal_network: Network = "data"
-    """Where the nodes' InternalIP is: with "mgmt" the ring runs there too, apart from the addresses that are announced."""
+    """The network of the nodes' InternalIP.
+
+    With "mgmt" the ring runs there too, apart from the addresses that are announced.
+    """
     data_addresses: bool = True
     """False leaves the nodes without an address on the data network.
 
@@ -42,22 +45,30 @@ class LabSettings(msgspec.Struct, frozen=True):
     heartbeat_s: float = 10.0
     """How often a node renews its Lease (kubelet nodeLeaseDurationSeconds / 4)."""
     node_grace_s: float = 40.0
-    """A Lease that old makes its Node's Ready condition Unknown (kube-controller-manager --node-monitor-grace-period)."""
+    """A Lease that old makes its Node's Ready condition Unknown.
+
+    It is the --node-monitor-grace-period of kube-controller-manager.
+    """
     eviction_s: float = 300.0
     """How long Pods stay bound to a node that is Unknown (the default toleration of the unreachable taint)."""
     volume_sync_s: float = 60.0
     """How often mounted Secrets and ConfigMaps are looked at for changes (kubelet syncFrequency)."""
     restart_s: float = 0.0
-    """What it takes to notice that a container has ended and to start it again. Not as in a real cluster, where it is a second
-    or so (kubelet looks once a second, and the runtime takes its time): most who use a lab would only wait for it."""
+    """The time to notice that a container has ended, and to start it again.
+
+    A real cluster takes about a second, because the kubelet looks once a second and the runtime takes its time. Most
+    users of a lab would only wait for that.
+    """
     restart_backoff_s: float = 10.0
     """Pause before the second restart of a container; it doubles from there (kubelet)."""
     restart_backoff_max_s: float = 300.0
     images: dict[str, Program] = {}
     """Images beside those of the lab, or in the place of one, by their whole name."""
     kubernetes: Literal["embedded", "real"] = "embedded"
-    """With "real", Kubernetes' own API server, controller manager and kube-proxy run. The lab still schedules and runs the Pods.
-    `kubectl logs` and the embedded server's faults do not work then."""
+    """With "real", Kubernetes' own API server, controller manager and kube-proxy run.
+
+    The lab still schedules and runs the Pods. `kubectl logs` and the embedded server's faults do not work then.
+    """
     proxy_mode: Literal["nftables", "iptables", "ipvs"] = "nftables"
     """The mode of Kubernetes' own kube-proxy.
 
@@ -71,16 +82,22 @@ class LabSettings(msgspec.Struct, frozen=True):
     That takes one of the client's ports.
     """
     kubelet: bool = False
-    """Real kubelets run the Pods with containerd, and kube-proxy is a DaemonSet. It needs `kubernetes="real"` and root.
-    Only the images of the lab's `archives` exist then. The kubelet's timers have their defaults, and no Pod may be privileged."""
+    """Real kubelets run the Pods with containerd, and kube-proxy is a DaemonSet.
+
+    It needs `kubernetes="real"` and root. Only the images of the lab's `archives` exist then. The kubelet's timers
+    have their defaults, and no Pod may be privileged.
+    """
     throttled_manager: bool = False
     """The real controller manager has its default rate limits and leader election.
 
     Otherwise it sends 200 requests a second.
     """
     stacked: bool = False
-    """With `kubelet`, each node runs etcd, an API server, a controller manager and a scheduler, which die and boot with it.
-    They talk over the data network. The lab's kubeconfig leads to a node that is on and connected."""
+    """With `kubelet`, each node runs etcd, an API server, a controller manager and a scheduler.
+
+    These die and boot with it, and talk over the data network. The lab's kubeconfig leads to a node that is on and
+    connected.
+    """
     etcd_election_s: float = 1.0
     """With `stacked`, etcd's election timeout. Its heartbeats come ten times as often. k3s sets 5."""
     api_vip: bool = False
@@ -93,8 +110,11 @@ class LabSettings(msgspec.Struct, frozen=True):
     lone_server: bool = False
     """With `stacked`, only the first node runs the control plane."""
     workers: int = 0
-    """With `stacked`, so many of the last nodes run no control plane. They use the last server until `Lab.use_api_server`.
-    kube-proxy is then a daemon of each node, as on k3s, and uses the same API server as the node's kubelet."""
+    """With `stacked`, so many of the last nodes run no control plane.
+
+    They use the last server until `Lab.use_api_server`. kube-proxy is then a daemon of each node, as on k3s, and uses
+    the same API server as the node's kubelet.
+    """
     api_vip_check: bool = False
     """With `api_vip`, keepalived gives the address up while its node's API server is not ready."""
     api_addresses: tuple[str, ...] = ()

@@ -59,7 +59,10 @@ class Case:
     source_ports: int = PORT_BLOCK
     """How many ports a client uses in turn."""
     clean_s: float = 1.5
-    """The case ends after so long without a failure. 75 requests miss one dead Pod of four less than once in 10^9 runs."""
+    """The case ends after so long without a failure.
+
+    75 requests miss one dead Pod of four less than once in 10^9 runs.
+    """
     keeps_connections: bool = True
     """False where the relay cannot work. Connections may then be reset, but must not hang."""
     resets_within_s: float | None = None

@@ -28,8 +28,11 @@ _LONG_PAUSE_S: Final = 10
 _ROUNDS: Final = 10
 _SWITCH_S: Final = 10
 _AFTERMATH_S: Final = 19
-"""TCP may take a restart of the switch for one long round trip. By this time, its retransmission timeout is back to normal.
-With 8 s it is still over 2 s, and all retransmissions can fall into the next restarts, also without a load balancer."""
+"""By this time, TCP's retransmission timeout is back to normal.
+
+TCP may take a restart of the switch for one long round trip. With 8 s the timeout is still over 2 s, and all
+retransmissions can fall into the next restarts, also without a load balancer.
+"""
 _CHECK_S: Final = 4.5
 """A speaker looks for kube-proxy's rules at least once in this time."""
 _POLICIES: Final = (CLUSTER, LOCAL)

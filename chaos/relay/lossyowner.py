@@ -1,4 +1,7 @@
-"""The cases of --yield-on-loss: an address leaves an owner with a lossy cable, and stays under faults that look alike."""
+"""The cases of --yield-on-loss.
+
+An address leaves an owner with a lossy cable, and stays under faults that look alike.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The cases that need real kubelets and the chart: reboots, drains, restarts of a node's daemons, and Helm's commands."""
+"""The cases that need real kubelets and the chart.
+
+They play reboots, drains, restarts of a node's daemons, and Helm's commands.
+"""
 
 from __future__ import annotations
 
@@ -284,7 +287,10 @@ async def _nothing(_: Site) -> None:
 
 
 def _drain(name: str, whose: str, place: int, *, spread: bool = False) -> Case:
-    """Long connections under policy Cluster end with the node that accepted them, so only those under Local are judged."""
+    """Only long connections under policy Local are judged.
+
+    Those under policy Cluster end with the node that accepted them.
+    """
     return Case(
         name=name,
         summary=f"with the flag{' and spreading' * spread}, {whose} is drained, rebooted and uncordoned",

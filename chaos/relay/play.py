@@ -26,10 +26,15 @@ _LATE_S: Final = 1.0
 _BFD_BOUND_S: Final = 1.2
 """The router has removed a dead node from its ECMP paths after so long."""
 _UNREADY_S: Final = 2.0
-"""kube-proxy lacks a Pod that was wrongly reported as not ready for one period of its probe, and one of its own updates."""
+"""How long kube-proxy lacks a Pod that was wrongly reported as not ready.
+
+That is one period of the Pod's probe, and one of kube-proxy's own updates.
+"""
 _HUNG_AFTER_A_DEATH: Final = 0.1
 _HUNG_WITHOUT_RELAY: Final = 0.4
-"""The part of the open connections that may hang by BGP. The router's hash decides which ones meet a closed conntrack entry.
+"""The part of the open connections that may hang by BGP.
+
+The router's hash decides which ones meet a closed conntrack entry.
 
 Both are about twice the worst recorded run: 5 of 100 after a death, and 23 where the relay cannot work."""
 
@@ -198,7 +203,8 @@ def _count(
         case "flows":
             flows = [one for one in record.flows if one.started >= fault]
             lost = [one for one in flows if one.answers < 0.9 * traffic.DATAGRAMS]
-            # UDP gets no second chance, so a flow changes its backend when the router rehashes, with or without the relay.
+            # UDP gets no second chance, so a flow changes its backend when the router rehashes, with or without the
+            # relay.
             rehashed = fault + _BFD_BOUND_S * (bool(dead) and site.variant.announce == "bgp")
             return Figures(
                 *key,
@@ -228,7 +234,9 @@ def _as_closed(figures: Figures) -> Figures:
 
 
 def broken_promises(case: Case, result: Result, *, recovery_s: float, some_hang: bool = False) -> list[str]:
-    """What the relay promises and this run did not show. After a loss of power or a pause, requests may fail for `recovery_s`.
+    """What the relay promises and this run did not show.
+
+    After a loss of power or a pause, requests may fail for `recovery_s`.
 
     With `some_hang`, connections that must be reset may hang instead, but only a few, and never all of them.
     """

@@ -299,8 +299,8 @@ class Site:
     ) -> None:
         """Bring the cluster into this state, with today's speakers, and wait until it is at rest.
 
-        `pods` has the number for each node, by default one. Nodes that are off have none. The Services are spread only if the
-        variant says so too.
+        `pods` has the number for each node, by default one. Nodes that are off have none. The Services are spread
+        only if the variant says so too.
         """
         await self.use(release=False)
         wanted = Counter(
@@ -340,7 +340,8 @@ class Site:
     async def kube_proxy_follows(self) -> None:
         """Wait until the rules of every node's kube-proxy lead to the Pods that are not being deleted, and to no other.
 
-        A sample of connections could miss the one node that is behind. Every node with a terminating Pod needs a ready one.
+        A sample of connections could miss the one node that is behind. Every node with a terminating Pod needs a
+        ready one.
         """
         tables = "ip6" if self.variant.family is Family.IPV6 else "ip"
         command = {

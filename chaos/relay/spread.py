@@ -91,7 +91,8 @@ async def _standby_dies(site: Site) -> float:
 async def _roll_pods(site: Site) -> None:
     """Each node's Pods are replaced by new ones on the next node. So the owner has only terminating ones for a while.
 
-    Every second old Pod exits once it gets no new connections, as after a preStop hook. The others serve until the case ends.
+    Every second old Pod exits once it gets no new connections, as after a preStop hook. The others serve until the
+    case ends.
     """
     nodes = list(_pods(site, _UNEVEN))
     old = {node: site.pods_on(node) for node in nodes}

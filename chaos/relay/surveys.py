@@ -143,7 +143,10 @@ class PacketCost(msgspec.Struct, frozen=True, tag="cost"):
     @override
     def __str__(self) -> str:
         other = "" if self.handed_on_us is None else f", {self.handed_on_us:.1f} µs to another Pod"
-        return f"a packet {'with' if self.spread else 'without'} the annotation: {self.own_us:.1f} µs to the owner's Pod{other}"
+        return (
+            f"a packet {'with' if self.spread else 'without'} the annotation: "
+            f"{self.own_us:.1f} µs to the owner's Pod{other}"
+        )
 
 
 class Wait(msgspec.Struct, frozen=True, tag="wait"):
@@ -239,7 +242,10 @@ class ArpFrames(msgspec.Struct, frozen=True, tag="arp"):
 
     @property
     def kept(self) -> bool:
-        """Whether frames were counted, the switch would have shut no port, and the failover took at most 3 s, or 1 s without a limit."""
+        """Whether frames were counted, the switch would have shut no port, and the failover was in time.
+
+        It may take 3 s, or 1 s without a limit.
+        """
         most = max(self.most.values())
         return 0 < most <= (self.limit or most) and (self.failover_s or 0) <= (3 if self.limit else 1)
 

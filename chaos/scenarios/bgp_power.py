@@ -84,7 +84,10 @@ SCENARIOS = (
     replace(
         _OFF,
         name="bgp-power-off-hold",
-        summary=f"the same without BFD: the hold time of {HOLD_S} s has to end, which is 90 s where nothing is configured",
+        summary=(
+            f"the same without BFD: the hold time of {HOLD_S} s has to end, "
+            "which is 90 s where nothing is configured"
+        ),
         routing=Routing(protected=False, hold_time_s=HOLD_S),
         promise={**ALWAYS, "outage_s": HOLD_S + 1.0},
         typical={"outage_s": HOLD_S},
@@ -92,7 +95,10 @@ SCENARIOS = (
     replace(
         _OFF,
         name="bgp-reboot",
-        summary="behind FRR a node reboots without a graceful shutdown, and its speaker dies first; another takes its next hop over",
+        summary=(
+            "behind FRR a node reboots without a graceful shutdown, "
+            "and its speaker dies first; another takes its next hop over"
+        ),
         fault=_reboot,
         settings=RESTART,
         routing=Routing(hold_time_s=HOLD_S),
@@ -101,7 +107,10 @@ SCENARIOS = (
     replace(
         _OFF,
         name="bgp-reboot-own",
-        summary="the same with the nodes' own addresses as next hops: the router keeps them for a speaker that may come back",
+        summary=(
+            "the same with the nodes' own addresses as next hops: "
+            "the router keeps them for a speaker that may come back"
+        ),
         fault=_reboot,
         settings=RESTART,
         routing=Routing(protected=False, hold_time_s=HOLD_S),

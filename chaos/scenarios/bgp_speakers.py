@@ -158,7 +158,10 @@ def _scenarios(router: RouterKind) -> Iterator[Scenario]:
     yield replace(
         _QUIET,
         name="bgp-drain",
-        summary=f"{behind} a node goes into maintenance, which asks the router to use others, and loses power once its routes are gone",
+        summary=(
+            f"{behind} a node goes into maintenance, which asks the router to use others, "
+            "and loses power once its routes are gone"
+        ),
         routing=after_outage(own),
         fault=_empty,
         after=_fill,

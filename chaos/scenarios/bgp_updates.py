@@ -211,7 +211,10 @@ _UPDATE = Scenario(
 _REBOOT = replace(
     _UPDATE,
     name="bgp-reboot-drained",
-    summary="behind FRR a drained node shuts down in order and boots again; speakers have their default flags, and there is no BFD",
+    summary=(
+        "behind FRR a drained node shuts down in order and boots again; "
+        "speakers have their default flags, and there is no BFD"
+    ),
     before=_drain,
     fault=_with_requests(_reboot),
     after=_uncordon,
@@ -241,7 +244,10 @@ SCENARIOS = (
     replace(
         _UPDATE,
         name="bgp-update-lagging",
-        summary="all speakers are renewed while their watches of Pods are silent, so none sees its Pod's deletion there",
+        summary=(
+            "all speakers are renewed while their watches of Pods are silent, "
+            "so none sees its Pod's deletion there"
+        ),
         fault=_with_requests(_roll_with_lagging_watch),
     ),
     _REBOOT,

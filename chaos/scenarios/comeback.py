@@ -71,7 +71,8 @@ _CUT_OFF = _Absence(
 )
 _SPLIT = _Absence(
     "partition",
-    "the segment was cut in two {} and each address had an owner on both sides; the cut heals, and one of the two has to give way",
+    "the segment was cut in two {} and each address had an owner on both sides; "
+    "the cut heals, and one of the two has to give way",
     _split,
     lambda stage, _: awkward.unite(stage.lab),
     victims=lambda _: 2,

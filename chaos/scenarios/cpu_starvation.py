@@ -24,7 +24,10 @@ async def _fault(stage: Stage, node: str) -> float:
 # probes and announces again, and its speaker posts an Event.
 SCENARIO = Scenario(
     name="cpu-starvation",
-    summary=f"SIGSTOP for {STOP_S * 1000:g} ms, SIGCONT for {RUN_S * 1000:g} ms, in turn, to the owner's speaker and responder",
+    summary=(
+        f"SIGSTOP for {STOP_S * 1000:g} ms, SIGCONT for {RUN_S * 1000:g} ms, "
+        "in turn, to the owner's speaker and responder"
+    ),
     fault=_fault,
     after=renew_speakers,
     detected_by=frozenset({"memberDead"}),

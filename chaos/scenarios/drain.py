@@ -87,7 +87,10 @@ async def _end(stage: Stage, node: str) -> None:
 
 SCENARIO = Scenario(
     name="drain",
-    summary=f"the owner's node is drained under policy Local; its backend serves for {_SERVES_ON_S} s yet; then it gets a new one",
+    summary=(
+        "the owner's node is drained under policy Local; "
+        f"its backend serves for {_SERVES_ON_S} s yet; then it gets a new one"
+    ),
     before=_serve_locally,
     fault=_drain,
     after=_end,

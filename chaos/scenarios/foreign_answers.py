@@ -89,7 +89,10 @@ _TYPICAL = {"outage_s": 0.65}
 SCENARIOS = (
     Scenario(
         name="suppressing-switch",
-        summary="power-off where the switch suppresses ARP requests and answers them from its cache, with the dead owner's MAC",
+        summary=(
+            "power-off where the switch suppresses ARP requests and answers them from its cache, "
+            "with the dead owner's MAC"
+        ),
         before=_suppress,
         fault=_behind_a_cache,
         after=_flood,
@@ -100,7 +103,10 @@ SCENARIOS = (
     ),
     Scenario(
         name="vip-on-lo",
-        summary="power-off where the kernels of the other nodes have the addresses on lo and answer ARP (IPVS without strictARP)",
+        summary=(
+            "power-off where the kernels of the other nodes have the addresses on lo "
+            "and answer ARP (IPVS without strictARP)"
+        ),
         fault=_beside_kernels,
         after=_clear_loopback,
         detected_by=DETECTED_BY,

@@ -21,7 +21,10 @@ RESTART = LabSettings(restart_s=1.0)
 SCENARIOS = (
     Scenario(
         name="kill-speaker",
-        summary="SIGKILL of the owner's speaker, which the node agent starts again; the client has to ask for the VIP anew",
+        summary=(
+            "SIGKILL of the owner's speaker, which the node agent starts again; "
+            "the client has to ask for the VIP anew"
+        ),
         fault=kill,
         # A new Pod keeps the next run from inheriting this one's restart backoff.
         after=renew_speaker,

@@ -54,7 +54,10 @@ SCENARIOS = (
     ),
     Scenario(
         name="link-down-data",
-        summary=f"the owner's data link loses its carrier for {DOWN_S:g} s, while the ring runs on the management network",
+        summary=(
+            f"the owner's data link loses its carrier for {DOWN_S:g} s, "
+            "while the ring runs on the management network"
+        ),
         fault=_pull,
         after=renew_speakers,
         detected_by=frozenset(),

@@ -44,7 +44,10 @@ async def _unlabel(stage: Stage, node: str) -> None:
 
 SCENARIO = Scenario(
     name="maintenance",
-    summary=f"the owner's Node gets the label {LABEL}; once its addresses have moved it loses the label, and takes them back",
+    summary=(
+        f"the owner's Node gets the label {LABEL}; "
+        "once its addresses have moved it loses the label, and takes them back"
+    ),
     fault=_out_and_back,
     after=_unlabel,
     detected_by=frozenset({"ownerChanged"}),

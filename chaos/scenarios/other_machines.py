@@ -111,7 +111,10 @@ async def _leave_padding(stage: Stage, node: str) -> None:
 SCENARIOS = (
     Scenario(
         name="address-in-use",
-        summary="another machine begins to use the client's address: it is noticed, named, and defended against once in 10 s",
+        summary=(
+            "another machine begins to use the client's address: "
+            "it is noticed, named, and defended against once in 10 s"
+        ),
         fault=_use_address,
         detected_by=frozenset({"foreignAnswer"}),
         impostors=True,
@@ -121,7 +124,10 @@ SCENARIOS = (
     ),
     Scenario(
         name="cleared-padding",
-        summary="SIGTERM to the owner's speaker where the switch clears the padding of ARP frames, and the signatures in it",
+        summary=(
+            "SIGTERM to the owner's speaker where the switch clears the padding of ARP frames, "
+            "and the signatures in it"
+        ),
         before=_clear,
         only_ipv4=_NOT_CLEARED,
         fault=_restart,
@@ -133,7 +139,10 @@ SCENARIOS = (
     ),
     Scenario(
         name="cleared-padding-power-off",
-        summary="power-off of the owner where the switch clears the padding of ARP frames: the ring needs ten misses, not four",
+        summary=(
+            "power-off of the owner where the switch clears the padding of ARP frames: "
+            "the ring needs ten misses, not four"
+        ),
         before=_clear_for_all,
         only_ipv4=_NOT_CLEARED,
         fault=power_off,

@@ -113,7 +113,10 @@ SCENARIOS = (
     replace(
         OFF,
         name="power-off",
-        summary="the owner's data and management ports go dead in one step, carrier stays up, then all its processes die",
+        summary=(
+            "the owner's data and management ports go dead in one step, "
+            "carrier stays up, then all its processes die"
+        ),
         promise=WITHIN_A_SECOND,
         typical={"outage_s": 0.65},
         in_tests=True,
@@ -139,7 +142,10 @@ SCENARIOS = (
     replace(
         OFF,
         name="power-off-200-paced",
-        summary=f"the same with --gratuitous-rate={_PACE} on all speakers: each heir has more to say in a second than that",
+        summary=(
+            f"the same with --gratuitous-rate={_PACE} on all speakers: "
+            "each heir has more to say in a second than that"
+        ),
         speaker_flags=(f"--gratuitous-rate={_PACE}",),
         fault=_asked_for_all,
         services=200,

@@ -1,4 +1,7 @@
-"""The owner is neither healthy nor dead: its cable loses many frames, or its processes freeze while its kernel answers."""
+"""The owner is neither healthy nor dead.
+
+Its cable loses many frames, or its processes freeze while its kernel answers.
+"""
 
 from __future__ import annotations
 
@@ -57,7 +60,10 @@ async def _freeze(stage: Stage, node: str) -> float:
 SCENARIOS: Final = (
     Scenario(
         name="heavy-loss",
-        summary=f"the owner's cable loses {LOSS_PERCENT} % of the frames each way; its addresses leave, and return some minutes after the repair",
+        summary=(
+            f"the owner's cable loses {LOSS_PERCENT} % of the frames each way; "
+            "its addresses leave, and return some minutes after the repair"
+        ),
         fault=_heavy_loss,
         after=renew_speakers,
         detected_by=frozenset({"ownerChanged"}),

@@ -37,7 +37,10 @@ async def _there_and_back(commit: str, stage: Stage, node: str) -> float:
 def _from(commit: str, name: str, *, only_ipv4: str = "") -> Scenario:
     return Scenario(
         name=name,
-        summary=f"an upgrade from {released.VERSIONS[commit]}, and its rollback: speakers of both versions share the ring",
+        summary=(
+            f"an upgrade from {released.VERSIONS[commit]}, "
+            "and its rollback: speakers of both versions share the ring"
+        ),
         before=partial(_release, commit),
         fault=partial(_there_and_back, commit),
         after=_today,

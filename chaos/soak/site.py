@@ -1,4 +1,7 @@
-"""The soak's cluster: a lab with Kubernetes' own API server, controller manager and kube-proxy, and what it should run."""
+"""The soak's cluster, and what it should run.
+
+It is a lab with Kubernetes' own API server, controller manager and kube-proxy.
+"""
 
 from __future__ import annotations
 

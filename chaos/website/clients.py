@@ -58,7 +58,8 @@ class Outage(msgspec.Struct, frozen=True):
     """What one client saw. `seconds` run from the fault to the start of its last failed request.
 
     `errors` counts the failures by kind. `sent` counts the requests that started in those seconds.
-    The last two are those of a patient client, and None in runs without one. A request that still waits counts as an error there.
+    The last two are those of a patient client, and None in runs without one. A request that still waits counts as an
+    error there.
     """
 
     seconds: float
@@ -96,7 +97,10 @@ def outage(requests: Sequence[Request], client: str, fault: float) -> Outage:
 
 
 def clean_s(requests: Sequence[Request], clients: Sequence[str], since: float) -> float:
-    """For how long, from `since` at the earliest, all clients are known to have had no failure. 0 while a request waits."""
+    """For how long, from `since` at the earliest, all clients are known to have had no failure.
+
+    It is 0 while a request waits.
+    """
     if any(one.waited is None for one in requests):
         return 0.0
     newest = dict.fromkeys(clients, since)
@@ -207,7 +211,8 @@ async def running_browsers(
 ) -> AsyncIterator[Clients]:
     """The same for Chromium's visitors, in one place.
 
-    The new visitors get a browser of their own. They fill its pool of sockets, which would close those of the open pages.
+    The new visitors get a browser of their own. They fill its pool of sockets, which would close those of the open
+    pages.
     """
     processes = {}
     async with contextlib.AsyncExitStack() as stack:

@@ -29,7 +29,10 @@ GIVE_UP_S: Final = 45.0
 """Without resets, some connections hang for many minutes."""
 REUSED_PORTS: Final = 100
 _PORTS: Final = range(2000, 32000, 10_000)
-"""Deaths take turns with these blocks of source ports, because a failed SYN leaves a conntrack entry for two minutes."""
+"""Deaths take turns with these blocks of source ports.
+
+A failed SYN leaves a conntrack entry for two minutes.
+"""
 _KEPT_PORTS: Final = range(61_000, 65_000, 1000)
 """The blocks of source ports of the connections through an owner. They are above those that the kernel chooses."""
 _AFTER_PAUSE_S: Final = 20.0

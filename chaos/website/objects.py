@@ -54,7 +54,8 @@ daemon off; master_process off; pid /tmp/pid; error_log stderr;
 events { worker_connections 2048; }
 http {
   access_log off; keepalive_timeout 1h; keepalive_requests 1000000;
-  client_body_temp_path /tmp/a; proxy_temp_path /tmp/b; fastcgi_temp_path /tmp/c; uwsgi_temp_path /tmp/d; scgi_temp_path /tmp/e;
+  client_body_temp_path /tmp/a; proxy_temp_path /tmp/b; fastcgi_temp_path /tmp/c;
+  uwsgi_temp_path /tmp/d; scgi_temp_path /tmp/e;
   server { listen %s; location / { return 200 "$hostname"; } }
 }
 """

@@ -211,7 +211,7 @@ class Site:
         return str(found["spec"]["clusterIP"])
 
     async def settled(self) -> None:
-        """Wait until the website is served from every node, and the reporters have had PROBING_S without an obstacle."""
+        """Wait until every node serves the website, and the reporters have had PROBING_S without an obstacle."""
         await self.boot()
         await self.stage.ring_is(self.lab.nodes, WITHIN_S)
         problem, since = "", time.monotonic()

@@ -103,7 +103,10 @@ async def lead_traefiks_to(site: Site, node: str) -> None:
         return len(await traefiks_served_by(site, node)) == len(sources)
 
     for source, other in sources.items():
-        rule = f"ip saddr {source} ip daddr {SERVICE_NETWORK[1]} tcp dport 443 dnat to {lab.node_address(node)}:{API_PORT}"
+        rule = (
+            f"ip saddr {source} ip daddr {SERVICE_NETWORK[1]} tcp dport 443 "
+            f"dnat to {lab.node_address(node)}:{API_PORT}"
+        )
         chain = f"chain before {{ type nat hook prerouting priority dstnat - 10; {rule}; }}"
         await output(lab, other, "nft", f"table {_TABLE} {{ {chain}; }}")
     await until(f"Traefik does not connect to the API server on {node}", led, WITHIN_S)

@@ -89,7 +89,8 @@ SERVICES: Final = {kind.service: kind for kind in KINDS}
 class Visit(msgspec.Struct, frozen=True):
     """One fault. `outages` are by `Kind.name`.
 
-    `unmarked` counts the marks that were removed while their node was dead. `recovered` is false if the visit was cut short.
+    `unmarked` counts the marks that were removed while their node was dead. `recovered` is false if the visit was cut
+    short.
     """
 
     outages: dict[str, Outage]

@@ -8,7 +8,7 @@ from vipring.daemon.flags import parse_speaker
 
 
 def with_plain_labels(tree):
-    """Selectors of the chart are those of MetalLB's chart, and selectors of the manifest those of MetalLB's manifest."""
+    """The chart has the selectors of MetalLB's chart, and the manifest has those of MetalLB's manifest."""
     if isinstance(tree, list):
         return [with_plain_labels(each) for each in tree]
     if not isinstance(tree, dict):

@@ -29,7 +29,10 @@ def test_every_chart_names_the_image_that_docker_pushed(helm: Helm, tmp_path: Pa
     server = registry(tmp_path / "registry", secure=False)
     with start_blocking_portal() as portal, portal.wrap_async_context_manager(server) as running:
         prefix = f"{running.host}/you"
-        script = "from tests.othersystems import imitate; imitate('win32'); from tools.publish import main; exit(main())"
+        script = (
+            "from tests.othersystems import imitate; imitate('win32'); "
+            "from tools.publish import main; exit(main())"
+        )
         subprocess.run(
             [sys.executable, "-c", script, *arguments("python3 -m tools.publish", prefix)],
             cwd=ROOT,

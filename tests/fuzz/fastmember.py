@@ -116,7 +116,10 @@ class Witness:
         self._silent.discard(name)
 
     def _alone_with(self, name: str) -> bool:
-        """Whether there is neither a wire nor a third member, dead ones included: then nobody is left to prove a link."""
+        """Whether there is neither a wire nor a third member, dead ones included.
+
+        Nobody is left to prove a link then.
+        """
         node = self._bench.node
         assert node._lane is not None
         others = [

@@ -143,7 +143,10 @@ class LivingNode(Target):
 
 
 class Stranger(LivingNode):
-    """A member of an encrypted ring, with the fast lane, under the bytes of somebody without the key: no answer, no change."""
+    """A member of an encrypted ring, with the fast lane, gets the bytes of somebody without the key.
+
+    It must neither answer nor change.
+    """
 
     name = "stranger without key"
     keyring: Keyring | None = corpus.KEYRING

@@ -74,7 +74,10 @@ anyio.run(main)
 
 FLOOD_S = 5.0
 LATE_S = 0.05
-"""Acks come within this time, half of the fast lane's pace, plus what the machine let the two processes wait for a core."""
+"""Acks come within this time, half of the fast lane's pace.
+
+The time that the machine let the two processes wait for a core is added.
+"""
 LATE_MAX = 0.02
 """Share of the acks that may be later: one stall of the whole machine, which no process is told of."""
 USUAL_S = 0.02
@@ -163,7 +166,10 @@ async def line_of(process: anyio.abc.Process) -> str:
 @pytest.mark.system
 @pytest.mark.anyio
 async def test_a_flood_under_a_wrong_key_leaves_acks_to_real_members_in_time() -> None:
-    """The member that is flooded has a process of its own, as a speaker has; two others ask it ten times a second each."""
+    """The member that is flooded has a process of its own, as a speaker has.
+
+    Two others ask it ten times a second each.
+    """
     async with await anyio.open_process([sys.executable, "-c", MEMBER], stderr=None, cwd=ROOT) as flooded:
         assert flooded.stdin is not None
         with anyio.fail_after(PATIENCE_S):
@@ -182,7 +188,10 @@ async def test_a_flood_under_a_wrong_key_leaves_acks_to_real_members_in_time() -
             took = [seconds for lane in lanes for seconds in lane.took]
             late = sum(lane.late for lane in lanes)
             usual = statistics.median(took)
-            what = f"{len(took)} acks, half within {usual:.4f} s, all within {max(took):.4f} s, {late} late, {lost} lost"
+            what = (
+                f"{len(took)} acks, half within {usual:.4f} s, "
+                f"all within {max(took):.4f} s, {late} late, {lost} lost"
+            )
             print(f"{told} of {sent} packets; {what}")
             assert sent >= 4750 * FLOOD_S
             assert told.pop("refused") > sent / 2, "the flood did not reach the ring"

@@ -109,8 +109,10 @@ class Bird:
         with contextlib.suppress(subprocess.CalledProcessError):
             done = subprocess.run(
                 ["birdc", "-s", str(self._directory / "bird.ctl"), "show", "bfd", "sessions"],
-                capture_output=True, text=True, check=True,
-            )  # fmt: skip
+                capture_output=True,
+                text=True,
+                check=True,
+            )
             rows = [line.split() for line in done.stdout.splitlines()]
             return {row[0]: row[2] for row in rows if len(row) > 5 and row[0] != "IP"}
         return {}

@@ -40,7 +40,10 @@ REJOIN_S = 5.0
 """Between two looks for members that the ring misses, as a speaker does."""
 
 ASK_S = 0.2
-"""Between two questions by ARP for such members, as a speaker's responder asks (announcer/layer2/claims/healprobes.py)."""
+"""The time between two questions by ARP for such members.
+
+A speaker's responder asks as often (announcer/layer2/claims/healprobes.py).
+"""
 
 INTENT_S = 1.0
 """From a leave intent of serf's to the goodbye, so that the intent comes first everywhere."""
@@ -141,8 +144,10 @@ def missing(ring: Ring, peers: list[Endpoint]) -> list[Endpoint]:
 
 
 async def ask_for_missing(ring: Ring, own: str, peers: list[Endpoint]) -> None:
-    """Ask by ARP where missing peers are. Who answers tells both kernels: by themselves they ask once a second only for a neighbour
-    that was away."""
+    """Ask by ARP where missing peers are.
+
+    An answer tells both kernels. By themselves, they ask only once a second for a neighbour that was away.
+    """
     with socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as asking:
         asking.bind(("eth0", 0))
         mac = asking.getsockname()[4]

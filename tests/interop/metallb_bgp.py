@@ -1,4 +1,7 @@
-"""BGP as MetalLB's native mode speaks it, for metallb_speaker.py: IPv4 host routes to an external peer, no graceful restart."""
+"""BGP as MetalLB's native mode speaks it, for metallb_speaker.py.
+
+It sends IPv4 host routes to an external peer, without graceful restart.
+"""
 
 import asyncio
 import socket

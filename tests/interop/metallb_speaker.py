@@ -1,11 +1,13 @@
 """A speaker that behaves like MetalLB's, for tests of the way from it and back: run in a container of the lab.
 
-What it does is what MetalLB v0.9 and v0.12 do on layer 2: a member of hashicorp/memberlist without meta, keyed by the first 16 bytes of the secret;
-SHA-256 order over the live members; unsigned ARP answers to everybody, from the first moment; gratuitous ARP for five seconds; a goodbye of one
-second at SIGTERM. It holds no claim, asks nobody, and knows nothing of vipring.
+What it does is what MetalLB v0.9 and v0.12 do on layer 2: a member of hashicorp/memberlist without meta, keyed by the
+first 16 bytes of the secret; SHA-256 order over the live members; unsigned ARP answers to everybody, from the first
+moment; gratuitous ARP for five seconds; a goodbye of one second at SIGTERM. It holds no claim, asks nobody, and knows
+nothing of vipring.
 
-Since v0.14 it reads the secret from a file and takes 32 bytes of it, and heeds the label that excludes a node. It also announces
-all addresses to the BGPPeers that have no node selector. As v0.16 it answers health probes; as v0.14 and v0.15 it serves metrics.
+Since v0.14 it reads the secret from a file and takes 32 bytes of it, and heeds the label that excludes a node. It
+also announces all addresses to the BGPPeers that have no node selector. As v0.16 it answers health probes; as v0.14
+and v0.15 it serves metrics.
 """
 
 import argparse
@@ -142,7 +144,8 @@ class Speaker:
             ("bgp", self.served if self.sessions else ()),
         ):
             lines += [
-                f'metallb_speaker_announced{{ip="{ip}",node="{self.node}",protocol="{protocol}",service="{self.served[ip]}"}} 1'
+                f'metallb_speaker_announced{{ip="{ip}",node="{self.node}",'
+                f'protocol="{protocol}",service="{self.served[ip]}"}} 1'
                 for ip in addresses
             ]
         return "\n".join(lines) + "\n"

@@ -21,24 +21,36 @@ CALM_S = 60.0
 SPREAD_S = 2.0
 """A return is known everywhere within this time."""
 ASSEMBLED_S = 65.0
-"""A ring whose members join one after the other is whole within this time: whom gossip has missed, an exchange of state finds.
-memberlist begins with them up to 30 s after its start, and has one every 30 s from then on, the first at 60 s at the latest."""
+"""A ring whose members join one after the other is whole within this time.
+
+An exchange of state finds those whom gossip has missed. memberlist begins with these up to 30 s after its start, and
+has one every 30 s from then on, the first at 60 s at the latest.
+"""
 GOODBYE_S = 4.5
 """Within this time a goodbye is heard by all: sooner than silence can become a death (1 s and 4 s)."""
 MISSED = {4: 0, 6: 1}
-"""How many members gossip may miss, by the size of the ring. memberlist tells a piece of news four times, three members at a
-time: in a ring of four that is everybody, and in one of six it misses somebody in one of 60 times (and two in one of 7000).
-Who was missed takes a goodbye for a death, and learns of a return with the next exchange of state."""
+"""How many members gossip may miss, by the size of the ring.
+
+memberlist tells a piece of news four times, three members at a time. In a ring of four that is everybody. In one of
+six it misses somebody in one of 60 times, and two in one of 7000. A member that was missed takes a goodbye for a
+death, and learns of a return with the next exchange of state.
+"""
 HEAL_S = 1.0
 """Our members find each other within this time after a partition, also where they have no fast lane (serf's tags)."""
 HEAL_IPV6_S = 0.5
 """On top of it: there only the kernels ask for a neighbour that was away, once a second."""
 DEATH_P99_S = {4: 7.8, 6: 8.5}
-"""Seconds from a death until all know of it, 99th percentile, by the size of the ring: a model of memberlist's rules with
-LAN settings, which has 7.8 for 4 members, 8.1 for 5 and 9.1 for 8 (tests/simulation/gossip/memberlist_model.py)."""
+"""Seconds from a death until all know of it, 99th percentile, by the size of the ring.
+
+They come from a model of memberlist's rules with LAN settings, which has 7.8 for 4 members, 8.1 for 5 and 9.1 for 8
+(tests/simulation/gossip/memberlist_model.py).
+"""
 BUSY_S = 7.0
-"""On top of it: in one death of 300 to 500 a suspicion finds one confirmation only and waits for 11.4 s, and five rings run at
-once here. Of 6000 simulated deaths none took longer than both."""
+"""A margin on top of that.
+
+In one death of 300 to 500, a suspicion finds only one confirmation and waits for 11.4 s, and five rings run at once
+here. Of 6000 simulated deaths none took longer than both.
+"""
 REJOIN_S = 10.0
 """A healed partition is one ring again within this time."""
 
@@ -251,8 +263,8 @@ class Scenario:
     async def all_alive(self, begin: float, within: float, *, at_once: Peer | None = None) -> float:
         """Wait until everybody sees everybody, and says so when asked; seconds since `begin` at which the last one did.
 
-        `within` is for all but those whom gossip may miss, and `at_once` is none of these. A suspicion that was on its way while the
-        last one was met makes a member suspect once more, until it refutes it.
+        `within` is for all but those whom gossip may miss, and `at_once` is none of these. A suspicion that was on
+        its way while the last one was met makes a member suspect once more, until it refutes it.
         """
         end = begin + (ASSEMBLED_S if self.missed else within)
         while True:
@@ -287,7 +299,10 @@ class Scenario:
 
 @asynccontextmanager
 async def scenario(kind: Kind, logs: Path, *, wire: bool = False) -> AsyncIterator[Scenario]:
-    """A ring on hosts of its own; with a wire ours ask and are asked on it, and the hosts of theirs answer as any does."""
+    """A ring on hosts of its own.
+
+    With a wire, our members ask and are asked on it, and the hosts of theirs answer as any host does.
+    """
     ours, theirs = kind.hosts
     with network([*ours, *theirs], ipv6=kind.ipv6) as net, ExitStack() as stack:
         for name in theirs if wire else ():

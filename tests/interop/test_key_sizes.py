@@ -1,5 +1,7 @@
-"""Rings in which members hold the secret's key in one size each, and ours hold both: MetalLB before and since v0.14, and speakers of
-the first release."""
+"""Rings in which members hold the secret's key in one size each, and ours hold both.
+
+The others are MetalLB before and since v0.14, and speakers of the first release.
+"""
 
 import re
 import time

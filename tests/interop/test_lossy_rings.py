@@ -1,5 +1,7 @@
-"""Mixed rings that lose packets and stall: nobody ever takes a member for dead which answers, but for what ours say among
-each other of a machine that stalls, which never gets to the others."""
+"""Mixed rings that lose packets and stall: nobody ever takes a member that answers for dead.
+
+The exception is what our members say among each other of a machine that stalls, which never gets to the others.
+"""
 
 import json
 import os
@@ -81,7 +83,10 @@ def count(ring: Scenario, stalls: Stalls) -> Counter[str]:
 
 
 async def suffer(ring: Scenario, rng: random.Random) -> Counter[str]:
-    """Loss for the whole ring, a stall now and then for each member, of ours also with the machine; what was counted."""
+    """Play loss for the whole ring, and a stall now and then for each member; return what was counted.
+
+    Our members also stall with their machine.
+    """
     await ring.assemble()
     stalls = Stalls(rng)
     for peer in ring.peers:

@@ -1,8 +1,8 @@
 """What stands in for the segment's ARP beside a mixed ring: every host answers small datagrams on a port of its own.
 
 On the host of one of ours the answers come from a process apart, as a speaker's come from its responder: they tell that
-the machine lives, whatever the member does, and stop with the machine. On any other host they come for its kernel, which
-answers ARP as well: they prove the asker's link and nothing else. The datagrams are lost as the ring's are.
+the machine lives, whatever the member does, and stop with the machine. On any other host they come for its kernel,
+which answers ARP as well: they prove the asker's link and nothing else. The datagrams are lost as the ring's are.
 
 Run as `python -m tests.interop.wire ADDRESS` it answers until its standard input ends.
 """

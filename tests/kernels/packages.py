@@ -1,4 +1,7 @@
-"""Debian's kernels, unpacked into the cache. apt fetches them with a state directory of its own, and installs nothing."""
+"""Debian's kernels, unpacked into the cache.
+
+apt fetches them with a state directory of its own, and installs nothing.
+"""
 
 import os
 import re
@@ -34,7 +37,8 @@ def unpacked(version: str) -> Path:
 
 
 def _download(suite: str, work: Path) -> None:
-    # Nodes have the security updates. Without those, 5.10 answers no proof that comes from the same kernel (CVE-2024-49952).
+    # Nodes have the security updates. Without those, 5.10 answers no proof that comes from the same kernel
+    # (CVE-2024-49952).
     options = apt_options(work, {"debian": suite, "debian-security": f"{suite}-security"}, "amd64")
     image = re.search(
         r"Depends: (linux-image-\S+)", run("apt-cache", *options, "depends", "linux-image-amd64")

@@ -91,7 +91,9 @@ async def flat_registry(directory: Path, address: str, enter: Sequence[str]) -> 
                 listen {address}:443 ssl; ssl_certificate tls.pem; ssl_certificate_key tls.pem;
                 client_max_body_size 0; proxy_request_buffering off; proxy_buffering off;
                 proxy_http_version 1.1; proxy_set_header Host $http_host;
-                location ~ ^/v2/($|[^/]+/[^/]+/(blobs|manifests|tags|referrers)/) {{ proxy_pass https://{behind.host}; }}
+                location ~ ^/v2/($|[^/]+/[^/]+/(blobs|manifests|tags|referrers)/) {{
+                    proxy_pass https://{behind.host};
+                }}
                 location / {{ return 401; }}
             }} }}
         """)

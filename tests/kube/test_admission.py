@@ -1,6 +1,7 @@
 """LimitRanges, ResourceQuotas and Pod Security on a real API server: each refusal, and the way out that it names.
 
-Kubernetes' own controllers create the Pods for three Nodes. Only the hook's Pod runs; the tests report the others ready.
+Kubernetes' own controllers create the Pods for three Nodes. Only the hook's Pod runs; the tests report the others
+ready.
 """
 
 import json

@@ -1,4 +1,7 @@
-"""A release of the chart from installation to removal, on a real API server. test_helm_hook.py begins with MetalLB's."""
+"""A release of the chart from installation to removal, on a real API server.
+
+test_helm_hook.py begins with MetalLB's.
+"""
 
 import itertools
 import json
@@ -16,7 +19,10 @@ from tests.kube.metallb_chart import crd, sync
 from tests.unit.vipring.migrate.installations import thing
 
 NUMBERS = itertools.count()
-KINDS = "daemonsets,deployments,serviceaccounts,roles,rolebindings,clusterroles,clusterrolebindings,configmaps,networkpolicies,jobs"
+KINDS = (
+    "daemonsets,deployments,serviceaccounts,roles,rolebindings,"
+    "clusterroles,clusterrolebindings,configmaps,networkpolicies,jobs"
+)
 POOL = thing("IPAddressPool", "", "pool", spec={"addresses": ["198.18.1.240/28"]})
 PEER = thing("BGPPeer", "", "router", spec={"myASN": 64512, "peerASN": 64513, "peerAddress": "198.18.0.1"})
 CHANGES = (

@@ -1,4 +1,7 @@
-"""Kubernetes' own Deployment controller updates the controllers while a node is down (docs/decisions/060-controller-updates.md)."""
+"""Kubernetes' own Deployment controller updates the controllers while a node is down.
+
+See docs/decisions/060-controller-updates.md.
+"""
 
 import itertools
 import json

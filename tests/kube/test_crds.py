@@ -1,4 +1,7 @@
-"""manifests/crds.yaml on a real API server: every rule, the defaults, both versions of BGPPeer, and what kubectl shows."""
+"""manifests/crds.yaml on a real API server.
+
+This tests every rule, the defaults, both versions of BGPPeer, and what kubectl shows.
+"""
 
 import time
 

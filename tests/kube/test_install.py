@@ -39,7 +39,11 @@ kind: BGPAdvertisement
 metadata: {{name: conflicts-only-on-a-rack-without-nodes}}
 spec: {{localPref: 200, nodeSelectors: [{{matchLabels: {{rack: new}}}}]}}
 ---
-{{apiVersion: v1, kind: Secret, type: kubernetes.io/basic-auth, metadata: {{name: peer}}, stringData: {{password: lab}}}}
+apiVersion: v1
+kind: Secret
+type: kubernetes.io/basic-auth
+metadata: {{name: peer}}
+stringData: {{password: lab}}
 ---
 apiVersion: metallb.io/v1beta2
 kind: BGPPeer

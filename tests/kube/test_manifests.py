@@ -1,4 +1,7 @@
-"""`vipring manifests` from a built wheel, the kustomize base, and how commands find the result, on a real API server."""
+"""`vipring manifests` from a built wheel, the kustomize base, and how commands find the result.
+
+The API server is real.
+"""
 
 from __future__ import annotations
 

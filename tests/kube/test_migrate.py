@@ -1,6 +1,7 @@
 """`vipring migrate` from MetalLB 0.16's objects and back, while a client sends echoes.
 
-The speakers are those of tests/interop/metallb_speaker.py. MetalLB's controller and frr-k8s are programs that do nothing.
+The speakers are those of tests/interop/metallb_speaker.py. MetalLB's controller and frr-k8s are programs that do
+nothing.
 """
 
 import json

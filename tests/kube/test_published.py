@@ -1,4 +1,7 @@
-"""What `make push` publishes: the README's installation, the signatures and SBOMs, and the other architecture's image."""
+"""What `make push` publishes.
+
+This tests the README's installation, the signatures and SBOMs, and the other architecture's image.
+"""
 
 from __future__ import annotations
 
@@ -282,7 +285,10 @@ async def test_the_manuals_commands_verify_and_give_sboms_with_all_packages(rele
 
 
 def debian_packages(architecture: str) -> set[tuple[str, str]]:
-    """Name and version of the packages in dpkg's database, which must agree with the files of the archive's only layer."""
+    """Name and version of the packages in dpkg's database.
+
+    The database must agree with the files of the archive's only layer.
+    """
     with tarfile.open(archive_of(f"linux/{architecture}")) as files:
         (entry,) = json.load(files.extractfile("manifest.json"))
         (only,) = entry["Layers"]

@@ -50,7 +50,8 @@ def plane(tmp_path_factory):
 class Account:
     """Makes objects as an administrator, and writes as the reporter.
 
-    A write returns `allowed`, `conflict`, `RBAC` or the policy's message. `mark`, `unmark` and `set_ready` are the product's.
+    A write returns `allowed`, `conflict`, `RBAC` or the policy's message. `mark`, `unmark` and `set_ready` are the
+    product's.
     """
 
     def __init__(self, admin, own):

@@ -1,4 +1,7 @@
-"""A cluster with a real control plane goes from a ConfigMap to resources, and `vipring plan --live` knows each step before."""
+"""A cluster with a real control plane goes from a ConfigMap to resources.
+
+`vipring plan --live` knows each step beforehand.
+"""
 
 import time
 

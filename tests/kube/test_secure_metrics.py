@@ -1,4 +1,7 @@
-"""Prometheus scrapes the chart `metallb` on port 9120 as MetalLB 0.16's monitor does, and the real API server reviews its tokens."""
+"""Prometheus scrapes the chart `metallb` on port 9120, as MetalLB 0.16's monitor does.
+
+The real API server reviews its tokens.
+"""
 
 import re
 import sys

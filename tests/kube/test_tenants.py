@@ -1,4 +1,7 @@
-"""The largest objects that the real API server stores harm no other namespace, and speakers watch only their own Services."""
+"""The largest objects that the real API server stores harm no other namespace.
+
+Speakers also watch only their own Services.
+"""
 
 import subprocess
 from contextlib import suppress
@@ -18,7 +21,8 @@ CAP = 256 * 2**20
 """The chart's memory limit for a speaker."""
 SERVICES = "/api/v1/namespaces/tenant/services"
 SLICES = "/apis/discovery.k8s.io/v1/namespaces/tenant/endpointslices"
-# Python takes four bytes for each character of a text with this first one. All annotations of an object may have 256 KiB.
+# Python takes four bytes for each character of a text with this first one. All annotations of an object may have
+# 256 KiB.
 NOTE = "\N{ROCKET}" + "x" * (256 * 1024 - len("note") - 4)
 
 
@@ -71,7 +75,9 @@ def status(pid, field):
 
 
 def capped(ending=frozenset()):
-    """The lab has no cgroups. So each process gets the cap as a limit on its data, and `peak` adds up those of a container.
+    """The lab has no cgroups, so each process gets the cap as a limit on its data.
+
+    `peak` adds up the processes of a container.
 
     Containers with a process of `ending` are left out, because they may be gone before the limit is set.
     """

@@ -1,4 +1,8 @@
-"""A lab with the ring's network apart, a switch that suppresses ARP and NDP, a host that answers everything, a starved container."""
+"""A lab with awkward conditions.
+
+It has the ring's network apart, a switch that suppresses ARP and NDP, a host that answers everything, and a starved
+container.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +42,10 @@ async def lab() -> AsyncIterator[Lab]:
 
 
 async def neighbour(lab: Lab, host: str, address: str) -> str:
-    """The MAC address that a host's kernel finds for an address when it asks anew; empty for none within half a second."""
+    """The MAC address that a host's kernel finds for an address when it asks anew.
+
+    It is empty if none is found within half a second.
+    """
     await lab.run(host, ["ip", "neigh", "flush", "dev", "eth0"])
     await lab.run(host, [sys.executable, "-I", "-S", "-c", ASK, address])
     _, output = await lab.run(host, ["ip", "neigh", "show", address, "dev", "eth0"])

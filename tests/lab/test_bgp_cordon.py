@@ -9,7 +9,10 @@ from chaos.stage import Stage
 from tests.lab.support.bgp_cluster import address, announced_by, bgp_cluster, fetch, nginx
 from tests.lab.support.services import SOON_S, service
 
-REJECT_BGP = "table inet cut { chain out { type filter hook output priority 0; tcp dport 179 reject with tcp reset; }; }"
+REJECT_BGP = (
+    "table inet cut { chain out { type filter hook output priority 0; "
+    "tcp dport 179 reject with tcp reset; }; }"
+)
 
 
 @pytest.mark.slow(seconds=25)

@@ -111,7 +111,10 @@ async def test_a_service_of_both_families_is_reached_at_both_addresses(lab: Lab)
 
 @pytest.mark.alone
 async def test_next_hops_are_the_nodes_with_ready_pods(lab: Lab, tmp_path: Path) -> None:
-    """Pods move one after the other, and a client that asks all the time loses what is under way when a route changes, at most."""
+    """Pods move one after the other, while a client asks all the time.
+
+    It loses at most what is under way when a route changes.
+    """
     stage = Stage(lab)
     path = "/apis/apps/v1/namespaces/default/deployments/moving"
     await lab.apply(nginx("moving", "server { listen 80; return 200; }"))

@@ -48,7 +48,10 @@ def test_each_ending_names_what_happened_and_who_said_so(family):
         router.run("ip", "route", "add", f"{at(2, 0)}/{length}", "dev", "eth0")
         # A redirect would make the client ask by itself.
         rules = f"""table inet test {{
-            chain out {{ type filter hook output priority 0; {icmp} type {"redirect" if family == "ipv4" else "nd-redirect"} drop; }}
+            chain out {{
+                type filter hook output priority 0;
+                {icmp} type {"redirect" if family == "ipv4" else "nd-redirect"} drop;
+            }}
             chain through {{
                 type filter hook forward priority 0
                 {match} daddr {at(2, 1)} reject with icmpx admin-prohibited

@@ -199,7 +199,10 @@ async def test_a_bundle_has_no_secret_and_gives_the_same_findings(lab, tmp_path)
 
     applied = json.dumps({"spec": {"password": planted["former"]}})
     annotate, undo = ({"metadata": {"annotations": {LAST_APPLIED: value}}} for value in (applied, None))
-    text = f"# was {planted['comment']}\npeers:\n- {{peer-address: 198.18.0.9, peer-asn: 1, my-asn: 2, password: {planted['map']}}}\naddress-pools: []"
+    text = (
+        f"# was {planted['comment']}\npeers:\n"
+        f"- {{peer-address: 198.18.0.9, peer-asn: 1, my-asn: 2, password: {planted['map']}}}\naddress-pools: []"
+    )
     path = tmp_path / "report.json.gz"
     async with (
         patched(lab, FRR, annotate, undo),

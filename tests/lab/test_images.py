@@ -1,4 +1,7 @@
-"""Containers that run from the root file system of an image, as controller and speakers do with `make demo IMAGE=FILE`."""
+"""Containers that run from the root file system of an image.
+
+Controller and speakers do so with `make demo IMAGE=FILE`.
+"""
 
 import re
 import shutil

@@ -1,4 +1,7 @@
-"""Probe, observer, tap and neighbour watcher against real hosts: two namespaces behind a bridge, both the kernel's own ARP or NDP."""
+"""Probe, observer, tap and neighbour watcher against real hosts.
+
+The hosts are two namespaces behind a bridge, both with the kernel's own ARP or NDP.
+"""
 
 import json
 import subprocess

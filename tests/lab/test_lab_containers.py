@@ -127,7 +127,8 @@ async def test_a_changed_secret_reaches_a_running_container(lab: Lab) -> None:
     await lab.apply(
         shell_pod(
             "turns",
-            "cat /s/word; until grep -q after /s/word; do sleep 0.2; done; echo; cat /s/word; echo; echo done; sleep 1000",
+            "cat /s/word; until grep -q after /s/word; do sleep 0.2; done; "
+            "echo; cat /s/word; echo; echo done; sleep 1000",
             volumes=[{"name": "s", "secret": {"secretName": "turns"}}],
             volumeMounts=[{"name": "s", "mountPath": "/s"}],
         )

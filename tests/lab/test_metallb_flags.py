@@ -12,8 +12,10 @@ from chaos.stage import Stage
 V4, V6 = "198.18.1.1", "2001:2:0:1::1:1"
 COUNT = f"""
 from scapy.all import ARP, ICMPv6ND_NA, IPv6, sniff
-def is_arp(frame): return ARP in frame and frame.dst == "ff:ff:ff:ff:ff:ff" and frame[ARP].psrc == frame[ARP].pdst == "{V4}"
-def is_ndp(frame): return ICMPv6ND_NA in frame and frame[IPv6].dst == "ff02::1" and frame[ICMPv6ND_NA].tgt == "{V6}"
+def is_arp(frame):
+    return ARP in frame and frame.dst == "ff:ff:ff:ff:ff:ff" and frame[ARP].psrc == frame[ARP].pdst == "{V4}"
+def is_ndp(frame):
+    return ICMPv6ND_NA in frame and frame[IPv6].dst == "ff02::1" and frame[ICMPv6ND_NA].tgt == "{V6}"
 for wanted, count in ((is_arp, 26), (is_ndp, 3)):
     print(len(sniff(iface="eth0", lfilter=wanted, count=count, timeout=40)))
 """

@@ -30,7 +30,10 @@ def test_it(tmp_path):
 
 
 def start(scratch: Path, *what: str) -> subprocess.Popen[str]:
-    """`pytest` on some tests, with a temporary directory of its own, in a process group of its own like a shell's job."""
+    """`pytest` on some tests, with a temporary directory of its own.
+
+    It has its own process group, like a shell's job.
+    """
     return subprocess.Popen(
         [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", *what],
         cwd=REPOSITORY,

@@ -226,7 +226,10 @@ async def test_the_legend_names_nodes_deleted_services_are_marked_and_empty_card
         await expect(page.locator(".events")).to_contain_text(f"waited 2.10 s until {dead} was declared dead")
         await expect(page.locator("nav a:visible")).to_have_text(["Addresses", "Timeline", "Ring"])
         await expect(page.locator("#sessions")).to_be_hidden()
-        colours = "(all) => all.map((one) => [one.closest('li, span').textContent, getComputedStyle(one).backgroundColor])"
+        colours = (
+            "(all) => all.map((one) => "
+            "[one.closest('li, span').textContent, getComputedStyle(one).backgroundColor])"
+        )
         legend, bars = [await page.locator(each).evaluate_all(colours) for each in ("i.owned", "span.owned")]
         assert {*map(tuple, bars)} == {*map(tuple, legend)}
         assert len({colour for _, colour in legend}) == len(legend) > 3
@@ -269,7 +272,10 @@ async def test_a_long_remedy_fits_and_links_to_the_manual_and_a_full_pool_says_s
     finding = replace(
         document.findings[0],
         cause='the pool "my docs/relay.md" is unknown, like http://a.test/docs/relay.md and ` this',
-        remedy=f"Add the pool to an advertisement: `{command}`. For a routed pool, create a BGPAdvertisement (docs/bgp.md).",
+        remedy=(
+            f"Add the pool to an advertisement: `{command}`. "
+            "For a routed pool, create a BGPAdvertisement (docs/bgp.md)."
+        ),
     )
     pools = [PoolRow(name=f"pool-{used}", used=used, capacity=7, services=used) for used in range(8)]
     timeline = failover(overview(clusters.snapshot(3, 4)), document)

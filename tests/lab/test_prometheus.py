@@ -1,4 +1,6 @@
-"""Prometheus scrapes a lab with faults: the shipped alerts evaluate and fire, and every query of the dashboard has data.
+"""Prometheus scrapes a lab with faults.
+
+The shipped alerts evaluate and fire, and every query of the dashboard has data.
 
 The same power cut tests the standby controller.
 """

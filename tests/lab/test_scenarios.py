@@ -1,6 +1,7 @@
 """One short run of each scenario on a real lab: the figures are there and make sense.
 
-At most two labs run at a time. The second runs the scenarios that mostly wait, which the bench also measures beside others.
+At most two labs run at a time. The second runs the scenarios that mostly wait, which the bench also measures beside
+others.
 """
 
 from collections.abc import Iterator

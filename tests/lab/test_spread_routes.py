@@ -1,4 +1,7 @@
-"""A spread Service under policy Local behind FRR, without BFD: its route leads only to a node that relays to its Pod."""
+"""A spread Service under policy Local behind FRR, without BFD.
+
+Its route leads only to a node that relays to its Pod.
+"""
 
 import json
 import re

@@ -20,7 +20,7 @@ def node():
 
 
 def ask(node: Namespace, *, offset_s: int = 0) -> tuple[float, bool]:
-    """The uptime that a process without capabilities reads there, and whether it finds that the node has just booted."""
+    """The uptime that a process without capabilities reads there, and whether it finds the node just booted."""
     clock = with_uptime_offset(offset_s)
     confined = ["setpriv", "--inh-caps=-all", "--bounding-set=-all"]
     command = [*node.enter, *clock, *confined, sys.executable, "-c", ASK]

@@ -251,7 +251,8 @@ CASES = {
             {
                 "VipringSpeakerAbsent": (
                     {"node": "n04"},
-                    "The node is down, its speaker is down or gone, or Prometheus cannot reach it. Run `vipring status`.",
+                    "The node is down, its speaker is down or gone, or Prometheus cannot reach it. "
+                    "Run `vipring status`.",
                 )
             },
         )

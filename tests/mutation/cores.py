@@ -27,7 +27,8 @@ CORES = {
     "allocator": Core(
         _within(
             "controller",
-            "allocator clashes externaluses former grace lease ledger pools precedence request restores service space usage",
+            "allocator clashes externaluses former grace lease ledger "
+            "pools precedence request restores service space usage",
         ),
         [
             "tests/unit/controller",

@@ -17,7 +17,10 @@ DELETED = (ast.Expr, ast.AugAssign, ast.Delete, ast.Raise, ast.Break, ast.Contin
 
 
 class Trigger(NamedTuple):
-    """What a test must cause for a mutant to matter: a node is `reached`, is `true`, is `false`, or compares `equal` values."""
+    """What a test must cause for a mutant to matter.
+
+    A node is `reached`, is `true`, is `false`, or compares `equal` values.
+    """
 
     event: str
     node: ast.AST

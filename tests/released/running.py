@@ -195,7 +195,10 @@ def _methods(thing: type) -> Iterator[tuple[str, Callable[..., object]]]:
 
 
 def parameters(thing: Callable[..., object]) -> list[str]:
-    """Parameters in their order: `name` is needed, `name=` has a default, `*` comes before those that need their name."""
+    """Parameters in their order.
+
+    `name` is needed, `name=` has a default, and `*` comes before those that need their name.
+    """
     try:
         signature = inspect.signature(thing)
     except (TypeError, ValueError):

@@ -1,6 +1,7 @@
 """The bundles that releases wrote still open, and say what they said then.
 
-Each lab had two nodes and three Services. A drill had crashed the speaker on n1, and a fourth Service named an unknown pool.
+Each lab had two nodes and three Services. A drill had crashed the speaker on n1, and a fourth Service named an
+unknown pool.
 """
 
 import json

@@ -1,4 +1,7 @@
-"""`make image`, with programs in buildah's place that note what they are asked; tests/kube/test_published.py builds the real images."""
+"""`make image`, with programs in buildah's place that note what they are asked.
+
+tests/kube/test_published.py builds the real images.
+"""
 
 import configparser
 import os

@@ -1,4 +1,7 @@
-"""`vipring plan` accepts every YAML example of the manual and of manifests/, and each kind of resource has an example."""
+"""`vipring plan` accepts every YAML example of the manual and of manifests/.
+
+Each kind of resource has an example.
+"""
 
 import json
 import re

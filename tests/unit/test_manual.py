@@ -1,7 +1,7 @@
 """The tables of the manual name what the source says, and nothing else: log events, Events, metrics, reasons.
 
-A table that is compared stands in its page after a line `<!-- checked: NAME -->`. What its first column has between backticks is
-compared with the source, in both directions. Tables with the same NAME on one page count as one.
+A table that is compared stands in its page after a line `<!-- checked: NAME -->`. What its first column has between
+backticks is compared with the source, in both directions. Tables with the same NAME on one page count as one.
 """
 
 import ast

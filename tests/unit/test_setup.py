@@ -1,4 +1,4 @@
-"""What `make demo` and `make test` do on machines that allow less than ours, and what the set-up leaves on a machine."""
+"""What `make demo` and `make test` do on machines that allow less than ours, and what the set-up leaves behind."""
 
 import os
 import re

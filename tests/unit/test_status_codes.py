@@ -1,4 +1,7 @@
-"""Each code in /status equals what vipring/kube/codes.py reads from the sentence beside it, as it does for older processes."""
+"""Each code in /status equals what vipring/kube/codes.py reads from the sentence beside it.
+
+That module reads the sentences of older processes.
+"""
 
 import random
 from ipaddress import ip_address

@@ -98,7 +98,10 @@ def test_the_parts_go_on_after_a_failure_and_end_with_a_table(tmp_path, parts, s
 
 @pytest.fixture
 def ci(tmp_path):
-    """Run a copy of .ci/run with a make that notes its arguments, and fails if they begin with $FAIL. renice is refused."""
+    """Run a copy of .ci/run with a make that notes its arguments, and fails if they begin with $FAIL.
+
+    renice is refused.
+    """
     shutil.copytree(ROOT / ".ci", tmp_path / ".ci")
     (tmp_path / "bin").mkdir()
     (tmp_path / "bin/make").write_text(

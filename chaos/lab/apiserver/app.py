@@ -55,7 +55,8 @@ class App:
     """Answers requests from the store.
 
     `authenticate` gives the user of a bearer token, None for an unknown one; `mint` makes a token for a
-    service account; with `rbac` service accounts may do only what Roles allow; `on_faults` is told when faults are set, for those that touch connections.
+    service account; with `rbac` service accounts may do only what Roles allow; `on_faults` is told when faults are
+    set, for those that touch connections.
     """
 
     def __init__(

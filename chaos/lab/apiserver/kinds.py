@@ -75,7 +75,10 @@ BUILT_IN: tuple[Kind, ...] = (
         "", "v1", "Service", "services", create_on_put=True, short_names=("svc",), status=True, categories=_ALL,
         other=(("proxy", "ServiceProxyOptions"),),
     ),
-    Kind("", "v1", "Endpoints", "endpoints", create_on_put=True, short_names=("ep",), singular="endpoints", list_kind="EndpointsList"),
+    Kind(
+        "", "v1", "Endpoints", "endpoints", create_on_put=True, short_names=("ep",), singular="endpoints",
+        list_kind="EndpointsList",
+    ),
     Kind("", "v1", "ConfigMap", "configmaps", short_names=("cm",)),
     Kind("", "v1", "Secret", "secrets"),
     Kind("", "v1", "ServiceAccount", "serviceaccounts", short_names=("sa",), other=(("token", "TokenRequest"),)),

@@ -33,7 +33,11 @@ def _field(number: int, data: bytes) -> bytes:
 
 
 def _v2_operation(kind: Kind) -> bytes:
-    """Operation: parameters (8: 1: non-body 2: query 3: in 2, name 4), vendor extension (13: name 1, value 2: yaml 2)."""
+    """An Operation in protobuf.
+
+    Its fields are parameters (8: 1: non-body 2: query 3: in 2, name 4) and a vendor extension (13: name 1, value 2:
+    yaml 2).
+    """
     out = b""
     for name in _PATCH_PARAMETERS:
         query = _field(2, b"query") + _field(4, name.encode())
@@ -44,7 +48,9 @@ def _v2_operation(kind: Kind) -> bytes:
 
 
 def v2_protobuf(kinds: KindTable) -> bytes:
-    """gnostic's openapi.v2.Document: swagger (1), info (2: title 1, version 2), paths (8: path 2: name 1, item 2: patch 8).
+    """gnostic's openapi.v2.Document.
+
+    Its fields are swagger (1), info (2: title 1, version 2) and paths (8: path 2: name 1, item 2: patch 8).
 
     kubectl before 1.27 looks here whether a kind's PATCH takes dryRun.
     """

@@ -83,7 +83,8 @@ def authorize(store: Store, user: str, asked: ResourceRequest) -> None:
         403,
         "Forbidden",
         f"{asked.kind.resource}{_named(asked)} is forbidden: User {_quoted(user)} cannot {asked.verb} "
-        f"resource {_quoted(_resource(asked.kind, asked.subresource))} in API group {_quoted(asked.kind.group)} {where}",
+        f"resource {_quoted(_resource(asked.kind, asked.subresource))} "
+        f"in API group {_quoted(asked.kind.group)} {where}",
         {"name": asked.name, "kind": asked.kind.plural, "group": asked.kind.group},
     )
 

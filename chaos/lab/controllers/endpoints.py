@@ -1,7 +1,7 @@
 """Endpoints and EndpointSlices of a Service, from the Pods that its selector finds. Pure.
 
-Rules of the endpointslice controller (staging/src/k8s.io/endpointslice utils.go): ready means the Pod's Ready condition and
-not terminating, serving means the condition alone. Each IP family of a Service has slices of its own.
+Rules of the endpointslice controller (staging/src/k8s.io/endpointslice utils.go): ready means the Pod's Ready
+condition and not terminating, serving means the condition alone. Each IP family of a Service has slices of its own.
 """
 
 from __future__ import annotations
@@ -127,7 +127,10 @@ def _endpoint(service: Service, pod: Pod, family: str) -> dict[str, object]:
 
 
 def endpoints(service: Service, pods: Sequence[Pod]) -> Mapping[str, object]:
-    """The Endpoints object, for readers of the former generation: the Service's first IP family, without terminating Pods."""
+    """The Endpoints object, for readers of the former generation.
+
+    It has the Service's first IP family, without terminating Pods.
+    """
     subsets = []
     family = _families(service)[0]
     for ports, members in sorted(_grouped(service, pods, family).items()):

@@ -1,8 +1,8 @@
 """What happens to nodes that fall silent (pkg/controller/nodelifecycle). Pure: times come in.
 
 A Lease that is not renewed for the grace period makes the Node's conditions Unknown, taints it and makes its Pods not
-ready; after the eviction time its Pods are deleted, those of DaemonSets excepted. A renewed Lease takes the taints away;
-conditions are then the node's own business.
+ready; after the eviction time its Pods are deleted, those of DaemonSets excepted. A renewed Lease takes the taints
+away; conditions are then the node's own business.
 """
 
 from __future__ import annotations

@@ -103,7 +103,10 @@ class Controllers:
                     await anyio.sleep(_RETRY_S)
 
     async def _serve(self) -> None:
-        """Endpoints have a loop of their own, as in a cluster: a Pod that ends is out of service at once, whatever else there is to do."""
+        """Endpoints have a loop of their own, as in a cluster.
+
+        So a Pod that ends is out of service at once, whatever else there is to do.
+        """
         while True:
             await self._served.wait()
             await anyio.sleep(_SETTLE_S)

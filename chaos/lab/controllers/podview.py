@@ -16,7 +16,10 @@ _FORGET_S = 5.0
 
 
 class PodView:
-    """`store` is the watch's view by `namespace/name`; own deeds cover it until the watch has shown them, at most 5 s."""
+    """The Pods, as the watch's `store` has them by `namespace/name`.
+
+    The controller's own writes cover that view until the watch has shown them, for at most 5 s.
+    """
 
     def __init__(self, store: Mapping[str, Pod]) -> None:
         self._store = store

@@ -28,7 +28,8 @@ _KUBELETS_SYSCTLS: Final = {
 def keep_images_in_memory(disk: Path) -> None:
     """The engine calls this in its own mount namespace, so the images outlive a loss of power.
 
-    Unpacking three nodes' images on a real disk, and deleting them, takes longer than all else in a lab's start and end.
+    Unpacking three nodes' images on a real disk, and deleting them, takes longer than all else in a lab's start and
+    end.
     """
     images = disk / "lib" / "containerd"
     images.mkdir(parents=True)

@@ -44,7 +44,10 @@ _KNOWN: Final = PROGRAMS | NODE_PROGRAMS | {"kubectl": KUBERNETES._replace(packa
 
 
 class Tool(NamedTuple):
-    """A program that tests need in one version: its name, its package in conda-forge, and its source if Go can build it."""
+    """A program that tests need in one version.
+
+    It has a name, a package in conda-forge, and a source if Go can build it.
+    """
 
     program: str
     package: str

@@ -1,4 +1,6 @@
-"""A stacked control plane, as kubeadm builds it: each node runs etcd, an API server, a controller manager and a scheduler.
+"""A stacked control plane, as kubeadm builds it.
+
+Each node runs etcd, an API server, a controller manager and a scheduler.
 
 An API server knows only its node's etcd, and the node's other programs know only that API server.
 """

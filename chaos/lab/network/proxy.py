@@ -1,4 +1,6 @@
-"""Answer questions for others' addresses, as a switch that suppresses ARP and NDP does, or a host that answers everything.
+"""Answers questions for others' addresses.
+
+It imitates a switch that suppresses ARP and NDP, or a host that answers everything.
 
 Runs as a script of its own, with the standard library only and the right to open packet sockets:
 

@@ -57,7 +57,8 @@ _SYSCTLS6 = {
     "net/ipv6/conf/default/accept_ra": "0",
     "net/ipv6/conf/eth0/accept_ra": "0",
     "net/ipv6/conf/mgmt0/accept_ra": "0",
-    # A link that was down has its addresses again when it comes back, as with IPv4; a node's network manager sees to it.
+    # A link that was down has its addresses again when it comes back, as with IPv4; a node's network manager sees to
+    # it.
     "net/ipv6/conf/all/keep_addr_on_down": "1",
 }
 

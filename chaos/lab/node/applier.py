@@ -21,8 +21,11 @@ K = TypeVar("K", bound=KubeObject)
 # Many changes come together; one transaction serves them all.
 _SETTLE_S = 0.05
 _REST = 4
-"""The pause after a transaction, as a multiple of its own time. Without it, changes of hundreds of Services would keep all
-processors busy. kube-proxy waits for a second (`minSyncPeriod`)."""
+"""The pause after a transaction, as a multiple of its own time.
+
+Without it, changes of hundreds of Services would keep all processors busy. kube-proxy waits for a second
+(`minSyncPeriod`).
+"""
 _RETRY_S = 1.0
 
 

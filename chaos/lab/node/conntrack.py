@@ -34,8 +34,10 @@ Targets = Mapping[tuple[str, int], frozenset[tuple[str, int]]]
 
 @dataclass(frozen=True, slots=True)
 class Flow:
-    """One UDP connection: where the client sent it, who answers, and what names it to the kernel: an attribute, and the address
-    family that it is of."""
+    """One UDP connection: where the client sent it, and who answers.
+
+    An attribute and its address family name it to the kernel.
+    """
 
     sent_to: tuple[str, int]
     answered_by: tuple[str, int]

@@ -1,9 +1,9 @@
 """The data path of a node: nftables rules from Services and EndpointSlices, as kube-proxy would write them.
 
-Pure. Each IP family has a table of its own with the same rules. Under externalTrafficPolicy Cluster every endpoint is used
-and the source address is replaced; under Local only the node's own endpoints are, the source stays, and without one the
-packet is dropped. Endpoints that terminate are used where no other is ready: in the cluster, or under Local on that node
-(KEP-1669).
+Pure. Each IP family has a table of its own with the same rules. Under externalTrafficPolicy Cluster every endpoint is
+used and the source address is replaced; under Local only the node's own endpoints are, the source stays, and without
+one the packet is dropped. Endpoints that terminate are used where no other is ready: in the cluster, or under Local
+on that node (KEP-1669).
 
 Unlike kube-proxy, these rules ignore session affinity.
 """
@@ -37,7 +37,10 @@ class Family:
     mgmt: IPv4Network | IPv6Network
 
     def serves(self, service: Service) -> bool:
-        """Does the Service have this family? kube-proxy sees only those, whatever addresses a Service has from elsewhere."""
+        """Whether the Service has this family.
+
+        kube-proxy sees only those, whatever addresses a Service has from elsewhere.
+        """
         return self.name in (service.spec.ip_families or ["IPv4"])
 
     def of(self, texts: Iterable[str]) -> list[str]:

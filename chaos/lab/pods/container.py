@@ -154,8 +154,9 @@ def _signal_all(processes: Iterable[int], number: int) -> None:
 def _become(spec: RunSpec, nothing: int, log: int) -> NoReturn:
     """In the child: enter the namespaces, put on the identity, execute."""
     kernel.die_with_parent(0)
-    # A group, for programs that signal their own, but no session: the kernel shares the processors among those (sched(7), autogroup),
-    # so a busy lab would take as many shares as it has processes from the client, and from labs beside it.
+    # A group, for programs that signal their own, but no session: the kernel shares the processors among those
+    # (sched(7), autogroup), so a busy lab would take as many shares as it has processes from the client, and from
+    # labs beside it.
     os.setpgid(0, 0)
     os.dup2(nothing, 0)
     os.dup2(log, 1)

@@ -11,7 +11,10 @@ from chaos.lab.objects.pods import Container, Pod
 
 
 def termination_message(container: Container, code: int, log: bytes) -> str:
-    """The end of a failed run's log, where the container asks for it: 80 lines and 2048 bytes at most, as with the kubelet."""
+    """The end of a failed run's log, where the container asks for it.
+
+    It has 80 lines and 2048 bytes at most, as with the kubelet.
+    """
     if code == 0 or container.termination_message_policy != "FallbackToLogsOnError":
         return ""
     return b"".join(log.splitlines(keepends=True)[-80:])[-2048:].decode(errors="replace")

@@ -1,4 +1,7 @@
-"""What the lab runs for an image name: there is no registry and no image store, the host's own programs are the images."""
+"""What the lab runs for an image's name.
+
+There is no registry and no image store. The host's own programs are the images.
+"""
 
 from __future__ import annotations
 
@@ -38,8 +41,10 @@ PATH = f"{os.path.dirname(sys.executable)}:/usr/local/sbin:/usr/local/bin:/usr/s
 
 @dataclass(frozen=True, slots=True)
 class Image:
-    """An image: its entry point and default arguments, its environment, files by directory that it adds, its root file system, and
-    directories of the host that its user must be able to reach."""
+    """An image, with its entry point, default arguments, environment and root file system.
+
+    It also has the files that it adds, by directory, and the host's directories that its user must be able to reach.
+    """
 
     entrypoint: tuple[str, ...] = ()
     arguments: tuple[str, ...] = ()

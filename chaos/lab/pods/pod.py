@@ -289,7 +289,10 @@ class PodWorker:
         """Raises NotYet, LabError, ClusterError and OSError."""
         image = find_image(container.image, self._host.settings.images)
         if image is None:
-            text = f'the lab has no image "{container.image}"; it has vipring/vipring, vipring/echo, nginx, busybox, debian'
+            text = (
+                f'the lab has no image "{container.image}"; '
+                "it has vipring/vipring, vipring/echo, nginx, busybox, debian"
+            )
             raise NotYet("ErrImagePull", text)
         spec = self._spec(container, record, image, await fetch_sources(self._host.api, self.pod))
         run = ContainerRun(spec)

@@ -30,7 +30,9 @@ class AddressBook:
         self._last = self.gateway
 
     def take(self, uid: str, wanted: str = "") -> IPv4Address:
-        """An address for a Pod: the one it has, the wanted one if it is free, else the next free one after the last given.
+        """Take an address for a Pod.
+
+        That is the one it has, the wanted one if it is free, or else the next free one after the last given.
 
         Raises LabError when all are used.
         """

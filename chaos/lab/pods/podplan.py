@@ -1,6 +1,7 @@
 """What a container of a Pod is to run with: its environment, mounts, user and capabilities. Pure.
 
-Rules are the kubelet's (kubelet_pods.go, kuberuntime_container.go); what is missing is a `NotYet` with the kubelet's reason.
+Rules are the kubelet's (kubelet_pods.go, kuberuntime_container.go); what is missing is a `NotYet` with the kubelet's
+reason.
 """
 
 from __future__ import annotations
@@ -235,7 +236,10 @@ def _key(reference: KeyRef, data: Mapping[str, bytes] | None, what: str) -> str 
 
 
 def expand(text: str, known: Mapping[str, str]) -> str:
-    """`$(NAME)` references replaced by known variables, `$$` by `$`; unknown ones stay (third_party/forked/golang/expansion)."""
+    """Replace `$(NAME)` by a known variable, and `$$` by `$`.
+
+    Unknown references stay (third_party/forked/golang/expansion).
+    """
     return _REFERENCE.sub(lambda m: "$" if m.group(0) == "$$" else known.get(m.group(1), m.group(0)), text)
 
 

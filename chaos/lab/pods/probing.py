@@ -72,7 +72,10 @@ async def _http(container: Container, probe: Probe, pod_ip: str) -> str:
         else await anyio.connect_tcp(host, port)
     )
     async with stream:
-        request = f"GET {asked.path} HTTP/1.1\r\nHost: {host}:{port}\r\nUser-Agent: kube-probe/1.32\r\nConnection: close\r\n\r\n"
+        request = (
+            f"GET {asked.path} HTTP/1.1\r\nHost: {host}:{port}\r\n"
+            "User-Agent: kube-probe/1.32\r\nConnection: close\r\n\r\n"
+        )
         await stream.send(request.encode())
         head = b""
         while b"\r\n" not in head and len(head) < 4096:

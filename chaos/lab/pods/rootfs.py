@@ -34,8 +34,10 @@ class Mount:
 
 @dataclass(frozen=True, slots=True)
 class Tree:
-    """What a container's root is to be: the files of `source`. `needed` are host directories that its user must be able to
-    reach."""
+    """What a container's root is to be: the files of `source`.
+
+    `needed` are the host's directories that its user must be able to reach.
+    """
 
     root: str
     mounts: Sequence[Mount]

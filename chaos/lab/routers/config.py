@@ -1,6 +1,7 @@
 """What a router is told, in the same words for every program.
 
-The routers of a lab have the settings that docs/bgp.md asks of users, and no others: a shorter timer would hide what users see.
+The routers of a lab have the settings that docs/bgp.md asks of users, and no others: a shorter timer would hide what
+users see.
 """
 
 from __future__ import annotations
@@ -9,7 +10,10 @@ from dataclasses import dataclass
 from typing import Final, Literal
 
 GracefulRestart = Literal["off", "helper", "on"]
-"""Whether a router keeps the routes of a neighbour that restarts (`helper`), and asks the same for itself (`on`; RFC 4724)."""
+"""A router's part in graceful restart (RFC 4724).
+
+With `helper`, it keeps the routes of a neighbour that restarts. With `on`, it also asks the same for itself.
+"""
 
 
 @dataclass(frozen=True, slots=True)

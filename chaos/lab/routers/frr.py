@@ -233,8 +233,8 @@ def _session(neighbour: _Neighbour) -> Session:
 
 # -- the router -------------------------------------------------------------------------------------------
 
-# The daemons want to be user `frr` and in group `frrvty`, which a user namespace with one uid cannot give them. In a mount
-# namespace of their own those are names of root. There they also leave their log buffers, sockets and state.
+# The daemons want to be user `frr` and in group `frrvty`, which a user namespace with one uid cannot give them. In a
+# mount namespace of their own those are names of root. There they also leave their log buffers, sockets and state.
 _ACCOUNTS: Final = {
     "passwd": "root:x:0:0::/:/bin/sh\nfrr:x:0:0::/:/bin/sh\n",
     "group": "root:x:0:\nfrr:x:0:\nfrrvty:x:0:frr\n",

@@ -1,7 +1,7 @@
 """A speaker that has nothing but BGP, as a program to be started in a network namespace, and the test's end of it.
 
-It reads commands from its standard input, one `Command` a line as JSON. It writes each log line, and the peers' status whenever
-that changes.
+It reads commands from its standard input, one `Command` a line as JSON. It writes each log line, and the peers'
+status whenever that changes.
 """
 
 import asyncio
@@ -82,7 +82,9 @@ class Speaker:
         stack.callback(self.process.stdin.close)
 
     def say(self, config=None, services=(), gone=(), resources=None, labels=None):
-        """Give it the text of a ConfigMap, Services as (name, address ...) with an endpoint on the node, and names that are gone.
+        """Give it the text of a ConfigMap, Services, and names that are gone.
+
+        Each Service is (name, address ...), and has an endpoint on the node.
 
         `labels` are the node's. Its ring then has a second member, since the last node never gives way.
         """

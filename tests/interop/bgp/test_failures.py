@@ -15,6 +15,7 @@ pytestmark = [pytest.mark.interop, pytest.mark.anyio, pytest.mark.timeout(120)]
 LOST = "no connection within 10 s: packets are lost, or the peer"
 OTHER_PASSWORD = f"{LOST} has another password or none"
 WRONG_AS = "the peer said: OPEN refused: wrong AS number"
+OTHER_VERSION = "the source address 2001:2::1 is of another IP version than the peer"
 UNKNOWN = "the peer closed the connection at once: it may not expect this node"
 FAILURES = {
     # host: program, what the router has, what the speaker has, the error
@@ -39,7 +40,7 @@ FAILURES = {
     "absent": (None, {}, {"peer_address": "198.18.0.99"}, "no route to host"),
     "long": (None, {}, {"password": 81 * "x"}, "the password has more than 80 bytes"),
     "lacking": (None, {}, {"source_address": "198.18.0.99"}, "this node does not have the source address 198.18.0.99"),
-    "mixed": (None, {}, {"source_address": "2001:2::1"}, "the source address 2001:2::1 is of another IP version than the peer"),
+    "mixed": (None, {}, {"source_address": "2001:2::1"}, OTHER_VERSION),
     "nearby": (None, {}, {"peer_address": "fe80::7%absent"}, "this node has no interface absent"),
     "elsewhere": (None, {}, {"peer_address": "198.19.0.1"}, "network is unreachable"),
     "silent": (None, {}, {}, "no OPEN from the peer for 30 s"),
@@ -91,6 +92,7 @@ async def test_a_session_that_never_comes_says_why_once(names, tmp_path):
 
 
 SILENT = "no message from the peer for 6 s"
+REMOVED = "the peer said: closed: removed from the peer's configuration"
 CLOSED = "the peer closed the connection"
 BROKEN = {
     # host: program, what happens to it, the errors until the session is back
@@ -102,7 +104,7 @@ BROKEN = {
     "cleared-bird": (Bird, "clear", ["the peer said: closed: reset by its administrator"]),
     "ended-frr": (Frr, "end", [CLOSED, "connection refused"]),
     "ended-bird": (Bird, "end", ["the peer said: closed: shut down by its administrator", "connection refused"]),
-    "ended-gobgp": (GoBgp, "end", ["the peer said: closed: removed from the peer's configuration", "connection refused"]),
+    "ended-gobgp": (GoBgp, "end", [REMOVED, "connection refused"]),
     "killed-frr": (Frr, "kill", [CLOSED, "connection refused"]),
 }  # a table  # fmt: skip
 

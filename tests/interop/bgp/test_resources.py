@@ -18,9 +18,14 @@ async def test_as_numbers_families_communities_and_restart(kind, tmp_path):
         # host: what the router has, the BGPPeer, its routes, their AS path
         "external": ({}, {"dynamicASN": "external", "dualStackAddressFamily": True}, {V4, V6}, (MY_AS,)),
         "internal": ({"asn": MY_AS, "ipv6": True}, {"dynamicASN": "internal"}, {V6}, ()),
-        "local": ({"my_as": 64999}, {"peerASN": ROUTER_AS, "localASN": 64999, "enableGracefulRestart": False}, {V4}, (64999,)),
+        "local": (
+            {"my_as": 64999},
+            {"peerASN": ROUTER_AS, "localASN": 64999, "enableGracefulRestart": False},
+            {V4},
+            (64999,),
+        ),
         "inside": ({"asn": MY_AS, "my_as": 64999}, {"peerASN": MY_AS, "localASN": 64999}, {V4}, (64999,)),
-    }  # a table  # fmt: skip
+    }
     async with stage(cases, tmp_path) as on:
         peers = {}
         for name, (there, here, _, _) in cases.items():

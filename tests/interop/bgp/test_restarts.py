@@ -28,7 +28,9 @@ ALL = {V4, V6, "198.19.200.9/32"}
     ],
 )
 async def test_routers_forward_until_the_next_speaker_has_told_all(end, ipv6, expected, tmp_path):
-    """BIRD expects an address, or a whole range. FRR lists the node, because test_current.py shows its limit with a range.
+    """BIRD expects an address, or a whole range.
+
+    FRR lists the node, because test_current.py shows its limit with a range.
 
     Where the node loses its power, they take the old session for a living one until the next speaker calls.
     """

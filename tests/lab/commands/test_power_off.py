@@ -1,6 +1,7 @@
 """The page and `vipring drill --by-hand` watch one power cut.
 
-VIPRING_SCREENSHOTS=DIRECTORY saves pictures. `ui.png` there is docs/figures/ui.png, made from this file alone, with Debian's fonts-inter.
+VIPRING_SCREENSHOTS=DIRECTORY saves pictures. `ui.png` there is docs/figures/ui.png, made from this file alone, with
+Debian's fonts-inter.
 """
 
 import os

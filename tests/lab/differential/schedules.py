@@ -116,7 +116,8 @@ def _end(faults: list[Fault]) -> float:
 class Silences:
     """Finds the nodes that were silent beyond the grace period.
 
-    The period runs while clients reach some other node. It starts again when those become at least half of all, or fewer.
+    The period runs while clients reach some other node. It starts again when those become at least half of all, or
+    fewer.
     """
 
     NOTICED_S = 0.6

@@ -1,4 +1,7 @@
-"""The kernels' side of a play: the network of tests/lab/support/relay/relay_hosts.py, a stand-in for kube-proxy, and firewalls."""
+"""The kernels' side of a play: the network, a stand-in for kube-proxy, and firewalls.
+
+The network is that of tests/lab/support/relay/relay_hosts.py.
+"""
 
 import os
 import re
@@ -190,7 +193,10 @@ class Site(Network):
         else:
             services = f"{for_service} drop"
         pods = ", ".join(f"{each.number}: {each.endpoint[version]}" for each in states)
-        node_port = f"{ip} daddr {node.address[version]} tcp dport {NODE_PORT} dnat to {ip} dscp map {{ {pods} }} : 8080"
+        node_port = (
+            f"{ip} daddr {node.address[version]} tcp dport {NODE_PORT} "
+            f"dnat to {ip} dscp map {{ {pods} }} : 8080"
+        )
         # kube-proxy takes a random port, so a connection that it picks up gets another. This has the same effect.
         picked_up = "ct status dnat tcp flags & syn == 0 masquerade to :1-1000;"
         masquerade = "" if setting.local else f"{picked_up} ct status dnat masquerade;"

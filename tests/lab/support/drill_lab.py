@@ -145,7 +145,8 @@ async def _compare(count: int) -> None:
             assert said.gap_ms is not None
             off.append(said.gap_ms - found.recorded_ms)
             print(
-                f"{number:3}  said {said.gap_ms:7.1f} ms, recorded {found.recorded_ms:7.1f} ms, off by {off[-1]:+5.1f} ms; "
+                f"{number:3}  said {said.gap_ms:7.1f} ms, "
+                f"recorded {found.recorded_ms:7.1f} ms, off by {off[-1]:+5.1f} ms; "
                 f"noticed {said.noticed_ms}, announced {said.announced_ms}, served {said.served_ms}",
                 flush=True,
             )

@@ -1,4 +1,6 @@
-"""Run as a program: a responder and a lab on a platform without the calls of newer kernels. Prints as JSON what they did.
+"""A responder and a lab on a platform without the calls of newer kernels.
+
+Run it as a program. It prints as JSON what they did.
 
 The argument is the error that a seccomp filter gives for them, or `missing` for a Python that lacks the functions too.
 """
@@ -49,7 +51,10 @@ def reaped() -> str:
 
 
 async def in_a_container() -> str:
-    script = "for place in /usr /dev/shm; do test -w $place && echo writable || echo read-only; done; echo end; sleep 60"
+    script = (
+        "for place in /usr /dev/shm; do test -w $place && echo writable || echo read-only; done; "
+        "echo end; sleep 60"
+    )
     async with Lab(1, settings=SETTINGS) as lab:
         await lab.apply([shell_pod("old", script)])
         await until(lab, "old", "runs", lambda pod: pod.status.phase == "Running")

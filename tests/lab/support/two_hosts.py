@@ -1,9 +1,9 @@
 """Run inside a network namespace of its own: two hosts behind a bridge, measured by all instruments of chaos.
 
-Both hosts are namespaces made here. Host a has the address, of either family, from the start. The steps, each waited for by
-what the records say: the probe is answered, then b takes the address too (two owners), then a loses it
-(one owner), then b loses it (none), then b takes it again and the probe is answered again. Prints where
-the records are and when the last step began, as JSON.
+Both hosts are namespaces made here. Host a has the address, of either family, from the start. The steps, each waited
+for by what the records say: the probe is answered, then b takes the address too (two owners), then a loses it (one
+owner), then b loses it (none), then b takes it again and the probe is answered again. Prints where the records are
+and when the last step began, as JSON.
 
     python -m tests.lab.support.two_hosts DIRECTORY 4|6
 """

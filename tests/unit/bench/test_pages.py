@@ -79,7 +79,8 @@ def test_a_row_has_what_was_promised_found_and_broken() -> None:
     found = result(outage_s=1.0, two_owners_s=0.5, strays=0)
     (row,) = failover_table.figures([found])[2:]
     assert row == (
-        "| power-off | 5 | 3, 1 failed | 550 ms (≤ 650 ms) / 600 ms (≤ 1.00 s) | 550 ms / 550 ms | 50 ms / 50 ms (≤ 500 ms)"
+        "| power-off | 5 | 3, 1 failed | 550 ms (≤ 650 ms) / 600 ms (≤ 1.00 s)"
+        " | 550 ms / 550 ms | 50 ms / 50 ms (≤ 500 ms)"
         " | 140 / 140 | 560 ms / 560 ms | stray frames - | **no** |"
     )
     ipv6 = msgspec.structs.replace(found, family="ipv6")

@@ -1,4 +1,7 @@
-"""The whole measurement of the relay: every broken promise and every gap is named, and the tables say what was counted."""
+"""The whole measurement of the relay.
+
+Every broken promise and every gap is named, and the tables say what was counted.
+"""
 
 import itertools
 import json
@@ -92,8 +95,11 @@ def test_a_series_that_ended_early_or_is_missing_is_named():
 
 def test_a_series_is_played_in_its_variant():
     assert services.command(PAIRWISE[-1], [])[2:6] == [
-        "--relay=auto", "--announce=next-hops", "--family=ipv6", "--proxy-mode=iptables",
-    ]  # fmt: skip
+        "--relay=auto",
+        "--announce=next-hops",
+        "--family=ipv6",
+        "--proxy-mode=iptables",
+    ]
 
 
 @pytest.fixture

@@ -85,8 +85,8 @@ def test_the_configuration_is_what_the_scenario_asks_for(
         (
             _Lab(HOPS, ["n1", "n2", "n4"]),
             True,
-            "the router speaks with 198.18.0.11, 198.18.0.12, 198.18.0.14, not with 198.18.0.11, 198.18.0.12, 198.18.0.13,"
-            " 198.18.0.14",
+            "the router speaks with 198.18.0.11, 198.18.0.12, 198.18.0.14, "
+            "not with 198.18.0.11, 198.18.0.12, 198.18.0.13, 198.18.0.14",
         ),
     ],
 )

@@ -93,8 +93,10 @@ def test_what_was_stopped_goes_on_when_the_other_part_could_not_be_stopped(
 
 
 def cut(*events: tuple[float, str, str, str]) -> float:
-    """Addresses that moved in a cut of 90 s, at n2 with one address, or within 5 s after it; n1 is restarted after 45 s, n3 off
-    after 60 s."""
+    """Addresses that moved in a cut of 90 s, at n2 with one address, or within 5 s after it.
+
+    n1 is restarted after 45 s, and n3 is off after 60 s.
+    """
     seen = dataclasses.replace(
         evidence(tapped(*events)),
         end=FAULT + 95.0,

@@ -1,4 +1,4 @@
-"""Dual-stack Services against an embedded API server that has two service networks, through a restart of the controller."""
+"""Dual-stack Services through a restart of the controller, on an embedded API server with two service networks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What users are told by Events and /status, against the embedded API server: refused configurations, other controllers."""
+"""What Events and /status tell users of refused configurations and other controllers, on the embedded API server."""
 
 from __future__ import annotations
 

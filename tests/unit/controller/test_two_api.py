@@ -1,4 +1,4 @@
-"""Controllers under the manifest's roles on the embedded API server: the Lease, resources, and rights that are missing."""
+"""Controllers under the manifest's roles on the embedded API server: the Lease, resources, and missing rights."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Cases of tests/lab/test_relay_rules.py for the packed maps of spreading: `python -m tests.lab.support.relay.bucket_cases NAME`."""
+"""Cases of tests/lab/test_relay_rules.py for the packed maps of spreading.
+
+Run one with `python -m tests.lab.support.relay.bucket_cases NAME`.
+"""
 
 import os
 import random

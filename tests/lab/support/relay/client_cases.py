@@ -97,7 +97,7 @@ def usage(node: Node, **wanted) -> ListUsage:
 
 
 def vanish(net: Network, opened: list[Connection]) -> None:
-    """Both ends give up in silence, and the owner's conntrack forgets the connections, as it does after five minutes."""
+    """Both ends give up in silence, and the owner's conntrack forgets the connections, as after five minutes."""
     for each in opened:
         version = 4 if each.client.family == socket.AF_INET else 6
         ends = (

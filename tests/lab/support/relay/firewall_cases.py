@@ -36,7 +36,10 @@ def no_download_stalls_after_a_loss_in_its_handshake():
     _, b = net.nodes
     net.router.nft("""table inet loss { counter answers { }
         chain early { type filter hook prerouting priority -300; iifname client tcp flags & syn == 0 drop; }
-        chain late { type filter hook postrouting priority 0; oifname client tcp flags & syn != 0 counter name answers; }
+        chain late {
+            type filter hook postrouting priority 0;
+            oifname client tcp flags & syn != 0 counter name answers;
+        }
     }""")
     clients = [net.dial(version) for version in VERSIONS for _ in range(40)]
     wait("the repeated SYN-ACKs", lambda: counted(net, "loss answers") >= 2 * len(clients))

@@ -138,7 +138,9 @@ def close_unseen(net: Network, opened: list) -> None:
 def closed_then_open(
     net: Network, *nodes: Node, send_to: Callable[[Node], None], close: Callable = close_in_order
 ) -> list:
-    """Connections on the last node, with the ports of closed ones on each other. In the end, packets go to the first again.
+    """Connections on the last node, with the ports of closed ones on each other.
+
+    In the end, packets go to the first again.
 
     Conntrack ignores a packet if both its numbers are below the old ones, and calls any other invalid. So the client's
     new numbers are lower or higher, and the Pod's are lower by chance.

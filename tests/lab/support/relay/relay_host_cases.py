@@ -1,4 +1,4 @@
-"""Cases of tests/lab/test_relay_rules.py about what else a host has: other programs' rules, and earlier releases' tables.
+"""Cases of tests/lab/test_relay_rules.py about other programs' rules and earlier releases' tables on a host.
 
 Each needs namespaces of its own: `python -m tests.lab.support.relay.relay_host_cases NAME`.
 """

@@ -1,7 +1,8 @@
 """A dual-stack network for the relay's rules: a client, a router, and nodes on its bridge with one Pod each.
 
 Each node runs the relay's real process. A few nftables rules stand in for kube-proxy. One thread drives everything, and
-enters a namespace only to make a socket or a process there. Use it in a network namespace of its own, which is the router.
+enters a namespace only to make a socket or a process there. Use it in a network namespace of its own, which is the
+router.
 """
 
 import contextlib

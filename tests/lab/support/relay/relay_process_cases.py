@@ -208,7 +208,10 @@ COMMIT
 -A PREROUTING -j KUBE-SERVICES
 COMMIT
 """
-_IPVS_MODE = "*filter\n:KUBE-NODE-PORT - [0:0]\nCOMMIT\n*nat\n:KUBE-SERVICES - [0:0]\n-A PREROUTING -j KUBE-SERVICES\nCOMMIT\n"
+_IPVS_MODE = (
+    "*filter\n:KUBE-NODE-PORT - [0:0]\nCOMMIT\n"
+    "*nat\n:KUBE-SERVICES - [0:0]\n-A PREROUTING -j KUBE-SERVICES\nCOMMIT\n"
+)
 
 
 @case
@@ -250,8 +253,10 @@ _ANTREA = """*raw
 -A ANTREA-PREROUTING -m comment --comment "Antrea: do not track incoming encapsulation packets" -j ACCEPT
 {}COMMIT
 """
-_PROXY_ALL = """-A ANTREA-PREROUTING -m comment --comment "Antrea: do not track request packets destined to external IPs" -j ACCEPT
-"""
+_PROXY_ALL = (
+    "-A ANTREA-PREROUTING -m comment "
+    '--comment "Antrea: do not track request packets destined to external IPs" -j ACCEPT\n'
+)
 _CILIUM = "0000000000000000 T _stext\n0000000000000000 t bpf_prog_0123456789abcdef_{}\t[bpf]\n"
 
 
@@ -285,7 +290,8 @@ def other_proxies_are_detected():
         assert changes() == works
     for ip in IP.values():
         a.nft(
-            f"table {ip} antrea {{ chain raw-prerouting-proxy-all {{ counter; }}; chain forward-offload {{ counter; }}; }}"
+            f"table {ip} antrea {{ chain raw-prerouting-proxy-all {{ counter; }}; "
+            "chain forward-offload { counter; }; }"
         )
     turns_the_relay_off(Reason.ANTREA)
     a.nft("\n".join(f"flush chain {ip} antrea raw-prerouting-proxy-all" for ip in IP.values()))

@@ -54,7 +54,10 @@ NAT_ROUTER = """table inet router {
     chain translate { type nat hook postrouting priority 100; iifname client masquerade; }
     chain filter { type filter hook forward priority 0; ct state invalid drop; }
 }"""
-CLIENT_FIREWALL = "table inet firewall { chain input { type filter hook input priority 0; meta l4proto tcp ct state invalid drop; }; }"
+CLIENT_FIREWALL = (
+    "table inet firewall { chain input { type filter hook input priority 0; "
+    "meta l4proto tcp ct state invalid drop; }; }"
+)
 
 
 def two_nodes() -> tuple[Network, Node, Node]:
@@ -95,8 +98,14 @@ def ingress_policy(node: Node) -> None:
                     tcp dport 8080 accept
                     reject
                 }}
-                chain output {{ type filter hook output priority 0; {ip} daddr {node.endpoint[version]} goto to_pod; }}
-                chain forward {{ type filter hook forward priority 0; {ip} daddr {node.endpoint[version]} goto to_pod; }}
+                chain output {{
+                    type filter hook output priority 0;
+                    {ip} daddr {node.endpoint[version]} goto to_pod;
+                }}
+                chain forward {{
+                    type filter hook forward priority 0;
+                    {ip} daddr {node.endpoint[version]} goto to_pod;
+                }}
             }}"""
         )
 
@@ -244,7 +253,8 @@ def a_working_connection_answers_each_syn_ack_and_goes_on():
         at_rest(opened)
         # Now the router drops every keepalive probe, as an older one does. So only the SYN-ACKs are answered.
         net.router.nft(
-            "table inet old { chain filter { type filter hook forward priority 0; oifname client tcp flags == ack drop; }; }"
+            "table inet old { chain filter { type filter hook forward priority 0; "
+            "oifname client tcp flags == ack drop; }; }"
         )
         b.pod.nft(
             "table inet acks { chain input { type filter hook input priority 0; tcp flags == ack counter; }; }"

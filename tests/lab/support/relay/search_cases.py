@@ -208,7 +208,9 @@ _stray_ports = itertools.count(1000)
 
 
 def copies(net: Network, *kinds: int, to: int = 80, times: int = 1) -> set[int]:
-    """How many packets for the address the nodes send to each other, for single segments with these flags and no connection.
+    """How many packets for the address the nodes send to each other.
+
+    They get single segments with these flags and no connection.
 
     A node's own routes lead a packet for a closed port to the router, with or without the relay. That one is dropped.
     """

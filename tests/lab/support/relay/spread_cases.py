@@ -1,4 +1,6 @@
-"""Cases of tests/lab/test_relay_rules.py. Each needs namespaces of its own: `python -m tests.lab.support.relay.spread_cases NAME`.
+"""Cases of tests/lab/test_relay_rules.py.
+
+Each needs namespaces of its own: `python -m tests.lab.support.relay.spread_cases NAME`.
 
 The speaker's SpreadPlanner fills each node's real tables. Each node's stand-in for kube-proxy picks the node's own Pod.
 """
@@ -399,7 +401,10 @@ def clients_in_the_cluster_are_not_spread_and_no_priority_is_left():
     assert nodes_of(net.open(5, source=a.pod) + net.open(5, source=a)) == {a}
     a.nft("""table inet watch { counter marked { }
         chain early { type filter hook prerouting priority -140; tcp dport 80 meta priority != 0 counter name marked; }
-        chain late { type filter hook postrouting priority 0; ct state untracked tcp dport 80 meta priority != 0 counter name marked; }
+        chain late {
+            type filter hook postrouting priority 0;
+            ct state untracked tcp dport 80 meta priority != 0 counter name marked;
+        }
     }""")
     assert all_work(net.open(10))
     assert "packets 0 " in a.run("nft", "list", "counter", "inet", "watch", "marked")

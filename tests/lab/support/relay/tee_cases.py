@@ -1,4 +1,6 @@
-"""The relay with TEE instead of `dup`. Each case needs namespaces of its own: `python -m tests.lab.support.relay.tee_cases NAME`.
+"""The relay with TEE instead of `dup`.
+
+Each case needs namespaces of its own: `python -m tests.lab.support.relay.tee_cases NAME`.
 
 `VIPRING_TEST_TEE=all` runs the other modules' cases with TEE too. The upgrades fail then: their old tables need `dup`.
 """

@@ -1,6 +1,7 @@
 """Run inside network and process namespaces of its own: the `ping` of a client, and a host whose responder answers it.
 
-The argument names a scenario, a function of this file, with a 6 behind it for IPv6; it prints as JSON what it saw, for the test to judge.
+The argument names a scenario, a function of this file, with a 6 behind it for IPv6; it prints as JSON what it saw,
+for the test to judge.
 """
 
 import contextlib
@@ -185,7 +186,7 @@ def kernel(stack: contextlib.ExitStack, family: Family) -> dict[str, object]:
 
 
 def routed(stack: contextlib.ExitStack, family: Family) -> dict[str, object]:
-    """The kernel of the host forwards each request to the router that it came from, which sends it back, again and again."""
+    """The host's kernel forwards each request to the router that it came from, which sends it back, again and again."""
     bench = Bench(stack, family, family.network)
     namespace = Namespace(None, stack)
     far = namespace.enter

@@ -1,7 +1,7 @@
 """Run inside network and process namespaces of its own: a host with the responder, a client on the other end of a wire.
 
-The argument names a scenario, a function of this file; it prints as JSON what it saw, for the test to judge. Every wait is
-for a condition, with a deadline.
+The argument names a scenario, a function of this file; it prints as JSON what it saw, for the test to judge. Every
+wait is for a condition, with a deadline.
 """
 
 import contextlib
@@ -362,8 +362,10 @@ def links(stack: contextlib.ExitStack) -> dict[str, object]:
 
 
 def changed(stack: contextlib.ExitStack) -> dict[str, object]:
-    """The only way to a segment with a member on it is renamed, renumbered, put into a bridge and taken out again. Each time the
-    address is back, and nothing stays lost."""
+    """The only way to a segment with a member on it is renamed, renumbered, put into a bridge and taken out again.
+
+    Each time the address is back, and nothing stays lost.
+    """
     client = Client(stack)
     run("ip", "address", "add", f"{HOST_IP}/16", "dev", "eth0")
     speaker, member = Speaker(stack), Speaker(stack, *client.enter)
@@ -430,7 +432,7 @@ def lost_notices(stack: contextlib.ExitStack) -> dict[str, object]:
 
 
 def replaced(stack: contextlib.ExitStack) -> dict[str, object]:
-    """An interface that goes and comes again with its index and MAC while the process stalls has a socket afterwards."""
+    """An interface that goes and returns with its index and MAC while the process stalls has a socket afterwards."""
     Client(stack)
 
     def add() -> None:
@@ -551,7 +553,8 @@ def responder_killed(stack: contextlib.ExitStack) -> dict[str, object]:
 def many(stack: contextlib.ExitStack) -> dict[str, object]:
     """Ten thousand addresses: all announced, all answered, requests answered while the burst is under way.
 
-    Renewals queue behind the addresses, so a responder with a tenth of a CPU loses its lease. It then gets fewer at once.
+    Renewals queue behind the addresses, so a responder with a tenth of a CPU loses its lease. It then gets fewer at
+    once.
     """
     client = Client(stack)
     speaker = Speaker(stack)

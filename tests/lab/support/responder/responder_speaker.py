@@ -1,8 +1,9 @@
 """A process in the place of the speaker: starts the responder first, then does what it reads on stdin.
 
-With the argument 6 it is the one that answers by NDP. Input and output are JSON, one value a line: a list of addresses in is the
-whole table, a text the member that this is, an object the networks whose addresses answer ping, or who else lives in the ring; out
-come the responder's pid first and then its events as [kind, fields...]. Renews the lease as the speaker does.
+With the argument 6 it is the one that answers by NDP. Input and output are JSON, one value a line: a list of
+addresses in is the whole table, a text the member that this is, an object the networks whose addresses answer ping,
+or who else lives in the ring; out come the responder's pid first and then its events as [kind, fields...]. Renews the
+lease as the speaker does.
 """
 
 import sys

@@ -1,7 +1,7 @@
 """Run inside namespaces of its own, as responder_hosts.py: the responder behind a Linux bridge that snoops MLD.
 
-The argument is the version of the bridge's querier. Prints as JSON what the bridge knew, long after it has forgotten the
-reports that were sent unasked.
+The argument is the version of the bridge's querier. Prints as JSON what the bridge knew, long after it has forgotten
+the reports that were sent unasked.
 """
 
 import contextlib

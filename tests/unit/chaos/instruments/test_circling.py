@@ -4,7 +4,11 @@ from chaos.instruments import circling
 
 
 def test_the_counter_is_found_in_the_kernels_table() -> None:
-    table = "Ip6InReceives                   \t9104\nIp6InHdrErrors                  \t12\nIp6InTooBigErrors               \t3\n"
+    table = (
+        "Ip6InReceives                   \t9104\n"
+        "Ip6InHdrErrors                  \t12\n"
+        "Ip6InTooBigErrors               \t3\n"
+    )
     assert circling.errors_in(table) == 12
     assert circling.errors_in("cat: /proc/net/snmp6: No such file or directory\n") == 0
 

@@ -42,7 +42,10 @@ def test_a_field_without_a_value_does_not_hide_the_line() -> None:
 
 
 def test_lines_that_are_no_json_lines_are_left_out() -> None:
-    text = 'Traceback (most recent call last):\n{"ts":"1970-01-01T00:00:09Z","event":"memberDead"}\n{"ts":"x"}\n[1]\n{"ts":'
+    text = (
+        "Traceback (most recent call last):\n"
+        '{"ts":"1970-01-01T00:00:09Z","event":"memberDead"}\n{"ts":"x"}\n[1]\n{"ts":'
+    )
     entries = log_figures.read_log("n1", text)
     assert [(entry.at, entry.line.event) for entry in entries] == [(9.0, "memberDead")]
 

@@ -17,7 +17,10 @@ READY = {"conditions": [{"type": "Ready", "status": "True"}]}
 
 
 def pod(name: str = "p", **fields: object) -> Pod:
-    """A Pod; `labels`, `node`, `ready`, `ip` or `ips`, `owner`, `deleted`, `phase`, `created` or any field of its spec."""
+    """A Pod with `labels`, `node`, `ready`, `ip` or `ips`, `owner`, `deleted`, `phase` and `created`.
+
+    Any other argument is a field of its spec.
+    """
     meta: dict[str, object] = {
         "name": name,
         "namespace": "default",
