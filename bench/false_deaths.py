@@ -41,7 +41,8 @@ def main() -> int:
     rows = {}
     with ThreadPoolExecutor() as pool:
         for case in ring_faults.FAULTS:
-            before, today = rows[case] = list(pool.map(partial(count, case, args.seed, args.runs), versions))
+            rows[case] = list(pool.map(partial(count, case, args.seed, args.runs), versions))
+            before, today = rows[case]
             code |= failures([Limit(case, today, before, "rings")])
     if args.json:
         facts.write(

@@ -87,7 +87,8 @@ def main(argv: list[str] | None = None) -> int:
     code = 0
     for members in MEMBERS:
         for name, detector in DETECTORS.items():
-            rows.append(row := measure(members, name, args.runs, args.seed))
+            row = measure(members, name, args.runs, args.seed)
+            rows.append(row)
             what = f"{members} members, {name}"
             code |= failures(
                 [

@@ -181,7 +181,8 @@ class _Load:
         used_ns = self._used_ns() - self._cpu_ns
         total = sum(server.counts()[1] for server in self._servers)
         requests = total - self._requests - len(self._servers)
-        self._requests, self._cpu_ns = total, self._used_ns()
+        self._requests = total
+        self._cpu_ns = self._used_ns()
         return used_ns / requests / 1000 if requests > self._least else None
 
     def _used_ns(self) -> int:

@@ -122,7 +122,8 @@ class Speaker:
                 self._perform(outputs, now)
             for event in self.child.receive():
                 if isinstance(event, Applied):
-                    self._applied, self._applied_at = event.serial, time.monotonic()
+                    self._applied = event.serial
+                    self._applied_at = time.monotonic()
                     self.applied[event.serial] = self._applied_at
                 elif isinstance(event, Unavailable):
                     raise SystemExit(f"bench.relay: the relay is unavailable: {event.reason} {event.detail}")

@@ -97,7 +97,8 @@ class Speaker(relay_verdict.Speaker):
             relay_verdict.member(self._names[number], MemberState.ALIVE), time.monotonic()
         )
         self._run(lambda: self._misses > QUICK_MISSES)
-        self._cut_off_serial, began = None, time.monotonic()
+        self._cut_off_serial = None
+        began = time.monotonic()
         self.tell(number, MemberState.DEAD)
         cut_off = min(at for serial, at in self.applied.items() if serial >= self._cut_off_serial)
         pairs = (

@@ -140,7 +140,8 @@ async def _in_lab(services: int, changes: int) -> tuple[str, tuple[float, ...], 
             await _change(lab, next(counts))
             return tuple([await _change(lab, next(counts)) for _ in range(changes)])
 
-        plain, spread = await times(spread=False), await times(spread=True)
+        plain = await times(spread=False)
+        spread = await times(spread=True)
         metrics = (await lab.run("n1", ["curl", "-s", "--noproxy", "*", "http://127.0.0.1:10249/metrics"]))[1]
     return re.findall(r'git_version="v([\d.]+)', metrics)[0], plain, spread
 

@@ -48,7 +48,7 @@ class BgpDemo(Demo):
         return BgpDemoFacts(**msgspec.structs.asdict(facts), router_routes=routes)
 
     @override
-    async def _announced(self, address: str) -> tuple[str, int]:
+    async def _announce(self, address: str) -> tuple[str, int]:
         """First by the nodes' own addresses, then by a next hop that another node takes over."""
         self._routes = await self._learnt(
             address, {self._lab.node_address(node) for node in self._stage.nodes}

@@ -94,7 +94,7 @@ class Demo:
         began = time.monotonic()
         await self._install()
         address = await self._workload()
-        held, status = await self._announced(address)
+        held, status = await self._announce(address)
         observer = await running.start_observer(
             self._lab.observer_exec, self._directory / "observer.jsonl", [held]
         )
@@ -162,7 +162,7 @@ class Demo:
         await self._kubectl.show_services()
         return address
 
-    async def _announced(self, address: str) -> tuple[str, int]:
+    async def _announce(self, address: str) -> tuple[str, int]:
         """Wait until the client reaches the address: what its owner answers for by ARP, and the status of a GET."""
         return address, await self._curl(address)
 

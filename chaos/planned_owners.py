@@ -72,7 +72,11 @@ async def services_of_one(
         ]
     found = await _planned(objects, nodes)
     owners = {name: {found.get(one) for one in addresses} for name, addresses in services.items()}
-    of_one = {name: each.pop() for name, each in owners.items() if len(each) == 1 and owner in {None, *each}}
+    of_one = {
+        name: next(iter(planned))
+        for name, planned in owners.items()
+        if len(planned) == 1 and owner in {None, *planned}
+    }
     return {name: services[name] for name in chosen(of_one, count)}
 
 

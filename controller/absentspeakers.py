@@ -66,16 +66,17 @@ class SpeakerPod(Object, frozen=True):
         """Whether its containers run. One that is between two crashes does not count."""
         statuses = self.status.container_statuses or ()
         return bool(statuses) and all(
-            each.ready or (each.state.running is not None and not each.restart_count) for each in statuses
+            status.ready or (status.state.running is not None and not status.restart_count)
+            for status in statuses
         )
 
     @property
     def waiting(self) -> str:
         """Why it is not scheduled, or why a container waits. Empty if neither is known."""
-        if any(each.reason == UNSCHEDULABLE for each in self.status.conditions or ()):
+        if any(condition.reason == UNSCHEDULABLE for condition in self.status.conditions or ()):
             return UNSCHEDULABLE
-        states = (each.state.waiting for each in self.status.container_statuses or ())
-        return next((each.reason for each in states if each is not None), "")
+        states = (status.state.waiting for status in self.status.container_statuses or ())
+        return next((state.reason for state in states if state is not None), "")
 
 
 async def why_no_speaker(client: ApiClient, namespace: str, wall: datetime) -> StartFault | None:
@@ -118,8 +119,8 @@ def of_daemon_sets(events: Mapping[str, StartEvent], wall: datetime) -> StartFau
     The controller has no right to read DaemonSets, so it knows the speakers' one only by its name.
     """
     since = (wall - RECENT).strftime("%Y-%m-%dT%H:%M:%SZ")
-    ours = [each for each in events.values() if "speaker" in each.involved_object.name]
-    last = max(ours, key=lambda each: each.last_timestamp or "", default=StartEvent())
+    ours = [event for event in events.values() if "speaker" in event.involved_object.name]
+    last = max(ours, key=lambda event: event.last_timestamp or "", default=StartEvent())
     if not last.failure or (last.last_timestamp or "") < since:
         return None
     return of_daemon_set(

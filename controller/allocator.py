@@ -69,9 +69,11 @@ class Allocator(Ledger):
     @override
     def _take(self, service: str, address: Address, terms: Terms) -> None:
         super()._take(service, address, terms)
-        if (loser := self._kept.pop(address, None)) is not None:
+        loser = self._kept.pop(address, None)
+        if loser is not None:
             pool = self._assignments[address].state.pool.name
-            self.keep_for(loser, pool, {address.version: None}, self._keeps[loser].pop(address))
+            kept = self._keeps[loser].pop(address)
+            self.keep_for(loser, pool, {address.version: None}, kept)
 
     @property
     @override
@@ -260,9 +262,17 @@ class Allocator(Ledger):
         space = state.spaces[version]
         best = space.first_free(Taken(self._taken, self._spared, ()) if self._spared else self._taken)
         if best is None:
-            free = (each for each in self._spared if each.version == version and each not in self._taken)
+            free = (
+                address
+                for address in self._spared
+                if address.version == version and address not in self._taken
+            )
             best = min(
-                (each for each in free if self._pools.find(each) is state and not is_router_anycast(each)),
+                (
+                    address
+                    for address in free
+                    if self._pools.find(address) is state and not is_router_anycast(address)
+                ),
                 key=by_number,
                 default=None,
             )

@@ -67,8 +67,8 @@ def wanted_slice(service: Service, source: ServerSlice, nodes: Collection[Node])
     this address could then never learn of their return.
     """
     family = next(iter(service.spec.ip_families), source.address_type)
-    ready = (each for each in source.endpoints or () if each.conditions.ready is not False)
-    found = dict(_located(address, family, nodes) for each in ready for address in each.addresses[:1])
+    ready = (endpoint for endpoint in source.endpoints or () if endpoint.conditions.ready is not False)
+    found = dict(_located(address, family, nodes) for endpoint in ready for address in endpoint.addresses[:1])
     if not any(found) or not source.ports:
         return None
     stopped = {
@@ -83,8 +83,8 @@ def wanted_slice(service: Service, source: ServerSlice, nodes: Collection[Node])
     ]
     # Any further port, such as RKE2's for joining nodes, has the same number on the servers.
     ports = [
-        NamedPort(each.name, source.ports[0].port if each.name == API_PORT_NAME else each.port)
-        for each in service.spec.ports
+        NamedPort(port.name, source.ports[0].port if port.name == API_PORT_NAME else port.port)
+        for port in service.spec.ports
     ]
     name = service.metadata.name
     namespace = service.metadata.namespace
@@ -100,16 +100,21 @@ def _located(address: str, family: str, nodes: Collection[Node]) -> tuple[str, s
 
     `default/kubernetes` lists only one IP family. For the other family, the InternalIP of the server's Node is used.
     """
-    holders = [node for node in nodes if any(each.address == address for each in node.status.addresses)]
+    holders = [node for node in nodes if any(listed.address == address for listed in node.status.addresses)]
     node = holders[0] if len(holders) == 1 else Node()
     return _own_address(node, family, address), node.metadata.name or None
 
 
 def _own_address(node: Node, family: str, preferred: str = "") -> str:
     """Return the first address in `family` among `preferred` and the node's InternalIPs, or "" if there is none."""
-    own = (each.address for each in node.status.addresses if each.type == "InternalIP")
+    own = (listed.address for listed in node.status.addresses if listed.type == "InternalIP")
     return next(
-        (each for each in (preferred, *own) if (ip := parsed(each)) and f"IPv{ip.version}" == family), ""
+        (
+            address
+            for address in (preferred, *own)
+            if (ip := parsed(address)) and f"IPv{ip.version}" == family
+        ),
+        "",
     )
 
 
@@ -136,7 +141,11 @@ def manifest(wanted: ServerSlice) -> dict[str, object]:
 
 def servers_in(piece: ServerSlice | None) -> tuple[ApiServer, ...]:
     """Return the ready servers that a slice lists."""
-    endpoints = [each for each in (piece and piece.endpoints) or () if each.conditions.ready is not False]
+    endpoints = [
+        endpoint for endpoint in (piece and piece.endpoints) or () if endpoint.conditions.ready is not False
+    ]
     return tuple(
-        ApiServer(address, each.node_name or "") for each in endpoints for address in each.addresses[:1]
+        ApiServer(address, endpoint.node_name or "")
+        for endpoint in endpoints
+        for address in endpoint.addresses[:1]
     )

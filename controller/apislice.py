@@ -73,26 +73,38 @@ class ApiSliceWriter:
     async def run(self) -> Never:
         """Run until cancelled."""
         async with anyio.create_task_group() as tasks:
-            for each in (self._service, self._source, self._nodes):
-                tasks.start_soon(each.run, lambda _: self._news.set())
+            for reflector in (self._service, self._source, self._nodes):
+                tasks.start_soon(reflector.run, lambda _: self._news.set())
             tasks.start_soon(self._present.run, lambda _: self.repairs.changed())
             tasks.start_soon(self._repair)
             while True:
                 await self._news.wait()
                 self._news = anyio.Event()
-                await self._lease.until(lambda: self._due() is None or self._lease.may_write())
+                await self._lease.until(self._prepare_write)
+                self._update_wanted()
                 if (wanted := self._due()) is not None:
                     await self._write(wanted)
                     self._news.set()
         raise AssertionError("the loop ends by cancellation alone")
 
-    def _due(self) -> ServerSlice | None:
-        """Return the slice to write now, if any. While no server is ready, the last ones stay."""
-        service, source = self._service.store.get(self._key), self._source.store.get("default/kubernetes")
+    def _prepare_write(self) -> bool:
+        """Update the wanted slice, and ask for the Lease if that must be written. Returns whether the wait is over."""
+        self._update_wanted()
+        if self._due() is None:
+            return True
+        return self._lease.request_write()
+
+    def _update_wanted(self) -> None:
+        """Derive the wanted slice from the watches. While no server is ready, the last ones stay."""
+        service = self._service.store.get(self._key)
+        source = self._source.store.get("default/kubernetes")
         if service is None or service.metadata.deletion_timestamp:
             self._wanted = None
         elif source is not None and self._nodes.synced:
             self._wanted = wanted_slice(service, source, self._nodes.store.values()) or self._wanted
+
+    def _due(self) -> ServerSlice | None:
+        """Return the slice to write now, if any."""
         return self._wanted if self._wanted != self._written else None
 
     async def _repair(self) -> Never:
@@ -125,7 +137,7 @@ class ApiSliceWriter:
                 self._written = wanted
                 self._trouble(Recovered())
                 self.repairs.changed()
-                log.info("apiServersWritten", servers=[each.address for each in servers_in(wanted)])
+                log.info("apiServersWritten", servers=[server.address for server in servers_in(wanted)])
         except ClusterError as error:
             self._trouble(Trouble(str(error), RETRY_S, error.status))
             await anyio.sleep(max(RETRY_S, min(error.wait_s, ANSWER_S)))

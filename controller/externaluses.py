@@ -56,7 +56,8 @@ class ExternalUses:
 
     def _count(self, used: Sequence[UsedAddress], change: int) -> None:
         for address in (use.address for use in used if use.via is Via.OTHER_CLASS):
-            if count := self._of_other_class.pop(address, 0) + change:
+            count = self._of_other_class.pop(address, 0) + change
+            if count:
                 self._of_other_class[address] = count
 
     def users(self, address: Address) -> Mapping[str, Via]:

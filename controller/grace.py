@@ -36,7 +36,7 @@ class AllocationGrace:
         self._spent: set[str] = set()
         """The Services whose grace period has expired since an address range was last added to the pools."""
 
-    def outcome(self, service: Service, current: Sequence[Address], why: str) -> Outcome | None:
+    def apply(self, service: Service, current: Sequence[Address], why: str) -> Outcome | None:
         """Start or continue a Service's grace period, and return an outcome that keeps its `current` addresses.
 
         `why` explains to the user why the Service waits for a pool. An empty `why` ends the period. Returns None if no
@@ -67,7 +67,7 @@ class AllocationGrace:
             second=second,
         )
 
-    def due(self, now: float, *, paused: bool) -> list[str]:
+    def expire(self, now: float, *, paused: bool) -> list[str]:
         """Return the Services whose grace period has expired, and start the timers of new periods.
 
         The caller sets `paused` while the latest pools are refused, because they may contain the Services' addresses.
@@ -78,9 +78,8 @@ class AllocationGrace:
             self._latest.clear()
             return []
         for key in self.waiting.keys() - self._until.keys():
-            self._until[key] = min(
-                now + self._period_s, self._latest.setdefault(key, now + 2 * self._period_s)
-            )
+            latest = self._latest.setdefault(key, now + 2 * self._period_s)
+            self._until[key] = min(now + self._period_s, latest)
         ended = [key for key in self.waiting if self._until[key] <= now]
         self._over.update(ended)
         return ended

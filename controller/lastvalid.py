@@ -67,7 +67,8 @@ class LastValidWriter:
 
     def keep(self, copy: LastValid) -> None:
         """Remember a snapshot that was read from the ConfigMap, to write it back if the ConfigMap gets deleted."""
-        self._wanted = self._written = encoded(copy)
+        self._wanted = encoded(copy)
+        self._written = self._wanted
         self._news.set()
 
     async def run(self) -> Never:
@@ -77,9 +78,11 @@ class LastValidWriter:
             tasks.start_soon(self._present.run, lambda _: self.repairs.changed())
             tasks.start_soon(self._repair)
             while True:
-                await self._lease.until(lambda: not self._due() or self._lease.may_write())
+                await self._lease.until(self._prepare_write)
                 self._news = anyio.Event()
-                pause_s = await self._write() if self._due() else None
+                pause_s = None
+                if self._due():
+                    pause_s = await self._write()
                 with anyio.move_on_after(pause_s):
                     await self._news.wait()
         raise AssertionError("the loop ends by cancellation alone")
@@ -89,6 +92,12 @@ class LastValidWriter:
             if await self.repairs.next(lambda: [NAME] if self._is_changed() and not self._due() else []):
                 self._repair_due = True
                 self._news.set()
+
+    def _prepare_write(self) -> bool:
+        """Ask for the Lease if there is something to write. Returns whether the wait is over."""
+        if not self._due():
+            return True
+        return self._lease.request_write()
 
     def _due(self) -> bool:
         """Whether this controller has an unwritten snapshot, or must now repair the ConfigMap."""

@@ -146,25 +146,25 @@ class Leader:
     def healthy(self) -> str | None:
         """Return None while the reconcile loop makes progress, or else a message for the failing health check."""
         idle_s = time.monotonic() - self._last_step
-        return (
-            f"no step for {idle_s:.0f} s"
-            if self.core.busy and idle_s > STUCK_S and self._may_write()
-            else None
-        )
+        if not self.core.busy or idle_s <= STUCK_S:
+            return None
+        # A loop that waits for the Lease is not stuck.
+        allowed = self._request_write()
+        return f"no step for {idle_s:.0f} s" if allowed else None
 
     async def run(self, client: ApiClient, events: EventRecorder) -> None:
         """Run until cancelled."""
         self._events = events
         self._namespace = self._options.namespace or client.namespace
         last_valid = LastValidWriter(client, self._namespace, self._lease, self._rng)
-        config = self._config_watch(client, last_valid)
+        config = self._set_up_config_watch(client, last_valid)
         status_writer = ResourceStatusWriter(
             client,
             config,
             events,
             usage=self.core.allocator.usage,
             refusal=lambda: self.core.config_error,
-            may_write=self._lease.may_write,
+            may_write=self._lease.request_write,
             leading=lambda: self.core.services_synced and self._lease.leading(),
             guard=partial(self._lease.guard, "the status of a metallb.io resource"),
             rng=self._rng,
@@ -199,8 +199,10 @@ class Leader:
                 await anyio.sleep(0.005)
         return not self._under_way
 
-    def _may_write(self) -> bool:
-        return not self._finishing and self._lease.may_write()
+    def _request_write(self) -> bool:
+        if self._finishing:
+            return False
+        return self._lease.request_write()
 
     async def _note_expiries(self) -> Never:
         """Trigger a recheck of the `metallb.io` resources' statuses whenever this leader's Lease expires.
@@ -213,7 +215,7 @@ class Leader:
             await self._lease.until(self._lease.leading)
 
     async def _watch_services(self, client: ApiClient, config: ConfigWatch) -> Never:
-        reflector = self._services = Reflector(
+        reflector = Reflector(
             client,
             "/api/v1/services",
             Service,
@@ -225,6 +227,7 @@ class Leader:
             # addresses.
             before_relist=config.caught_up,
         )
+        self._services = reflector
         await reflector.run(partial(self._service, config))
 
     def _service_trouble(self, trouble: Trouble | Recovered | ObjectSkipped) -> None:
@@ -284,7 +287,7 @@ class Leader:
         self._log(self.core.set_synced())
         self._news.set()
 
-    def _config_watch(self, client: ApiClient, last_valid: LastValidWriter) -> ConfigWatch:
+    def _set_up_config_watch(self, client: ApiClient, last_valid: LastValidWriter) -> ConfigWatch:
         self.core.config_name = f"{self._namespace}/{self._options.config_name}"
         self.core.set_config_namespace(self._namespace)
         return ConfigWatch(
@@ -352,12 +355,12 @@ class Leader:
 
         Acting on stale Services would overwrite addresses that were restored from an etcd backup.
         """
-        await self._lease.until(self._may_write)
+        await self._lease.until(self._request_write)
         while self._services is not None and self._services.restore_suspected:
             self._last_step = time.monotonic()
             await anyio.sleep(TIMER_S)
             await self._rest_of_list()
-            await self._lease.until(self._may_write)
+            await self._lease.until(self._request_write)
 
     async def _rest_of_list(self) -> None:
         """Yield to the event loop until no more Service or Namespace changes arrive, for at most LIST_S.
@@ -389,7 +392,8 @@ class Leader:
 
     def _perform(self, step: Step, events: EventRecorder) -> None:
         key = step.service.metadata.key
-        facts, posts = list(step.facts), list(step.events)
+        facts = list(step.facts)
+        posts = list(step.events)
         if step.others is not None or step.undone:
             due, fact, event = self.contests.seen(
                 key, list(map(str, step.outcome.addresses)), step.others or (), time.monotonic(), step.undone
@@ -450,7 +454,8 @@ class Leader:
             return
         service, ingress = wanted
         annotations = self.core.annotations(key)
-        if (stored := await writer.write(service, ingress, annotations)) is not None:
+        stored = await writer.write(service, ingress, annotations)
+        if stored is not None:
             self._counts.status_writes += 1
             self.contests.written(key, time.monotonic())
             self._unconfirmed.changed()

@@ -66,7 +66,8 @@ class LeaderElection:
         pod = options.pod_name or socket.gethostname()
         timers = QUICK_TIMERS if options.api_service else TIMERS
         self.candidate = Candidate(pod, secrets.token_hex(4), required=options.require_lease, timers=timers)
-        self._name = self._of_class = lease_name(options.lb_class)
+        self._of_class = lease_name(options.lb_class)
+        self._name = self._of_class
         self._namespace = options.namespace
         self._on_trouble = on_trouble
         self._writes: set[anyio.CancelScope] = set()
@@ -74,15 +75,16 @@ class LeaderElection:
         self._pause: anyio.CancelScope | None = None
 
     def leading(self) -> bool:
-        """Whether this process is the leader now, by its own clock. Before a write, it must also check `may_write`."""
+        """Whether this process is the leader now, by its own clock. Before a write, also call `request_write`."""
         return time.monotonic() < self.candidate.lead_until
 
-    def may_write(self) -> bool:
-        """Whether this process may write to the API server now, by its own clock.
+    def request_write(self) -> bool:
+        """Make an idle leader renew its Lease early, and return whether it may write now, by its own clock.
 
-        Call it only when there is something to write, because the call makes an idle leader renew its Lease early.
+        Call it only when there is something to write to the API server.
         """
-        if self.candidate.prepare_write(time.monotonic()) and self._pause is not None:
+        renews_early = self.candidate.prepare_write(time.monotonic())
+        if renews_early and self._pause is not None:
             self._pause.cancel()
         return time.monotonic() < self.candidate.write_until
 
@@ -163,13 +165,16 @@ class LeaderElection:
         core = self.candidate
         try:
             with anyio.move_on_after(ANSWER_S) as patience:
+                of_class = None
+                if not isinstance(request, Read) and self._name != self._of_class:
+                    # This process has fallen back to the default Lease, because RBAC forbade the Lease named after its
+                    # load balancer class. If that one is readable now, switch to it: a newly started controller would
+                    # use it too.
+                    of_class = await self._switch_to_class(client)
                 if isinstance(request, Read):
                     core.receive_read(await self._read(client), time.monotonic())
-                elif self._name != self._of_class and (record := await self._read_of_class(client)):
-                    # This process had fallen back to the default Lease, because RBAC forbade the Lease named after its
-                    # load balancer class. That one is readable now, so switch to it: a newly started controller would
-                    # use it too.
-                    core.receive_read(record, time.monotonic())
+                elif of_class:
+                    core.receive_read(of_class, time.monotonic())
                 else:
                     version = await self._write(client, core.identity, request.version)
                     core.receive_claimed(version, time.monotonic())
@@ -201,9 +206,9 @@ class LeaderElection:
 
     def _receive_renewal(self, line: bytes) -> bool:
         change = decoded(line, _Change, "watch event")
-        return change.type == "MODIFIED" and self.candidate.receive_watched(
-            change.object.record, time.monotonic()
-        )
+        if change.type != "MODIFIED":
+            return False
+        return self.candidate.receive_watched(change.object.record, time.monotonic())
 
     def _path(self, client: ApiClient) -> str:
         return f"/apis/coordination.k8s.io/v1/namespaces/{self._namespace or client.namespace}/leases"
@@ -213,13 +218,15 @@ class LeaderElection:
 
         The Role in the manifests allows only the default Lease.
         """
-        if self._of_class != NAME and (record := await self._read_of_class(client)):
-            return record
+        if self._of_class != NAME:
+            of_class = await self._switch_to_class(client)
+            if of_class:
+                return of_class
         record = await self._get(client, NAME)
         self._name = NAME
         return record
 
-    async def _read_of_class(self, client: ApiClient) -> Record | None:
+    async def _switch_to_class(self, client: ApiClient) -> Record | None:
         """Read the Lease of this controller's class, and use it from now on. None if the Role forbids it."""
         try:
             record = await self._get(client, self._of_class)

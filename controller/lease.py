@@ -121,7 +121,9 @@ class Candidate:
         self.identity = f"{name}_{nonce}"
         self.timers = timers
         self.term: int | None = None
-        self.write_until = self.cancel_at = self.lead_until = -math.inf
+        self.write_until = -math.inf
+        self.cancel_at = -math.inf
+        self.lead_until = -math.inf
         self.record = Record()
         self._name = name
         self._required = required
@@ -173,7 +175,8 @@ class Candidate:
 
         Call it before each write, and every RENEW_S while one is in flight.
         """
-        if early := now >= self._early_at:
+        early = now >= self._early_at
+        if early:
             self._due = now
             self._early_at = math.inf
         return early
@@ -211,7 +214,9 @@ class Candidate:
         self._longest_gap_s = 2 * POLL_S
         if record.holder != self.identity and (record.version or now >= self.write_until):
             self.term = None
-            self.write_until = self.cancel_at = self.lead_until = -math.inf
+            self.write_until = -math.inf
+            self.cancel_at = -math.inf
+            self.lead_until = -math.inf
         if first and self.holder == self._name:
             # An earlier process of this Pod holds the Lease, so treat it as expired. The kubelet restarts a container
             # only after the previous one has ended.
@@ -232,14 +237,17 @@ class Candidate:
     def receive_watched(self, record: Record, now: float) -> bool:
         """Process a watch event for the Lease. Returns True for a renewal; otherwise the caller must end the watch."""
         self._watch_at = now
-        if renewed := record.holder == self.record.holder:
+        renewed = record.holder == self.record.holder
+        if renewed:
             self.record = record
             self._read_at = now
         return renewed
 
     def watch_ended(self, now: float) -> None:
         """Schedule an immediate read of the Lease, after its watch has ended for any reason."""
-        self._next, self._due, self._longest_gap_s = Read(), now, self.quiet_s
+        self._next = Read()
+        self._due = now
+        self._longest_gap_s = self.quiet_s
 
     def receive_claimed(self, version: str, now: float) -> None:
         """Record that the Lease was acquired or renewed with this resourceVersion, and schedule the next renewal."""
@@ -267,4 +275,5 @@ class Candidate:
         self.cancel_at = until + late_s
         self.lead_until = self.cancel_at + self.timers.renew_s - RENEW_S
         if self.term is None:
-            self.term = self._terms = self._terms + 1
+            self._terms += 1
+            self.term = self._terms

@@ -149,9 +149,11 @@ class Ledger:
 
     def set_finalizers(self, service: str, finalizers: tuple[str, ...]) -> bool:
         """Set the finalizers that delay a Service's deletion; empty if there are none. Returns whether they changed."""
-        before = self._deleted.pop(service, ()) if not finalizers else self._deleted.get(service, ())
+        before = self._deleted.get(service, ())
         if finalizers:
             self._deleted[service] = finalizers
+        else:
+            self._deleted.pop(service, None)
         return before != finalizers
 
     def holders(self, address: Address) -> Mapping[str, Terms]:
@@ -291,7 +293,8 @@ class Ledger:
                 self._shared_ports[terms.keys, port] -= 1
                 if not self._shared_ports[terms.keys, port]:
                     del self._shared_ports[terms.keys, port]
-        held = tuple(other for other in self._held.pop(service) if other != address)
+        held_before = self._held.pop(service)
+        held = tuple(other for other in held_before if other != address)
         if held:
             self._held[service] = held
         if assignment.state not in self._states_of(held):

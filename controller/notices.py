@@ -44,7 +44,7 @@ class Notices:
         """Return the keys of the Services to retry when an address becomes free."""
         return dict.fromkeys(self.pending) | self._hopeful
 
-    def news(
+    def record(
         self, service: Service, outcome: Outcome, stale: str, stale_remedy: Allocation
     ) -> tuple[bool, tuple[EventFact, ...]]:
         """Record a Service's outcome. Returns whether to log it, and those of its Events that were not posted before.
@@ -66,7 +66,8 @@ class Notices:
         waits = stale and outcome.error_code is not PendingCode.OTHER
         advice = self._about(service, Advice(stale_remedy) if waits else outcome.advice)
         pending = Pending(service, outcome.error + stale, outcome.error_code, advice)
-        if self._repeats(pending):
+        repeated = self._note_pending(pending)
+        if repeated:
             return False, ()
         return True, tuple(
             _failed(pending) if event.reason == "AllocationFailed" else _with_remedy(event)
@@ -76,7 +77,8 @@ class Notices:
     def without_config(self, service: Service, why: str, remedy: Allocation) -> tuple[EventFact, ...]:
         """Mark a Service as pending for lack of a configuration. Returns the Event, unless it was posted before."""
         pending = Pending(service, why, advice=self._about(service, Advice(remedy)))
-        return () if self._repeats(pending) else (_failed(pending),)
+        repeated = self._note_pending(pending)
+        return () if repeated else (_failed(pending),)
 
     def remedies(self) -> dict[str, str]:
         """The remedy for each Service in `pending` or `lacking`, by its key."""
@@ -119,7 +121,7 @@ class Notices:
         for key, reported in self._reported.items():
             yield from ((key, _with_remedy(event)) for event in reported if event.type == "Warning")
 
-    def _repeats(self, pending: Pending) -> bool:
+    def _note_pending(self, pending: Pending) -> bool:
         """Note that a service is pending. Returns whether it was so before, for the same reason."""
         key = pending.service.metadata.key
         repeated = pending.repeats(self.pending.get(key))

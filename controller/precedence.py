@@ -41,11 +41,13 @@ def request_of(service: Service, former: Iterable[Address], allocator: Allocator
     key = service.metadata.key
     held = allocator.addresses_of(key)
     try:
-        asked = {each.version: each for each in requested_addresses(service)}
+        asked = {address.version: address for address in requested_addresses(service)}
     except AllocationError:
         return None
     back = frozenset(
-        each for each in former if asked.get(each.version, each) == each and allocator.covers(each)
+        address
+        for address in former
+        if asked.get(address.version, address) == address and allocator.covers(address)
     )
     new = frozenset(asked.values()).difference(held, back)
     pool = first_annotation(service, POOL_ANNOTATIONS)[1]
@@ -60,10 +62,16 @@ def _in_order(requests: Collection[Request]) -> list[Request]:
     Requests for a Service's own former addresses are first. Then follow those for new addresses, those for another
     Service's former addresses, and those for a pool.
     """
-    former = frozenset[Address]().union(*(each.former for each in requests))
+    former = frozenset[Address]().union(*(request.former for request in requests))
     return sorted(
         requests,
-        key=lambda each: (not each.addresses, bool(each.new), bool(each.new & former), each.age, each.key),
+        key=lambda request: (
+            not request.addresses,
+            bool(request.new),
+            bool(request.new & former),
+            request.age,
+            request.key,
+        ),
     )
 
 
@@ -79,7 +87,7 @@ class Rounds:
         self.restart()
 
     def restart(self) -> None:
-        """Abandon the current pass over the queue, so that `next` sorts the queue again."""
+        """Abandon the current pass over the queue, so that `take_next` sorts the queue again."""
         self._requests: deque[Request] = deque()
         self._others: deque[str] = deque()
         self._blocked: list[Request] = []
@@ -89,8 +97,8 @@ class Rounds:
         """
         self._releases = self._allocator.releases
 
-    def next(self, queue: Collection[str]) -> str:
-        """Return the key of the next Service to reconcile. `queue` must not be empty.
+    def take_next(self, queue: Collection[str]) -> str:
+        """Take the key of the next Service to reconcile. `queue` must not be empty.
 
         The key may have left the queue since the order was computed.
         """
@@ -98,7 +106,9 @@ class Rounds:
             self._begin(queue)
         elif self._releases != self._allocator.releases:
             self._releases = self._allocator.releases
-            self._requests.extendleft(each for each in reversed(self._blocked) if not self._is_blocked(each))
+            self._requests.extendleft(
+                blocked for blocked in reversed(self._blocked) if not self._is_blocked(blocked)
+            )
             self._blocked = [*filter(self._is_blocked, self._blocked)]
         if not self._requests:
             self._allocator.spare(())
@@ -110,12 +120,12 @@ class Rounds:
 
     def _begin(self, queue: Collection[str]) -> None:
         self.restart()
-        requests = {key: each for key in queue if (each := self._request_of(key))}
+        requests = {key: request for key in queue if (request := self._request_of(key))}
         self._requests += _in_order(requests.values())
         self._others += (key for key in queue if key not in requests)
         # Make automatic allocation pick the requested addresses last. Otherwise a dual-stack Service that requests just
         # one address could get, as its second, an address that a later Service requests.
-        self._allocator.spare(address for each in self._requests for address in each.addresses)
+        self._allocator.spare(address for waiting in self._requests for address in waiting.addresses)
 
     def _is_blocked(self, request: Request) -> bool:
         return any(map(self._allocator.is_taken, request.addresses))

@@ -52,7 +52,8 @@ def _unshared(other: str, keys: tuple[str, str], theirs: tuple[str, str], annota
     `keys` and `theirs` are each side's `Terms.keys`. The message omits the sharing key of `other`, because anyone who
     knows that key could put their own Service on the address.
     """
-    (key, backend), (their_key, their_backend) = keys, theirs
+    key, backend = keys
+    their_key, their_backend = theirs
     if not key and not their_key:
         return f"neither has the annotation {annotation}"
     if not key:

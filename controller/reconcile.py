@@ -139,18 +139,20 @@ class Reconciler:
         if wanted and shows(service, ingress_of(wanted)):
             self._writes.stood[key] = wanted
         finalizers = service.metadata.finalizers if service.metadata.deletion_timestamp else ()
-        if self.allocator.set_finalizers(key, finalizers) and wanted:
+        finalizers_changed = self.allocator.set_finalizers(key, finalizers)
+        if finalizers_changed and wanted:
             self._queue.update(self._notices.waiting())
         self._note_uses(service)
         if restored and self.ready:
             self._statuses.reassert(service, self._statuses.current(service))
         self._statuses.note(service)
-        return [*facts, *self._after_release(before)]
+        return [*facts, *self._retry_after_release(before)]
 
     def remove_service(self, key: str) -> list[LogFact]:
         """Forget a deleted Service, and free its addresses for other Services."""
-        if self._services.pop(key, None) is None:
+        if key not in self._services:
             return []
+        del self._services[key]
         self._queue_neighbours(key)
         self._notices.forget(key)
         self._restores.listed.discard(key)
@@ -164,16 +166,17 @@ class Reconciler:
         self._queue.update(dict.fromkeys(set_uses(key, (), Terms(), self.allocator)))
         self._queue.pop(key, None)
         self.allocator.set_finalizers(key, ())
-        return [LogFact("serviceDeleted", {"service": key}), *self._after_release(before)]
+        retried = self._retry_after_release(before)
+        return [LogFact("serviceDeleted", {"service": key}), *retried]
 
     def set_namespace(self, namespace: Namespace) -> None:
         """Store a Namespace's labels, and queue the Services that may have gained or lost access to a pool."""
         changed = self.allocator.reservations.set_labels(namespace.metadata.name, namespace.metadata.labels)
         before = self.allocator.releases
-        for key, each in self._services.items() if changed else ():
-            if each.metadata.namespace in changed:
+        for key, service in self._services.items() if changed else ():
+            if service.metadata.namespace in changed:
                 self._queue[key] = None
-                self._note_uses(each)
+                self._note_uses(service)
         if self.allocator.releases != before:
             self._queue.update(self._notices.waiting())
 
@@ -233,12 +236,14 @@ class Reconciler:
         Expiry is suspended while the latest pool configuration is refused, because it might contain those addresses.
         """
         paused = self.refusal is not None and not self.refusal.bgp_only
-        self._queue.update(dict.fromkeys(self.grace.due(now, paused=paused)))
+        expired = self.grace.expire(now, paused=paused)
+        self._queue.update(dict.fromkeys(expired))
 
     def step(self) -> Step | None:
         """Reconcile the next Service in the queue; None if there is nothing to do."""
         while self.busy:
-            if (key := self._rounds.next(self._queue)) not in self._queue:
+            key = self._rounds.take_next(self._queue)
+            if key not in self._queue:
                 continue
             del self._queue[key]
             service = self._services[key]
@@ -282,7 +287,7 @@ class Reconciler:
         if self.allocator.external_uses.by_address and (warning := clash_warning(key, self.allocator)):
             outcome = dataclasses.replace(outcome, events=outcome.events + warning)
         stale = stale_pools(self.refusal, self.config_name)
-        to_log, events = self._notices.news(
+        to_log, events = self._notices.record(
             service, outcome, stale, no_config_remedy(self.refusal, self.no_pool)
         )
         if outcome.address is None:
@@ -293,7 +298,8 @@ class Reconciler:
         if ours:
             step = plan_write(service, outcome, self._writes, self.allocator)
         self._statuses.note(service)
-        facts = (*unclear, *(outcome.facts if to_log else ()), *self._after_release(before))
+        retried = self._retry_after_release(before)
+        facts = (*unclear, *(outcome.facts if to_log else ()), *retried)
         return Step(service, step.outcome, events + step.events, facts, step.write, step.others, step.undone)
 
     def _decide(self, service: Service, current: tuple[Address, ...]) -> Outcome:
@@ -310,9 +316,8 @@ class Reconciler:
         why = awaited_pool(service, current, self.allocator) if ours else ""
         write = self._writes.open.get(key)
         former = former_addresses(service, write)
-        if outcome := self.grace.outcome(
-            service, current, why if current else self._awaited(service, former)
-        ):
+        outcome = self.grace.apply(service, current, why if current else self._awaited(service, former))
+        if outcome:
             keep_requested(service, self.allocator)
         else:
             outcome = converge(service, current, self.allocator, former)
@@ -346,7 +351,8 @@ class Reconciler:
 
     def wanted(self, key: str) -> tuple[Service, list[LoadBalancerIngress]] | None:
         """The Service and the ingress list to write into its status; None if no write is needed."""
-        write, service = self._writes.open.get(key), self._services.get(key)
+        write = self._writes.open.get(key)
+        service = self._services.get(key)
         if (
             write is None
             or service is None
@@ -400,7 +406,7 @@ class Reconciler:
         self._writes.confirm(self._services[key])
         before = self.allocator.releases
         self._statuses.note(self._services[key])
-        return self._after_release(before)
+        return self._retry_after_release(before)
 
     @property
     def writing(self) -> bool:
@@ -425,7 +431,7 @@ class Reconciler:
 
     def with_status(self) -> list[Service]:
         """Return the Services with a non-empty ingress status. Only these can have another controller's addresses."""
-        return [each for each in self._services.values() if each.status.load_balancer.ingress]
+        return [service for service in self._services.values() if service.status.load_balancer.ingress]
 
     @property
     def warnings(self) -> dict[str, list[str]]:
@@ -499,7 +505,7 @@ class Reconciler:
             order.sort(key=lambda key: settled(self._services[key], current[key], self.allocator))
         self._queue = dict.fromkeys(order)
 
-    def _after_release(self, before: int) -> list[LogFact]:
+    def _retry_after_release(self, before: int) -> list[LogFact]:
         """Queue the pending Services and retry a refused configuration, if an address or port may have become free.
 
         `before` is the earlier value of the counter `Allocator.releases`.
@@ -507,7 +513,9 @@ class Reconciler:
         if self.allocator.releases == before:
             return []
         self._queue.update(self._notices.waiting())
-        return self._take(self._gate.waiting, post=False) if self._gate.waiting is not None else []
+        if self._gate.waiting is None:
+            return []
+        return self._take(self._gate.waiting, post=False)
 
     def _note_uses(self, service: Service) -> None:
         """Register the pool addresses that a Service has in spec.externalIPs or from another load balancer.
@@ -528,7 +536,7 @@ class Reconciler:
 
 
 def _ranges(config: Config) -> set[object]:
-    return {each for pool in config.pools for each in pool.networks}
+    return {network for pool in config.pools for network in pool.networks}
 
 
 def _wants_address(service: Service) -> bool:

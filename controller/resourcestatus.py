@@ -36,7 +36,8 @@ def statuses(
 
     `unused` says why the resources are not the active configuration, or is empty.
     """
-    errors, remarks = _by_object(verdict.errors), _by_object(verdict.remarks)
+    errors = _by_object(verdict.errors)
+    remarks = _by_object(verdict.remarks)
     refused = (
         ""
         if applicable(verdict.found)
@@ -67,8 +68,8 @@ def statuses(
 
 def _by_object(findings: Iterable[Finding]) -> dict[tuple[Kind, str], str]:
     texts: dict[tuple[Kind, str], list[str]] = {}
-    for each in findings:
-        texts.setdefault((each.kind, each.name), []).append(each.text)
+    for finding in findings:
+        texts.setdefault((finding.kind, finding.name), []).append(finding.text)
     return {key: "; ".join(found[:3]) for key, found in texts.items()}
 
 
@@ -101,7 +102,8 @@ class ResourceStatusWriter:
     source of configuration, or None. `guard` cancels a write when the Lease expires, so that it does not overwrite
     the next leader's status. A status that someone else has overwritten is repaired, with the backoff of `Repairs`.
 
-    `may_write` is asked only before a write. While `leading` returns False, the writer forgets what it has written.
+    `may_write` can renew the Lease, so it is called only before a write. While `leading` returns False, the writer
+    forgets what it has written.
     """
 
     def __init__(
@@ -122,7 +124,7 @@ class ResourceStatusWriter:
         self._events = events
         self._usage = usage
         self._refusal = refusal
-        self._may_write = may_write
+        self._request_write = may_write
         self._leading = leading or may_write
         self._guard = guard
         self._failures = Failures(rng)
@@ -163,7 +165,8 @@ class ResourceStatusWriter:
                 ):
                     now = watch.sources.verdict(), watch.reading
                     if now != last or time.monotonic() >= count_at:
-                        last, count_at = now, time.monotonic() + COUNT_S
+                        last = now
+                        count_at = time.monotonic() + COUNT_S
                         unused = now[1].unused if now[1].source == "configmap" else ""
                         if await self._write_all(now[0], unused):
                             continue
@@ -173,11 +176,13 @@ class ResourceStatusWriter:
     async def _repair(self, batches: Batches) -> Never:
         self._watch.on_resource = self._repairs.changed
         while True:
-            if due := await self._repairs.next(self._find_overwritten):
+            due = await self._repairs.next(self._recheck_overwritten)
+            if due:
                 self._overwritten.update(due)
                 batches.changed()
 
-    def _find_overwritten(self) -> set[str]:
+    def _recheck_overwritten(self) -> set[str]:
+        """Forget the overwritten statuses that are right again, and return the newly overwritten ones."""
         found = {
             _key(kind, resource)
             for kind, objects in self._watch.sources.resources.items()
@@ -190,17 +195,17 @@ class ResourceStatusWriter:
     async def _write_all(self, verdict: Verdict, unused: str) -> bool:
         """Write every resource status that has changed. Returns False if some remain, so that the caller must retry."""
         refusal = self._refusal()
-        errors = [each.line for each in verdict.errors] or ([refusal] if refusal else [])
+        errors = [error.line for error in verdict.errors] or ([refusal] if refusal else [])
         state = state_of("poolReconcilerValid", errors)
         self._state.want({"controller": Report(state)})
-        usage = {each.pool: each for each in self._usage()}
+        usage = {of_pool.pool: of_pool for of_pool in self._usage()}
         wanted = list(statuses(self._watch.sources.resources, verdict, unused, usage))
         for uid in self._written.keys() - {resource.metadata.uid for _, resource, _ in wanted}:
             del self._written[uid]
         for kind, resource, status in wanted:
             written = self._written.get(resource.metadata.uid)
             if written is None or written.status != status or _key(kind, resource) in self._overwritten:
-                if not self._may_write():
+                if not self._request_write():
                     return False
                 try:
                     with self._guard() as scope:

@@ -178,14 +178,15 @@ def converge(
             if added is not None:
                 found.assigned((added,), allocator.pool_of(key), additional=True)
     # Sort the addresses only if one was added, so that taking over from MetalLB rewrites no status just for its order.
-    if len(now := allocator.addresses_of(key)) > len(kept):
+    now = allocator.addresses_of(key)
+    if len(now) > len(kept):
         allocator.hold(key, _in_order(service, now), terms)
     return found.outcome(allocator.addresses_of(key), allocator.pool_of(key))
 
 
 def _in_order(service: Service, addresses: Iterable[Address]) -> list[Address]:
     """The addresses in the order of the service's ipFamilies."""
-    return sorted(addresses, key=lambda each: each.version != versions_of(service)[0])
+    return sorted(addresses, key=lambda address: address.version != versions_of(service)[0])
 
 
 def unclear_status(service: Service, outcome: Outcome) -> tuple[LogFact, ...]:
@@ -226,15 +227,19 @@ def awaited_pool(service: Service, current: Sequence[Address], allocator: Alloca
     requests another address or another existing pool.
     """
     asked = first_annotation(service, POOL_ANNOTATIONS)[1] if allocator.source == "resources" else ""
-    astray = {each: where for each in current if (where := _misplaced(service, each, asked, allocator))}
+    astray = {
+        address: where for address in current if (where := _misplaced(service, address, asked, allocator))
+    }
     if not astray or obstacle_of(service):
         return ""
     if allocator.has_pool(asked) and asked != service.metadata.annotations.get(FROM_POOL):
         return ""
     wanted = set(versions_of(service))
     with contextlib.suppress(AllocationError):
-        wanted -= {each.version for each in requested_addresses(service) if each not in current}
-    return next((f'"{each}" is {where}' for each, where in astray.items() if each.version in wanted), "")
+        wanted -= {address.version for address in requested_addresses(service) if address not in current}
+    return next(
+        (f'"{address}" is {where}' for address, where in astray.items() if address.version in wanted), ""
+    )
 
 
 def keep_requested(service: Service, allocator: Allocator) -> None:
@@ -252,8 +257,10 @@ def keep_requested(service: Service, allocator: Allocator) -> None:
         return
     if not allocator.reservations.bar(pool, service):
         key = service.metadata.key
-        staying = (each for each in allocator.addresses_of(key) if allocator.pool_at(each) == pool)
-        wanted = dict.fromkeys(versions_of(service)) | {each.version: each for each in (*staying, *requested)}
+        staying = (address for address in allocator.addresses_of(key) if allocator.pool_at(address) == pool)
+        wanted = dict.fromkeys(versions_of(service)) | {
+            address.version: address for address in (*staying, *requested)
+        }
         allocator.keep_for(key, pool, wanted, terms_of(service))
 
 
@@ -316,7 +323,7 @@ def _regainable(
     service: Service, former: Sequence[Address], terms: Terms, allocator: Allocator
 ) -> list[Address]:
     try:
-        return [each for each in former if _unfit(service, each, terms, allocator) is None]
+        return [address for address in former if _unfit(service, address, terms, allocator) is None]
     except RequestError:
         return []
 
@@ -328,7 +335,9 @@ def _pool_to_follow(service: Service, kept: Address, terms: Terms, allocator: Al
     """
     try:
         requested = requested_addresses(service)
-        pool = next((allocator.pool_at(each) for each in requested if each.version != kept.version), None)
+        pool = next(
+            (allocator.pool_at(address) for address in requested if address.version != kept.version), None
+        )
         if pool is None or pool == allocator.pool_at(kept) or len(requested) > 1:
             return None
         allocator.check(service.metadata.key, requested[0], terms)
@@ -434,7 +443,7 @@ def _complete(
         return None
     if missing not in versions_of(service):
         raise AllocationError(_not_enough(service), remedy=Allocation.ONE_CLUSTER_IP)
-    same_pool = (each for each in former if allocator.pool_at(each) == allocator.pool_of(key))
+    same_pool = (address for address in former if allocator.pool_at(address) == allocator.pool_of(key))
     for address in (*requested_addresses(service), *same_pool):
         if address.version == missing:
             _check_pools((*held, address), allocator)

@@ -74,4 +74,6 @@ class Statuses:
     def _overwritten(self, service: Service) -> bool:
         """Whether the status is not empty, but has no address of any pool. Another controller wrote it then."""
         shown = status_addresses(service)
-        return bool(shown) and not any(each is not None and self._allocator.covers(each) for each in shown)
+        return bool(shown) and not any(
+            address is not None and self._allocator.covers(address) for address in shown
+        )

@@ -36,12 +36,14 @@ class Unserved:
         """Whether every present condition has had its Event."""
         return self._since.keys() <= self._posted.keys()
 
-    def due(
+    def take_events(
         self, services: Iterable[Service], fault: StartFault | None, now: float
     ) -> list[tuple[Service, EventFact]]:
         """Take the present state, and return the Events to post. `fault` is why no speaker runs."""
-        balanced = [each for each in services if each.spec.type == "LoadBalancer"]
-        served = {each.spec.load_balancer_class for each in balanced if each.status.load_balancer.ingress}
+        balanced = [service for service in services if service.spec.type == "LoadBalancer"]
+        served = {
+            service.spec.load_balancer_class for service in balanced if service.status.load_balancer.ingress
+        }
         present = {
             (service.metadata.uid, remedy): (service, event)
             for service in balanced

@@ -43,7 +43,9 @@ class UnservedWatch:
             self._changed = anyio.Event()
             fault = await self._look(client, namespace) if self._core.with_status() else None
             if self._leading():
-                for service, event in self._unserved.due(self._core.all_services(), fault, time.monotonic()):
+                for service, event in self._unserved.take_events(
+                    self._core.all_services(), fault, time.monotonic()
+                ):
                     events.event(
                         reference("Service", service.metadata), event.type, event.reason, event.message
                     )

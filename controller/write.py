@@ -54,7 +54,7 @@ class Write:
 
     def is_echo(self, service: Service) -> bool:
         """Whether the Service's status is one that this controller recently sent, and not another controller's."""
-        return any(shows(service, ingress_of(each)) for each in self.echoes)
+        return any(shows(service, ingress_of(echo)) for echo in self.echoes)
 
 
 class Writes:
@@ -78,15 +78,14 @@ class Writes:
         known = self.open.get(key)
         self.open[key] = Write(outcome, known.sent, known.echoes) if known else Write(outcome)
 
-    def repeats(self, key: str, outcome: Outcome) -> bool:
-        """Whether the Service's last finished status write had the same addresses and pool as `outcome`.
+    def forget_outdated(self, key: str, outcome: Outcome) -> None:
+        """Delete the record of the Service's last finished status write, unless it has `outcome`'s addresses and pool.
 
-        If so, and the Service needs a write again, something has undone the last write. If not, the record of that
-        write is deleted as outdated, which is why each reconciliation must call this method.
+        Each reconciliation must call this method. If the record stays in `last`, and the Service needs a write again,
+        something has undone the last write.
         """
         if self.last.get(key) != (outcome.addresses, outcome.pool):
             self.last.pop(key, None)
-        return key in self.last
 
     def confirm(self, service: Service) -> None:
         """Mark the Service's pending status write as finished, if this watched version contains it."""

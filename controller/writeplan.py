@@ -23,7 +23,8 @@ def plan_write(service: Service, outcome: Outcome, writes: Writes, allocator: Al
     write = _must_write(service, outcome, known, allocator)
     events: tuple[EventFact, ...] = ()
     undone: tuple[str, ...] = ()
-    repeated = writes.repeats(key, outcome) and write
+    writes.forget_outdated(key, outcome)
+    repeated = write and key in writes.last
     if write:
         writes.begin(key, outcome)
     if repeated and shown:

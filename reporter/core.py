@@ -258,11 +258,13 @@ class ReporterCore:
         self.detector.receive_answer(probe, now, answer)
         self._wake_if_busy(now)
 
-    def retry_decision(self, write: Write, now: float) -> RetryDecision:
+    def decide_retry(self, write: Write, now: float) -> RetryDecision:
         """Decide whether an unanswered write may be retried, which requires that it would still be planned now."""
         self.handle_timer(now)
         if write.kind == "configmap":
-            return self._publisher.retry_decision(write, now) if self._may_write(now) else RetryDecision.HELD
+            if not self._may_write(now):
+                return RetryDecision.HELD
+            return self._publisher.decide_retry(write, now)
         if not planner.is_current(self.view, write):
             return RetryDecision.REPLACED
         if write.node in self._detected.dead if write.ready else write.node not in self._reports:
@@ -273,7 +275,7 @@ class ReporterCore:
             self._may_write(now) and self._throttle.is_open(now) and self._throttle.has_budget(namespace, now)
         ):
             return RetryDecision.HELD
-        wanted = any(each.includes(write) for each in self._wanted(namespace, now))
+        wanted = any(planned.includes(write) for planned in self._wanted(namespace, now))
         self._throttle.planned(namespace, self.view.steps - steps, now)
         return RetryDecision.WANTED if wanted else RetryDecision.HELD
 
@@ -317,9 +319,10 @@ class ReporterCore:
         A single rejection can be harmless: a patch may refer to an endpoint that has since left its EndpointSlice. The
         next patch is then based on a newer resourceVersion.
         """
-        repeated = (write.path, write.version) in self._refused_once
-        if repeated and self._faults.add(Obstacle.WRITES_REFUSED, write.kind, write.namespace, error, now):
-            self._news.append(Refused(write.path, error))
+        if (write.path, write.version) in self._refused_once:
+            is_new = self._faults.add(Obstacle.WRITES_REFUSED, write.kind, write.namespace, error, now)
+            if is_new:
+                self._news.append(Refused(write.path, error))
         self._refused_once.add((write.path, write.version))
 
     def next_deadline(self) -> float:
@@ -374,11 +377,12 @@ class ReporterCore:
         for namespace in self._throttle.by_priority(due, now):
             steps = self.view.steps
             wanted = self._wanted(namespace, now)
-            write = next((each for each in wanted if self._throttle.allows(each, now)), None)
+            write = next((candidate for candidate in wanted if self._throttle.allows(candidate, now)), None)
             self._throttle.planned(namespace, self.view.steps - steps, now)
             if write is not None:
                 self._throttle.sent(write, now)
-                self._removing.update([write.node] if write.is_removal else [])
+                if write.is_removal:
+                    self._removing[write.node] += 1
                 return write
             self._planned[namespace] = now + REPLAN_S
         return None
@@ -388,7 +392,9 @@ class ReporterCore:
 
         These writes have their own connection and rate limit, so that they never delay a write to a Pod.
         """
-        return self._publisher.take_write(now) if self._may_write(now) else None
+        if not self._may_write(now):
+            return None
+        return self._publisher.take_write(now)
 
     def _may_write(self, now: float) -> bool:
         current = self._started and now >= max(self._current_from.values())
@@ -410,15 +416,15 @@ class ReporterCore:
         """Return the most recent node failures that this replica has detected, for /status."""
         return tuple(
             ReportStatus(
-                node=each.node,
-                at=self._wall(each.at),
-                marked=len(each.marked),
-                marked_at=self._wall(each.first_mark_at) if each.first_mark_at is not None else "",
-                spared={str(reason): count for reason, count in each.spared.items()},
-                ending=each.ending or "",
-                ended_at=self._wall(each.ended_at) if each.ended_at is not None else "",
+                node=entry.node,
+                at=self._wall(entry.at),
+                marked=len(entry.marked),
+                marked_at=self._wall(entry.first_mark_at) if entry.first_mark_at is not None else "",
+                spared={str(reason): count for reason, count in entry.spared.items()},
+                ending=entry.ending or "",
+                ended_at=self._wall(entry.ended_at) if entry.ended_at is not None else "",
             )
-            for each in self._history
+            for entry in self._history
         )
 
     def _wake(self, now: float) -> None:
@@ -430,7 +436,7 @@ class ReporterCore:
 
     def _begin(self, node: str, now: float) -> None:
         pods = self._covered(
-            node, [pod for each in self.view.pods_on(node).values() for pod in each.values()]
+            node, [pod for of_namespace in self.view.pods_on(node).values() for pod in of_namespace.values()]
         )
         serving = [pod for pod in pods if (pod.ready or pod.mark) and self.view.memberships(pod)]
         reasons = Counter(
@@ -516,7 +522,8 @@ class ReporterCore:
             yield ObstacleStatus(Obstacle.API, f"it has no open watch of {' and '.join(closed)}")
         if self._policy_fault:
             yield ObstacleStatus(Obstacle.POLICY, self._policy_fault)
-        faults = {each.code: each for each in self._faults.find(now)}
+        lasting = self._faults.expire_and_list(now)
+        faults = {fault.code: fault for fault in lasting}
         unpublished = faults.pop(Obstacle.CANNOT_PUBLISH, None)
         yield from faults.values()
         if not self._started:

@@ -78,7 +78,7 @@ class Owner(Protocol):
 
     response_time: ResponseTime
 
-    def retry_decision(self, write: Write, now: float) -> RetryDecision:
+    def decide_retry(self, write: Write, now: float) -> RetryDecision:
         """Decide whether the write may be retried now."""
 
     def write_repeated(self, write: Write, now: float) -> None:
@@ -115,14 +115,18 @@ class Delivery:
         """Return whether a retry is due. If so, the caller connects anew, and calls `take_repeat` once connected."""
         if now >= self._give_up_at:
             self.give_up(now)
-        if now < self._repeat_at or not self._may_repeat(now):
+        if now < self._repeat_at:
+            return False
+        wanted = self._review_repeat(now)
+        if not wanted:
             return False
         self._repeat_at = math.inf
         return True
 
     def take_repeat(self, now: float) -> bool:
         """Return whether to retry the write on the newly opened connection. If so, the caller must send it at once."""
-        if not self._may_repeat(now):
+        wanted = self._review_repeat(now)
+        if not wanted:
             return False
         self._open += 1
         self._repeats += 1
@@ -165,16 +169,17 @@ class Delivery:
         """End the write with the status NO_ANSWER, unless it has already ended."""
         self._end(NO_ANSWER, now)
 
-    def _may_repeat(self, now: float) -> bool:
+    def _review_repeat(self, now: float) -> bool:
+        """Postpone the retry or end the delivery, unless a retry is wanted now. Returns whether one is."""
         if self.over:
             return False
-        retry_decision = self._owner.retry_decision(self.write, now)
-        if retry_decision is RetryDecision.WANTED and self._repeats < MAX_REPEATS:
+        decision = self._owner.decide_retry(self.write, now)
+        if decision is RetryDecision.WANTED and self._repeats < MAX_REPEATS:
             return True
         self._repeat_at = now + FIRST_PAUSE_S
-        if retry_decision is RetryDecision.REPLACED:
+        if decision is RetryDecision.REPLACED:
             self._end(HTTPStatus.CONFLICT, now)
-        elif retry_decision is RetryDecision.WITHDRAWN or not self._open:
+        elif decision is RetryDecision.WITHDRAWN or not self._open:
             self.give_up(now)
         return False
 

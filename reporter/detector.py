@@ -183,7 +183,7 @@ class Detector:
 
     def next_deadline(self) -> float:
         """When `step` has a request to send, apart from routine probes."""
-        return min([self.speakers.next_poll(), *(each.next_round for each in self._suspects.values())])
+        return min([self.speakers.next_poll(), *(suspect.next_round for suspect in self._suspects.values())])
 
     def step(self, reported: Collection[str], now: float) -> DetectorResult:
         """Queue the probes and speaker requests that are due, and return which nodes are dead or have recovered.
@@ -204,8 +204,11 @@ class Detector:
             if node in addresses and node not in down
         }
         routine = self.probes.routine({*down, *self._suspects}, now)
-        self.requests += [*routine, *self.speakers.ask((each.node for each in routine if not each.pod), now)]
-        self.requests += self.probes.control(self._own_node, now)
+        self.requests += [
+            *routine,
+            *self.speakers.ask((probe.node for probe in routine if not probe.pod), now),
+        ]
+        self.requests += self.probes.take_control_probe(self._own_node, now)
         dead = frozenset(
             node for node, suspect in self._suspects.items() if self._is_dead(node, suspect, now)
         )

@@ -169,7 +169,8 @@ class Reporter:
         try:
             async with network.speaker_client() as http, anyio.create_task_group() as asks:
                 while True:
-                    self._input, self._last_iteration = anyio.Event(), time.monotonic()
+                    self._input = anyio.Event()
+                    self._last_iteration = time.monotonic()
                     core.handle_timer(self._last_iteration)
                     for output in core.take_outputs():
                         match output:

@@ -61,12 +61,12 @@ def _of_votes(speakers: Speakers, nodes: list[str], unreachable: Collection[str]
     needed = speakers.needed
     found: dict[Obstacle, list[str]] = {}
     for node in nodes:
-        others = [each for each in voters if each.node != node]
-        credible = [each.member_list for each in others if node not in each.needs]
+        others = [voter for voter in voters if voter.node != node]
+        credible = [other.member_list for other in others if node not in other.needs]
         if len(credible) < needed:
             code = Obstacle.NO_SPEAKERS if len(credible) == len(others) else Obstacle.NO_QUORUM
             found.setdefault(code, []).append(node)
-        elif sum(node in each.alive or node in each.dead for each in credible) < needed:
+        elif sum(node in voter.alive or node in voter.dead for voter in credible) < needed:
             found.setdefault(Obstacle.NOT_IN_RING, []).append(node)
     messages = {
         Obstacle.NO_SPEAKERS: f"too few of the other speakers answer ({_errors(speakers)})",
@@ -112,8 +112,8 @@ class WriteFaults:
         """Clear the errors for this kind and namespace after a successful write."""
         self._series.pop((kind, namespace), None)
 
-    def find(self, now: float) -> list[ObstacleStatus]:
-        """Return the persistent write errors, with the latest message for each code, and drop expired ones.
+    def expire_and_list(self, now: float) -> list[ObstacleStatus]:
+        """Drop the expired write errors, and return the persistent ones, with the latest message for each code.
 
         Any error on the ConfigMap gets the code CANNOT_PUBLISH.
         """
@@ -150,15 +150,17 @@ class Obstacles:
 
         Returns the newly reported ones, and the codes of the resolved ones.
         """
-        self._since = {each.code: self._began(each, now) for each in found}
+        self._since = {obstacle.code: self._began(obstacle, now) for obstacle in found}
         before = self.shown
         shown = {}
-        for each in found:
-            grace_s = 0.0 if each.code in _AT_ONCE else GRACE_S
-            if nodes := [node for node, at in self._since[each.code].items() if now - at >= grace_s]:
-                shown[each.code] = ObstacleStatus(each.code, each.message, tuple(filter(None, nodes)))
+        for obstacle in found:
+            grace_s = 0.0 if obstacle.code in _AT_ONCE else GRACE_S
+            if nodes := [node for node, at in self._since[obstacle.code].items() if now - at >= grace_s]:
+                shown[obstacle.code] = ObstacleStatus(
+                    obstacle.code, obstacle.message, tuple(filter(None, nodes))
+                )
         self.shown = shown
-        new = [each for code, each in shown.items() if code not in before]
+        new = [obstacle for code, obstacle in shown.items() if code not in before]
         return new, [code for code in before if code not in shown]
 
     def _began(self, obstacle: ObstacleStatus, now: float) -> dict[str, float]:

@@ -121,7 +121,8 @@ class Probes:
         self._port = port
         self._rng = rng
         self._nodes: dict[str, _Node] = {}
-        self._controlled_at = self._intercepted_at = -math.inf
+        self._controlled_at = -math.inf
+        self._intercepted_at = -math.inf
 
     def set_nodes(self, addresses: Mapping[str, str]) -> None:
         """Replace the set of nodes to probe. `addresses` maps each node's name to its IP address."""
@@ -172,7 +173,7 @@ class Probes:
             entry.attempts = 0
             entry.failures = 0
 
-    def control(self, own_node: str, now: float) -> list[Probe]:
+    def take_control_probe(self, own_node: str, now: float) -> list[Probe]:
         """Return the probe of port 0 that detects an intercepting proxy, if it is due.
 
         It goes to the reporter's own node, so that it never appears on the network.
@@ -191,12 +192,13 @@ class Probes:
         """The routine probes that are due, except for the nodes in `but`."""
         found: list[Probe] = []
         due = [entry for name, entry in self._nodes.items() if name not in but and self._is_due(entry, now)]
-        for entry in sorted(due, key=lambda each: each.probed)[:NODES_AT_ONCE]:
+        for entry in sorted(due, key=lambda candidate: candidate.probed)[:NODES_AT_ONCE]:
             entry.known = {
                 probe: misses + 1 for probe, misses in entry.known.items() if misses < FORGET_MISSES
             }
             found += self._targets(entry, search=True)
-            entry.probed, entry.due = now, now + ROUTINE_S * self._rng.uniform(0.8, 1.0)
+            entry.probed = now
+            entry.due = now + ROUTINE_S * self._rng.uniform(0.8, 1.0)
             entry.attempts += 1
             entry.failures += all(entry.tried.values())
         return found
@@ -248,7 +250,7 @@ class Probes:
                 nodes.append(name)
             elif (entry.failures or name in suspects) and not self._reaches_pods(entry):
                 targets = chain.from_iterable(self._pods(name).values())
-                pods += [name] if any(self._view.pods[each.pod].ready for each in targets) else []
+                pods += [name] if any(self._view.pods[target.pod].ready for target in targets) else []
         return nodes, pods
 
     def _is_due(self, entry: _Node, now: float) -> bool:
@@ -280,14 +282,14 @@ class Probes:
         """Choose candidate Pods to probe, round-robin by namespace, the least recently tried first."""
         queues = [
             sorted(
-                (each for each in probes if each not in entry.known),
-                key=lambda each: entry.tried.get(each, 0),
+                (probe for probe in probes if probe not in entry.known),
+                key=lambda probe: entry.tried.get(probe, 0),
             )
             for group, probes in self._pods(entry.itself.node).items()
             if _has_room(known, group)
         ]
         entry.tried = {probe: entry.tried.get(probe, 0) for queue in queues for probe in queue}
-        queues = sorted(filter(None, queues), key=lambda queue: max(entry.tried[each] for each in queue))
+        queues = sorted(filter(None, queues), key=lambda queue: max(entry.tried[probe] for probe in queue))
         found = list(islice(filter(None, chain.from_iterable(zip_longest(*queues))), SEARCHED_PODS))
         entry.searches += 1
         entry.tried |= dict.fromkeys(found, entry.searches)
@@ -301,12 +303,12 @@ class Probes:
         """
         found = self._accepting(entry)
         if found.keys() <= {HOST}:
-            refusing = self._by_group(each for each in entry.known if each in entry.refusing)
+            refusing = self._by_group(probe for probe in entry.known if probe in entry.refusing)
             return refusing | found
         return found
 
     def _accepting(self, entry: _Node) -> dict[str, list[Probe]]:
-        return self._by_group(each for each in entry.known if each not in entry.refusing)
+        return self._by_group(probe for probe in entry.known if probe not in entry.refusing)
 
     def _by_group(self, probes: Iterable[Probe]) -> dict[str, list[Probe]]:
         """Group probes by `Probe.group`, keeping only those whose Pod is still an endpoint at the probed address.
@@ -327,15 +329,16 @@ class Probes:
         hostNetwork are probed only if they may be marked as not ready, or if there are no others.
         """
         found: dict[str, dict[str, Probe]] = {}
-        pods = (pod for each in self._view.pods_on(node).values() for pod in each.values())
+        pods = (pod for of_namespace in self._view.pods_on(node).values() for pod in of_namespace.values())
         for pod in sorted(pods, key=lambda pod: pod.host_network):
             needless = pod.host_network and pod.exempt is not None and found.keys() - {HOST}
             if needless or pod.exempt in (Spared.OPTED_OUT, Spared.VOLUME):
                 continue
             slices = sorted(
-                (each.slice for each in self._view.memberships(pod)), key=lambda each: bool(each.ports)
+                (membership.slice for membership in self._view.memberships(pod)),
+                key=lambda piece: bool(piece.ports),
             )
-            by_family = {each.address_type: each for each in slices}
+            by_family = {piece.address_type: piece for piece in slices}
             for address in pod.addresses:
                 if piece := by_family.get("IPv6" if ":" in address else "IPv4"):
                     probe = Probe(node, address, piece.port, pod.metadata.uid, _group(pod), bool(piece.ports))

@@ -146,7 +146,7 @@ class Publisher:
         self._under_way = self._wanted, dict(self._entries)
         return writes.publish(stored, self._wanted)
 
-    def retry_decision(self, write: Write, now: float) -> RetryDecision:
+    def decide_retry(self, write: Write, now: float) -> RetryDecision:
         """Decide whether an unanswered ConfigMap write may be retried.
 
         The write is cancelled if it contains an address that must no longer be published. It is not cancelled for
@@ -157,7 +157,9 @@ class Publisher:
             return RetryDecision.REPLACED
         self._plan()
         _, written = self._under_way or ({}, {})
-        if not all(_targets(each) <= _targets(self._entries.get(node, ())) for node, each in written.items()):
+        if not all(
+            _targets(entries) <= _targets(self._entries.get(node, ())) for node, entries in written.items()
+        ):
             if self._withdrawn is not None:
                 return RetryDecision.HELD
             self._withdrawn = write
@@ -213,7 +215,7 @@ def _targets(entries: Iterable[Entry]) -> set[tuple[str, str, int]]:
     The port is 0 for a Pod without hostNetwork, whose published port is used only for probes.
     """
     return {
-        (each.boot, each.address.address, port)
-        for each in entries
-        for port in (each.address.ports if each.address.host_network else (0,))
+        (entry.boot, entry.address.address, port)
+        for entry in entries
+        for port in (entry.address.ports if entry.address.host_network else (0,))
     }

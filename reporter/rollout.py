@@ -32,6 +32,8 @@ async def reason_to_wait(
         status = await status_at(pod.addresses[0])
         if isinstance(status, str):
             return f"it would replace {pod.metadata.name}, which may work ({status})"
-        if not any(each.code == Obstacle.NO_SPEAKERS and not each.nodes for each in status.obstacles):
+        if not any(
+            obstacle.code == Obstacle.NO_SPEAKERS and not obstacle.nodes for obstacle in status.obstacles
+        ):
             return f"it would replace {pod.metadata.name}, which reaches the speakers"
     return ""

@@ -25,7 +25,7 @@ class Selection:
         """Why a Pod that is an endpoint must not be marked; None if it may be."""
         if pod.exempt is not None:
             return pod.exempt
-        safe = all(self.has_other_endpoint(each.slice) for each in self._view.memberships(pod))
+        safe = all(self.has_other_endpoint(membership.slice) for membership in self._view.memberships(pod))
         return None if safe else Spared.LAST_ENDPOINT
 
     def has_other_endpoint(self, piece: Slice) -> bool:

@@ -30,7 +30,9 @@ async def deliver(delivery: Delivery, first: ApiClient, connections: Connections
         try:
             await client.patch(write.path, write.body, msgspec.Raw, write.content_type)
         except ClusterError as error:
-            status, text, retry_after_s = error.status, str(error), error.wait_s
+            status = error.status
+            text = str(error)
+            retry_after_s = error.wait_s
         answered |= client is first and status != NO_ANSWER
         now = time.monotonic()
         delivery.receive(status, now, error=text, retry_after_s=retry_after_s, took_s=now - sent_at)

@@ -63,7 +63,8 @@ class _Endpoints:
 
     def remove(self, piece: Slice) -> None:
         name = piece.metadata.name
-        if self.waiting.pop(name, None) is not None:
+        if name in self.waiting:
+            del self.waiting[name]
             return
         self.size -= piece.size
         _remove(self.by_service, (piece.service, piece.address_type), name)
@@ -132,8 +133,10 @@ class ClusterView:
             for address in old.addresses:
                 if old.host_network:
                     _remove(self._node_addresses, address, meta.uid)
-                elif others := self._pod_addresses.pop(address) - 1:
-                    self._pod_addresses[address] = others
+                else:
+                    others = self._pod_addresses.pop(address) - 1
+                    if others:
+                        self._pod_addresses[address] = others
         if new is not None:
             meta = new.metadata
             self.pods[meta.uid] = new
@@ -195,7 +198,7 @@ class ClusterView:
         """Return the indexed EndpointSlices that list a Pod, even those of Services with publishNotReadyAddresses."""
         endpoints = self._endpoints.get(pod.metadata.namespace)
         found = endpoints.by_pod.get(pod.metadata.uid, {}) if endpoints else {}
-        return [each.slice for each in found.values()]
+        return [membership.slice for membership in found.values()]
 
     def memberships(self, pod: Pod) -> list[Membership]:
         """Return the EndpointSlices in which a Pod's endpoint follows the Pod's readiness.
@@ -209,11 +212,13 @@ class ClusterView:
             return []
         found = endpoints.by_pod.get(uid, {})
         self.steps += len(found)
-        return [each for each in found.values() if each.slice.service not in self._publishing]
+        return [
+            membership for membership in found.values() if membership.slice.service not in self._publishing
+        ]
 
     def has_sticky_sessions(self, pod: Pod) -> bool:
         """Whether the Pod is an endpoint of a Service with sticky sessions."""
-        return any(each.slice.service in self._sticky for each in self.memberships(pod))
+        return any(membership.slice.service in self._sticky for membership in self.memberships(pod))
 
     def ready_beside(self, piece: Slice) -> Iterator[Pod]:
         """Yield the Pods that are ready endpoints of the Service of the EndpointSlice `piece`, in its address family.
@@ -221,9 +226,9 @@ class ClusterView:
         `piece` must be in this cache's index.
         """
         namespace = piece.metadata.namespace
-        for each in self._endpoints[namespace].by_service[piece.service, piece.address_type].values():
-            self.count_scan(each)
-            for uid, state in each.endpoints():
+        for sibling in self._endpoints[namespace].by_service[piece.service, piece.address_type].values():
+            self.count_scan(sibling)
+            for uid, state in sibling.endpoints():
                 if state == READY and (pod := self.pod_in(namespace, uid)) is not None:
                     yield pod
 

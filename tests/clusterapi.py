@@ -74,7 +74,8 @@ class ClusterApi(ThreadingHTTPServer):
             items = self.lists[kind] if given else getattr(self, f"_{kind}")(query)
             if given and "/namespaces/" in path:
                 items = [each for each in items if each["metadata"]["namespace"] == path.split("/")[-2]]
-            start, limit = int(query.get("continue", 0)), int(query["limit"])
+            start = int(query.get("continue", 0))
+            limit = int(query["limit"])
             more = str(start + limit) if start + limit < len(items) else ""
             return {"metadata": {"continue": more}, "items": items[start : start + limit]}
         component, _, node = path.split("/")[6].partition(":")[0].partition("-")

@@ -421,7 +421,8 @@ RIGHT = (
 """Every field, in the spellings that people use."""
 
 _PEER = "myASN: 64512, peerASN: 64500, peerAddress: 198.18.0.1"
-_A, _B = "{key: a, operator: Exists}", "{key: b, operator: Exists}"
+_A = "{key: a, operator: Exists}"
+_B = "{key: b, operator: Exists}"
 SPELLINGS = (
     ("IPAddressPool", r'addresses: ["198.18.0.1-198.18.0.9\n"]', "addresses: [198.18.0.1-198.18.0.9]"),
     ("IPAddressPool", r'addresses: ["198.18.0.1\t-\u00a0198.18.0.9"]', "addresses: [198.18.0.1-198.18.0.9]"),

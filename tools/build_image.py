@@ -337,7 +337,7 @@ def workplace() -> Iterator[Path]:
 def inputs(platform: str, bases: Mapping[str, Path]) -> str:
     """A digest of all that a platform's image is built from: its bases, this file, and what .dockerignore admits."""
     digest = hashlib.sha256(
-        repr([(bases[one].name, bases[one].stat().st_mtime_ns) for one in (HOST, platform)]).encode()
+        repr([(base.name, base.stat().st_mtime_ns) for base in (bases[HOST], bases[platform])]).encode()
     )
     lines = (ROOT / ".dockerignore").read_text(encoding="utf-8").splitlines()
     for name in ("Dockerfile", "tools/build_image.py", *(line[1:] for line in lines if line.startswith("!"))):
@@ -378,7 +378,7 @@ def build(source: str, archives: Mapping[str, Path]) -> None:
                 say(f"{archive} is up to date (delete this file to build it again)")
                 continue
             volumes = volumes or pip_volumes(work / "pip", pip_settings(ask_pip(work)), os.environ)
-            loaded = {one: load_base(buildah, bases[one], one) for one in {HOST, platform}}
+            loaded = {needed: load_base(buildah, bases[needed], needed) for needed in {HOST, platform}}
             arguments = {
                 "BASE": loaded[platform],
                 "BUILD_BASE": loaded[HOST],

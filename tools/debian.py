@@ -127,7 +127,7 @@ def write_starter(root: Path, program: Path, library: str, prefix: str = "") -> 
 
 def find(root: Path, *patterns: str) -> Path:
     """The first match below /usr or else /, relative to `root`. Raises PackageError."""
-    for pattern in (*(f"usr/{each}" for each in patterns), *patterns):
+    for pattern in (*(f"usr/{path}" for path in patterns), *patterns):
         if found := sorted(root.glob(pattern)):
             return found[0].relative_to(root)
     raise PackageError(f"Debian's packages have no {' or '.join(patterns)}")

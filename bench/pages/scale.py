@@ -42,7 +42,8 @@ def _by_size(found: Found, part: str) -> dict[int, Sequence[Run]]:
 
 def measured(found: Found) -> list[str]:
     """The table of the clusters with stubs, and that of the rolling update."""
-    crowds, updates = _by_size(found, "stubs"), _by_size(found, "update")
+    crowds = _by_size(found, "stubs")
+    updates = _by_size(found, "update")
     rows = [[what, *(_cell(runs, step, form) for runs in crowds.values())] for step, what, form in _ROWS]
     rolled = [
         [str(size), run.step, *(_cell([run], run.step, form) for form in _UPDATE.values())]

@@ -96,7 +96,8 @@ def _measure(cluster: str, logs: Path, directory: Path, measured: str, options: 
             figures = {name: round(value, 3) for name, value in measure().items()}
         except Exception as error:  # noqa: BLE001 - the later steps still run
             traceback.print_exc()
-            code, failure = 1, str(error) or repr(error)
+            code = 1
+            failure = str(error) or repr(error)
         results.record(
             directory,
             cluster,

@@ -60,7 +60,8 @@ class Clients:
 
     async def run(self, addresses: Sequence[str]) -> None:
         async with asyncio.TaskGroup() as tasks:
-            for address in (held := [*addresses] * _HELD_AN_ADDRESS):
+            held = [*addresses] * _HELD_AN_ADDRESS
+            for address in held:
                 tasks.create_task(self.connection("held", address, math.inf))
                 await asyncio.sleep(_REQUEST_EVERY_S / len(held))
             print("ready", flush=True)

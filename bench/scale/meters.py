@@ -35,7 +35,8 @@ def cpu_s(site: Site) -> Counter[str]:
     used = Counter()
     for entry in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
-            pid, parent = int(entry.name), int(stat_fields(int(entry.name))[1])
+            pid = int(entry.name)
+            parent = int(stat_fields(int(entry.name))[1])
             if node := nodes.get(pid) or nodes.get(parent):
                 # The clock of clock_getcpuclockid(3). /proc counts only in steps of 10 ms.
                 used[node] += time.clock_gettime(~pid << 3 | 2)

@@ -250,7 +250,8 @@ class Site:
 
     def stop_speaker(self, node: str) -> None:
         """Delete a speaker's Pod, and end its process as a kubelet does."""
-        pod, process = self._pods.pop(node), self.speakers.pop(node)
+        pod = self._pods.pop(node)
+        process = self.speakers.pop(node)
         deleted = self.call("DELETE", f"{_PODS}/{pod}")
         process.terminate()
         with contextlib.suppress(subprocess.TimeoutExpired):

@@ -179,7 +179,8 @@ def out_of_turn(
             asked[frame.to, frame.sender] = frame.at
         elif frame.kind == "announcement" and frame.sender in vips and since <= frame.at <= until:
             at = asked.pop((frame.mac, frame.sender), None)
-            if frame.sender not in due.setdefault(frame.mac, {}):
+            due.setdefault(frame.mac, {})
+            if frame.sender not in due[frame.mac]:
                 due[frame.mac][frame.sender] = float("-inf") if at is None else at + ASKED_S
             elif at is not None:
                 continue
@@ -188,7 +189,8 @@ def out_of_turn(
     passed: Counter[tuple[str, str]] = Counter()
     for frame in said:
         waiting = due[frame.mac]
-        if waiting.pop(frame.sender, None) is None:
+        was_due = waiting.pop(frame.sender, None)
+        if was_due is None:
             overdue = [(frame.mac, vip) for vip, at in waiting.items() if at <= frame.at]
             passed.update(overdue)
             count += any(passed[each] > batch for each in overdue)

@@ -351,13 +351,16 @@ class ReconnectingClient(Client):
                             pod, peer = await self._exchange(sock)
                             opened.set()
                             now = time.monotonic()
-                            longest, answered, error = max(longest, now - answered), now, ""
+                            longest = max(longest, now - answered)
+                            answered = now
+                            error = ""
                             limit.reschedule(now + self._hang_s)
                             await asyncio.sleep(_BUSY_INTERVAL_S)
                 except OSError as failure:
                     if not opened.is_set():
                         raise
-                    resets, error = resets + 1, _reason(failure)
+                    resets += 1
+                    error = _reason(failure)
             await asyncio.sleep(_BUSY_INTERVAL_S)
         if resets:
             self.record("connection", port, busy, pod, peer, longest, error, time.monotonic())

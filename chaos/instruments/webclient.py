@@ -138,9 +138,11 @@ class _Sender:
     async def _exchange(self, *, new: bool) -> tuple[str, str]:
         loop = asyncio.get_running_loop()
         with contextlib.ExitStack() as stack:
-            sock = stack.enter_context(socket.socket(self._family) if new else self._idle.popleft())
             if new:
+                sock = stack.enter_context(socket.socket(self._family))
                 await self._connect(sock)
+            else:
+                sock = stack.enter_context(self._idle.popleft())
             if self._client.token:
                 return await self._exchange_by_tls(sock), ""
             await loop.sock_sendall(sock, self._text + self._cookie + b"\r\n")

@@ -435,7 +435,9 @@ async def running_site(
     async with await _lab(variant, api_in_client=api_in_client, released_image=install_chart is None) as lab:
         if variant.layout:
             await layouts.arrange(lab, variant.layout)
-        way, family, names = None, variant.family, (*SERVICES, SPARE)
+        way = None
+        family = variant.family
+        names = (*SERVICES, SPARE)
         if routed:
             protected = variant.announce == "next-hops"
             way = Way(lab, Routing(protected=protected, bfd=not protected), family)
@@ -518,7 +520,7 @@ async def _taint(lab: Lab, nodes: Iterable[str], taints: Sequence[Mapping[str, s
 async def _owner(stage: Stage, addresses: Sequence[str]) -> str:
     async def agreed() -> str | None:
         owners = {view.owner(addresses[0]) for view in (await stage.statuses(stage.nodes)).values()}
-        return owners.pop() if len(owners) == 1 else None
+        return next(iter(owners)) if len(owners) == 1 else None
 
     return str(await stage.lab.wait(agreed, WITHIN_S, f"an owner of {addresses[0]}"))
 

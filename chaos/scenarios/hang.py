@@ -68,7 +68,8 @@ async def _random(stage: Stage, node: str) -> float:
     first = None
     left = RANDOM_FOR_S
     while left > 0:
-        seconds, pause = rng.uniform(0.2, 1.5), rng.uniform(0.3, 2.0)
+        seconds = rng.uniform(0.2, 1.5)
+        pause = rng.uniform(0.3, 2.0)
         parts = rng.choice((_SPEAKER, _RESPONDER, _BOTH))
         # The previous stall may have ended the speaker, and its restart may still be pending.
         with suppress(LabError):

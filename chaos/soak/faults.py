@@ -93,7 +93,8 @@ async def _heavy_loss(site: Site, step: Step) -> None:
 
 async def _partition(site: Site, step: Step) -> None:
     nodes = step.target.split(",")
-    inside, outside = _ports(site, nodes), _ports(site, [each for each in NODES if each not in nodes])
+    inside = _ports(site, nodes)
+    outside = _ports(site, [each for each in NODES if each not in nodes])
     ways = {"out": f"iifname {inside} oifname {outside}", "in": f"iifname {outside} oifname {inside}"}
     rules = [f"{match} drop" for way, match in ways.items() if step.kind in (way, "both")]
     await _filter(site, step.seconds, "bridge", forward="; ".join(rules))

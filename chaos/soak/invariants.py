@@ -197,7 +197,8 @@ async def traffic(site: Site, view: View) -> AsyncIterator[str]:
 
 async def commands(site: Site, view: View) -> AsyncIterator[str]:
     """`vipring status` has no finding. It and `vipring plan --live` name the real owners and routes."""
-    status, plan = await site.vipring("status"), await site.vipring("plan", "--live")
+    status = await site.vipring("status")
+    plan = await site.vipring("plan", "--live")
     for each in status["findings"]:
         if (each["id"], each["severity"]) not in _CAUSED_BY_THE_SOAK:
             yield f"status finds {each['id']} of {each['object']}: {each['cause']}"
@@ -264,7 +265,7 @@ class Checker:
         while True:
             waited_s = time.monotonic() - began
             last = waited_s > SETTLE_S
-            found = await self._violations(checks, every=last)
+            found = await self._run_checks(checks, every=last)
             if last or not found:
                 self._reported.update(each for each in found if not each.startswith("unreadable"))
                 return found
@@ -272,7 +273,7 @@ class Checker:
             self.waited_for[check] = f"after {waited_s:.0f} s: {text}"
             await anyio.sleep(2)
 
-    async def _violations(self, checks: Collection[Check], *, every: bool) -> list[str]:
+    async def _run_checks(self, checks: Collection[Check], *, every: bool) -> list[str]:
         found: list[str] = []
         try:
             view = await self.look()

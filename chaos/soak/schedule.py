@@ -46,7 +46,8 @@ def draw(seed: int, number: int, *, routed: bool) -> Round:
     steps = []
     for name in rng.choices(list(ACTIONS), weights, k=rng.randint(*_STEPS)):
         action = ACTIONS[name]
-        kind, target = rng.choice(action.kinds), rng.choice(targets[action.target])
+        kind = rng.choice(action.kinds)
+        target = rng.choice(targets[action.target])
         seconds = rng.uniform(*rng.choice(_DURATIONS_S)) if action.lasts else 0.0
         steps.append(Step(round(at, 1), name, kind, target, round(seconds, 1)))
         at += rng.choice((0, 1, 3)) * rng.random()

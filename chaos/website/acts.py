@@ -167,7 +167,8 @@ async def return_after_refusals(site: Site, *, node: str, seconds: float) -> Res
     """`link_cut`, while a Pod on another node calls the own address of the node's marked Pod."""
     await site.start_afresh()
     await site.settled()
-    caller, callee = await site.pod(CALLER, site.lab.nodes[-1]), await site.pod(APP, node)
+    caller = await site.pod(CALLER, site.lab.nodes[-1])
+    callee = await site.pod(APP, node)
     direct = Client("direct", callee.status.pod_ip, APP_PORT)
     async with clients.running(site.lab.run_dir, {"pod": (entrance(caller), [direct])}) as running:
         result = await link_cut(site, node=node, seconds=seconds)

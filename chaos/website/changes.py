@@ -47,7 +47,8 @@ class Changes:
 
     def see_pod(self, pod: Object, at: float) -> None:
         """Take a Pod from a list or an event."""
-        meta, status = pod["metadata"], pod["status"]
+        meta = pod["metadata"]
+        status = pod["status"]
         ready: Object = next((one for one in status.get("conditions", ()) if one["type"] == "Ready"), {})
         state: State = "ready" if ready.get("status") == "True" else "unready"
         if state == "unready" and ready.get("reason") == MARK:
@@ -73,7 +74,8 @@ class Changes:
         key = change.pod, change.slice
         before = self.last.get(key)
         if before is None:
-            self.first[key] = self.last[key] = change
+            self.first[key] = change
+            self.last[key] = change
         elif before._replace(at=change.at) != change:
             self.log.append(change)
             self.last[key] = change

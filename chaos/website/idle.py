@@ -69,7 +69,8 @@ async def _connections(site: Site) -> dict[Path, Connection]:
     services = {app: await site.cluster_ip(app) for app in (APP, CALLER)}
     found = {}
     for source, node in itertools.permutations(site.lab.nodes, 2):
-        app, spared = await site.pod(APP, node), await site.pod(CALLER, node)
+        app = await site.pod(APP, node)
+        spared = await site.pod(CALLER, node)
         to = {
             Target.CLUSTER_IP: Connection("", "idle", services[APP], tied_to=app.metadata.name),
             Target.POD: Connection("", "idle", app.status.pod_ip, APP_PORT, app.metadata.name),

@@ -214,7 +214,8 @@ class Site:
         """Wait until every node serves the website, and the reporters have had PROBING_S without an obstacle."""
         await self.boot()
         await self.stage.ring_is(self.lab.nodes, WITHIN_S)
-        problem, since = "", time.monotonic()
+        problem = ""
+        since = time.monotonic()
 
         async def at_rest() -> bool:
             nonlocal problem, since
@@ -353,7 +354,9 @@ async def _plan_addresses(layout: Layout, names: Sequence[str]) -> tuple[dict[st
     for owner, services in wanted.items():
         planned = await planned_owners.services_of_one(nodes, len(services), layout.family, owner=owner)
         found |= {name: address for name, (address,) in zip(services, planned.values(), strict=True)}
-    return {name: found.pop(name) for name in names}, found
+    named = {name: found[name] for name in names}
+    others = {name: address for name, address in found.items() if name not in named}
+    return named, others
 
 
 async def _install_website(site: Site, traefik: Path) -> None:

@@ -17,7 +17,9 @@ from tests.unit.pages import ROOT
 NODES = ("n1", "n2", "n3")
 PARTS = {"speaker": NODES, "controller": NODES[:1], "reporter": NODES[:2]}
 """The nodes on which a generated `Cluster` has each part."""
-POOL, EXAMPLE_ADDRESS, FRONT_ADDRESS = "198.19.1.1-198.19.1.9", "198.19.1.1", "198.19.1.2"
+POOL = "198.19.1.1-198.19.1.9"
+EXAMPLE_ADDRESS = "198.19.1.1"
+FRONT_ADDRESS = "198.19.1.2"
 HOST = "shop.example.com"
 _NAME = "app.kubernetes.io/name"
 _READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
@@ -114,7 +116,8 @@ def _traefik(cluster: Advised, namespace: str, values: dict) -> None:
     volumes = [{"name": "data", "emptyDir": {}}]
     mounts = [{"name": "data", "mountPath": "/data"}]
     extra = values.pop("volumes", [])
-    if values.pop("providers", None):
+    providers = values.pop("providers", None)
+    if providers:
         flags.append("--providers.file.directory=/etc/traefik/dynamic")
         extra.append({"name": "file-provider", "type": "configMap", "mountPath": "/etc/traefik/dynamic"})
     for each in extra:
@@ -154,7 +157,8 @@ def k3s(cluster: Advised, text: str) -> None:
 
 def ingress_nginx(cluster: Advised, text: str) -> None:
     (values,) = values_in(examples(text)).values()
-    flags = [f"--{name}={value}" for name, value in values.pop("extraArgs").items()]
+    arguments = values.pop("extraArgs")
+    flags = [f"--{name}={value}" for name, value in arguments.items()]
     pod = {
         "containers": [{"args": flags}],
         "topologySpreadConstraints": values.pop("topologySpreadConstraints"),

@@ -136,7 +136,8 @@ def test_the_values_change_the_rules(helm: Helm) -> None:
         "VipringNoLeader",
         *(f"MetalLBAddressPoolUsage{percent}Percent" for percent in (50, 75, 85, 95)),
     }
-    bgp, usage = found["MetalLBBGPSessionDown"], found["MetalLBAddressPoolUsage50Percent"]
+    bgp = found["MetalLBBGPSessionDown"]
+    usage = found["MetalLBAddressPoolUsage50Percent"]
     assert bgp["labels"] == {"severity": "page", "team": "net", "finding": "BgpSessionDown"}
     assert bgp["annotations"]["runbook_url"] == "https://wiki.example/trouble#bgpsessiondown"
     assert r'{pool!~"one\\.ip|dns"}' in found["MetalLBAddressPoolExhausted"]["expr"]

@@ -11,7 +11,8 @@ from tests.chart.rendered import job_of, rights, with_plain_labels
 from vipring.daemon.flags import parse_reporter
 
 PLAIN = objects((MANIFESTS / "reporter.yaml").read_text())
-POLICY, BINDING = "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"
+POLICY = "ValidatingAdmissionPolicy"
+BINDING = "ValidatingAdmissionPolicyBinding"
 MONITORED = {"serviceAccount": "prometheus", "namespace": "monitoring"}
 
 

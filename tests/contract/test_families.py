@@ -11,7 +11,9 @@ from tests.contract.client import Api, Obj, service
 
 pytestmark = pytest.mark.slow(seconds=1)
 
-SINGLE, PREFER, REQUIRE = "SingleStack", "PreferDualStack", "RequireDualStack"
+SINGLE = "SingleStack"
+PREFER = "PreferDualStack"
+REQUIRE = "RequireDualStack"
 FOUR = ["IPv4"]
 SIX = ["IPv6"]
 BOTH = ["IPv4", "IPv6"]

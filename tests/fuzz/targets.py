@@ -142,7 +142,8 @@ class Lzw(Target):
 
     @override
     def run(self, script: Script) -> str:
-        whole, in_pieces = self._taken(script[0], len(script[0]) or 1), self._taken(script[0], 7)
+        whole = self._taken(script[0], len(script[0]) or 1)
+        in_pieces = self._taken(script[0], 7)
         assert whole == in_pieces
         return whole if isinstance(whole, str) else f"{len(whole).bit_length()} bits of size"
 

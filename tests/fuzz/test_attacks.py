@@ -111,7 +111,7 @@ class Timed(PendingProbes):
         self._over = float("inf")
         self._caught_up = anyio.Event()
 
-    async def lost(self) -> int:
+    async def count_lost(self) -> int:
         """How many questions asked before this moment get no answer: wait until a later one has its answer."""
         self._over = time.monotonic()
         await self._caught_up.wait()
@@ -142,7 +142,8 @@ def timed(ring: Ring, name: str, process: int) -> Timed:
     lane = ring._node._lane
     assert lane is not None
     made = Timed(ring._node._context, name, process)
-    lane._probes = lane.monitor._pinger._probes = lane._healing._probes = made
+    for user in (lane, lane.monitor._pinger, lane._healing):
+        user._probes = made
     return made
 
 
@@ -182,7 +183,7 @@ async def test_a_flood_under_a_wrong_key_leaves_acks_to_real_members_in_time() -
             lanes = timed(b, "a", flooded.pid), timed(c, "a", flooded.pid)
             sent = await flood(port)
             with anyio.fail_after(PATIENCE_S):
-                lost = sum([await lane.lost() for lane in lanes])
+                lost = sum([await lane.count_lost() for lane in lanes])
                 await flooded.stdin.send(b"\n")
                 told = json.loads(await line_of(flooded))
             took = [seconds for lane in lanes for seconds in lane.took]

@@ -8,7 +8,10 @@ import socket
 import struct
 from contextlib import suppress
 
-OPEN, UPDATE, NOTIFICATION, KEEPALIVE = 1, 2, 3, 4
+OPEN = 1
+UPDATE = 2
+NOTIFICATION = 3
+KEEPALIVE = 4
 HOLD_S = 90
 
 
@@ -57,7 +60,8 @@ class Session:
                 if kind in (OPEN, KEEPALIVE):
                     writer.write(message(KEEPALIVE))
                 if kind == KEEPALIVE and sending is None:
-                    self.up, sending = True, asyncio.create_task(self.send_routes(writer, local))
+                    self.up = True
+                    sending = asyncio.create_task(self.send_routes(writer, local))
         finally:
             if sending is not None:
                 sending.cancel()

@@ -5,7 +5,9 @@ import msgpack
 from gossip.outputs import RemoteState, UserMessage
 from gossip.shell import Ring
 
-LEAVE, JOIN, STATE = 0, 1, 2
+LEAVE = 0
+JOIN = 1
+STATE = 2
 PASSED_ON = (0, 1, 3, 4)
 """Leave intent, join intent, user event, query."""
 

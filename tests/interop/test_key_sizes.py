@@ -20,7 +20,8 @@ from tests.interop.peers import Memberlist, Ours, Peer, build
 pytestmark = [pytest.mark.interop, pytest.mark.timeout(300), pytest.mark.alone]
 
 SECRET = b"MDEyMzQ1Njc4OWFiY2RlZg"
-LONG, SHORT = derive_key(SECRET, 32), derive_key(SECRET, 16)
+LONG = derive_key(SECRET, 32)
+SHORT = derive_key(SECRET, 16)
 ASSEMBLED_S = 10.0
 """Sooner than the first regular exchange of state could mend it."""
 CALM_S = 12.0

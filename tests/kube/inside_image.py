@@ -22,7 +22,8 @@ import typer.main
 from announcer.child.start import spawn
 from vipring import cli, manual
 
-SIOCSIFFLAGS, IFF_UP = 0x8914, 1
+SIOCSIFFLAGS = 0x8914
+IFF_UP = 1
 
 
 def modules_load() -> None:

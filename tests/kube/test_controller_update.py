@@ -27,7 +27,8 @@ from tests.kube.metallb_chart import crd
 
 NUMBERS = itertools.count()
 QUICK = ("--no-hooks", "--set=crds.enabled=false")
-OLD, NEW = "v0.2.0", "next"
+OLD = "v0.2.0"
+NEW = "next"
 SLOW = pytest.mark.slow(seconds=10)
 
 

@@ -82,7 +82,8 @@ async def test_a_flush_moves_the_addresses_and_a_restart_of_kube_proxy_does_not(
         async def named():
             return await faults(site.lab) == (1, [("KubeProxyRulesLost", site.owner)])
 
-        began, moves = time.monotonic(), await last_moves(site)
+        began = time.monotonic()
+        moves = await last_moves(site)
         for _ in range(RESTARTS):
             await restart_kube_proxy(site)
         assert await failures(began) == []

@@ -97,7 +97,8 @@ def test_one_run_installs_all_and_later_ones_keep_the_key(kubectl, vipring):
     assert (images(kubectl), key(kubectl)) == ({f"{IMAGE}.1"}, before)
 
     blind = vipring("manifests", "--image", f"{IMAGE}.2", "-n", HOME, "--offline", "--json").stdout
-    secret, blind = only(blind, "Secret"), only(blind, "Secret", "DaemonSet", "Deployment")
+    secret = only(blind, "Secret")
+    blind = only(blind, "Secret", "DaemonSet", "Deployment")
     server_side = ("apply", "--server-side", "--force-conflicts", "-f", "-")
     assert "the object has been modified" in kubectl("apply", "-f", "-", stdin=blind, fails=True)
     assert "the object has been modified" in kubectl(*server_side, stdin=secret, fails=True)

@@ -22,7 +22,8 @@ from tests.unit.vipring.migrate.installations import thing
 
 pytestmark = [pytest.mark.slow(seconds=30), pytest.mark.anyio]
 
-(EARLIER_IMAGE,) = EARLIER = released.images(released.LATEST)
+EARLIER = released.images(released.LATEST)
+(EARLIER_IMAGE,) = EARLIER
 
 
 class Tools:

@@ -30,7 +30,8 @@ SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
 EVENTS = "/api/v1/namespaces/default/events"
 MAP = writes.config_map_path(NAMESPACE)
 NAMES = (f"thing-{number}" for number in itertools.count())
-THEN, NOW = "2020-01-01T00:00:00Z", "2020-01-02T00:00:00Z"
+THEN = "2020-01-01T00:00:00Z"
+NOW = "2020-01-02T00:00:00Z"
 OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "uid": "1", "controller": True}
 BOOT = "0a3f6c1e-5b7d-4e29-8c41-9d2b7f60e5a8"
 (MARK,) = writes.mark(Pod(), boot=BOOT, node_since=THEN, wall=NOW).body["status"]["conditions"]

@@ -24,13 +24,15 @@ from chaos.lab.apiserver.faults import Faults
 from tests.lab.support.processes import Process, Stage, members, network
 from tests.namespaces import ISOLATED
 
-REQUESTS, PER_S = 5000, 500
+REQUESTS = 5000
+PER_S = 500
 THREADS = 25
 """Each abandons a request when its next one is due, which is after 50 ms."""
 GROWTH_MB = 10.0
 PROBE_TIMEOUT_S = 2.0
 """As in the manifests."""
-CLIENT, SPEAKER = "198.18.0.14", "198.18.0.11"
+CLIENT = "198.18.0.14"
+SPEAKER = "198.18.0.11"
 HTTPS_PORT = 9120
 PROBES = ("/healthz", "/readyz", "/metrics")
 COMMON = (*PROBES, "/status")

@@ -12,7 +12,8 @@ from chaos.stage import Stage, until
 from speaker.boot.serviceproxy import VARIABLE
 from tests.lab.support.services import SETTINGS
 
-LOCAL, CLUSTER_IP = "198.18.1.1", "198.18.2.1"
+LOCAL = "198.18.1.1"
+CLUSTER_IP = "198.18.2.1"
 REFUSED = f"ip daddr {CLUSTER_IP} tcp dport 443 counter reject with tcp reset"
 """As by a gateway, to which the SYNs go while the node has no proxy."""
 

@@ -10,7 +10,8 @@ from chaos.lab.node.uptime import FRESH_BOOTS
 from chaos.stage import Stage, until
 from tests.lab.support.services import SETTINGS
 
-WEB, LOCAL = "198.18.1.1", "198.18.1.2"
+WEB = "198.18.1.1"
+LOCAL = "198.18.1.2"
 NOBODY = "198.18.0.250"
 """Without any route, the lab's default router would forward to the Pods."""
 
@@ -42,7 +43,8 @@ async def test_a_booted_node_takes_only_what_no_other_can_serve_until_it_reaches
         async def route_to_pods(via):
             await run(lab, "n2", ["ip", "route", "replace", str(other.pod_network), "via", str(via)])
 
-        pod, local = install.echo_pod("n2"), install.echo_service("local", LOCAL)
+        pod = install.echo_pod("n2")
+        local = install.echo_service("local", LOCAL)
         pod["metadata"]["labels"]["only"] = "here"
         local["spec"] |= {"selector": {"only": "here"}, "externalTrafficPolicy": "Local"}
         await lab.apply(install.manifest("namespace.yaml"))

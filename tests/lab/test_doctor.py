@@ -68,7 +68,8 @@ async def eventually(ask, holds, pause_s=0.5, within_s=WITHIN_S):
     answer = None
     with anyio.move_on_after(within_s):
         while True:
-            if holds(answer := await ask()):
+            answer = await ask()
+            if holds(answer):
                 return answer
             await anyio.sleep(pause_s)
     raise AssertionError(f"not within {within_s} s; last: {answer}")

@@ -21,7 +21,8 @@ from chaos.lab.routers.router import Router
 from tests.lab.support.services import SETTINGS, SOON_S, ready_on, service, visitors, wait
 
 pytestmark = [pytest.mark.timeout(120), pytest.mark.slow(seconds=25)]
-WEB, ECHO = str(ROUTED_POOL[7]), str(ROUTED_POOL[8])
+WEB = str(ROUTED_POOL[7])
+ECHO = str(ROUTED_POOL[8])
 NODES = ("n1", "n2")
 
 

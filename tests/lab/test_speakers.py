@@ -30,7 +30,8 @@ async def both_announce_one_address(stage: Stage) -> tuple[str, int, int]:
         ip = await stage.ip("web")
         if ip is None:
             return None
-        first, second = vip(await stage.status(1), ip), vip(await stage.status(2), ip)
+        first = vip(await stage.status(1), ip)
+        second = vip(await stage.status(2), ip)
         if not first or first.get("owner") is None or first["owner"] != second.get("owner"):
             return None
         owner = int(first["owner"][1:])

@@ -26,7 +26,9 @@ from tests.timeline_judge import Frame, Judge, Truth
 
 pytestmark = pytest.mark.alone
 
-APART_S, WITHIN_S, WRONG_CLOCK_S = 1.0, 0.25, 3600.0
+APART_S = 1.0
+WITHIN_S = 0.25
+WRONG_CLOCK_S = 3600.0
 WITNESS_AGE_S = 5.5
 SERVICES = [f"echo-{number}" for number in range(1, 13)]
 

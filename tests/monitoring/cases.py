@@ -8,11 +8,15 @@ PEER = "198.18.0.1:179"
 NODES = tuple(f"n{number:02}" for number in range(1, 13))
 ALL = (*NODES, "c1", "c2")
 VIP = 'service="default/web",ip="198.18.1.0"'
-LOADED, STALE = "metallb_k8s_client_config_loaded_bool", "metallb_k8s_client_config_stale_bool"
+LOADED = "metallb_k8s_client_config_loaded_bool"
+STALE = "metallb_k8s_client_config_stale_bool"
 BGP, BFD = (f'metallb_{name}_session_up{{peer="{PEER}"}}' for name in ("bgp", "bfd"))
 IN_USE = 'metallb_allocator_addresses_in_use_total{pool="lan"}'
-READY, LEADS = "vipring_speaker_ready", "vipring_controller_at_work"
-API, MISSES, LINKS = "vipring_api_connected", "vipring_speakers_not_reached", "vipring_links_not_proven"
+READY = "vipring_speaker_ready"
+LEADS = "vipring_controller_at_work"
+API = "vipring_api_connected"
+MISSES = "vipring_speakers_not_reached"
+LINKS = "vipring_links_not_proven"
 DEAD, PLANNED = (f'vipring_moves_total{{cause="{cause}"}}' for cause in ("nodeDead", "speakerLeft"))
 NO_POLICY, NO_SPEAKERS, UNPUBLISHED = (
     f'vipring_reporter_obstacle{{code="{code}"}}' for code in ("policy", "noSpeakers", "cannotPublish")

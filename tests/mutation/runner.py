@@ -55,7 +55,7 @@ class Runner:
             mutants = list(group)
             ranked = self._ranked({mutant.id for mutant in mutants})
             for mutant in mutants:
-                killer = self._killer(mutant, [test for test in ranked if mutant.id in self._hits[test]])
+                killer = self._find_killer(mutant, [test for test in ranked if mutant.id in self._hits[test]])
                 self._report(mutant, None if killer is None else self._items[killer].nodeid)
         return True
 
@@ -75,7 +75,8 @@ class Runner:
         while (first := len(self._hits)) < len(self._items):
             tests = range(first, len(self._items))
             for test, seconds, hits in self._run(tests, lambda: patching.record(self._mutants)):
-                self._seconds[test], self._hits[test] = seconds, set(map(sys.intern, hits))
+                self._seconds[test] = seconds
+                self._hits[test] = set(map(sys.intern, hits))
             if (failed := len(self._hits)) < len(self._items):
                 self._leave_out(failed)
 
@@ -93,7 +94,7 @@ class Runner:
                 costs[test] = self._seconds[test] * paths[path] ** 0.5
         return sorted(costs, key=costs.get)
 
-    def _killer(self, mutant, tests):
+    def _find_killer(self, mutant, tests):
         kills = self._kills[mutant.function]
         likely = sorted(
             (test for test in tests if kills[test]), key=lambda test: self._seconds[test] / kills[test]
@@ -104,8 +105,11 @@ class Runner:
             if self._seconds[test] <= left_s or not chosen:
                 chosen.append(test)
                 left_s -= self._seconds[test]
-        while chosen := chosen[len(list(self._run(chosen, lambda: patching.apply(mutant)))) :]:
-            test = chosen.pop(0)
+        while True:
+            passed = list(self._run(chosen, lambda: patching.apply(mutant)))
+            if len(passed) >= len(chosen):
+                return None
+            test, *chosen = chosen[len(passed) :]
             if test not in self._passes:
                 self._passes[test] = bool(list(self._run([test], lambda: None)))
             if not self._passes[test]:
@@ -113,7 +117,6 @@ class Runner:
             elif not list(self._run([test], lambda: patching.apply(mutant))):
                 kills[test] += 1
                 return test
-        return None
 
     def _run(self, tests, prepare):
         """Run tests in a child until one fails. Yield the number, CPU time and triggers of each that passes."""

@@ -2,7 +2,8 @@
 
 from tests.released.interface import gone, grown, offered, released, write
 
-old, new = released(), offered()
+old = released()
+new = offered()
 for line in gone(old, new):
     print(f"no longer offered, and kept in the file: {line}")
 write(grown(old, new))

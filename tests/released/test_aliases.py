@@ -34,7 +34,8 @@ def test_a_moved_module_is_the_same_object_under_both_names():
 
 def test_a_module_that_still_exists_forwards_the_names_that_have_left_it():
     for old in filter(exists, MODULES):
-        module, new = importlib.import_module(old), importlib.import_module(MODULES[old])
+        module = importlib.import_module(old)
+        new = importlib.import_module(MODULES[old])
         defined = [
             name for name, each in vars(new).items() if getattr(each, "__module__", "") == new.__name__
         ]

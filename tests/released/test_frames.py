@@ -9,7 +9,8 @@ from gossip.meta import Meta
 from gossip.wire.keyring import derive_key
 from gossip.wire.messages import Dead, Suspect, encode
 
-MAC, VIP = bytes.fromhex("020000000001"), bytes([198, 18, 1, 0])
+MAC = bytes.fromhex("020000000001")
+VIP = bytes([198, 18, 1, 0])
 FRAME = Said(arp.BROADCAST, MAC, arp.REPLY, MAC, VIP, bytes(6), VIP)
 NONCE = bytes(range(8))
 

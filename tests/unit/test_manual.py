@@ -92,7 +92,8 @@ def compare(page: str, name: str, source: Iterable[str]) -> None:
     told = names(page, name)
     there = set(source)
     assert there, "nothing was found in the source"
-    missing, gone = sorted(there - set(told)), sorted(set(told) - there)
+    missing = sorted(there - set(told))
+    gone = sorted(set(told) - there)
     assert not missing, f"the table `{name}` of docs/{page} lacks {', '.join(missing)}"
     assert not gone, f"the table `{name}` of docs/{page} has {', '.join(gone)}, which the source has not"
     assert len(told) == len(set(told)), f"the table `{name}` of docs/{page} has a row twice"

@@ -46,7 +46,9 @@ def test_why_a_speaker_is_not_ready(code):
 
 def test_reasons_are_shown_in_the_order_of_their_codes():
     made = state()
-    made.awaited, made.joined, made.wait = frozenset({"nodes"}), False, WaitStatus(POD_NETWORK)
+    made.awaited = frozenset({"nodes"})
+    made.joined = False
+    made.wait = WaitStatus(POD_NETWORK)
     made.partial_config = True
     made.ring_selector = "app=typo"
     facts = layer2(made).facts

@@ -110,7 +110,8 @@ class _Document:
 
 
 def _apply_operation(document: _Document, operation: Obj) -> None:
-    op, path = operation.get("op"), operation.get("path")
+    op = operation.get("op")
+    path = operation.get("path")
     if op in ("add", "replace", "test") and "value" not in operation:
         raise bad_request(f"json patch: operation {op} needs a value")
     match op:

@@ -172,7 +172,8 @@ def decode(body: bytes) -> Obj:
         raise bad_request("protobuf: the body does not start with the magic bytes k8s\\0")
     unknown = dict(_wire(body[len(_MAGIC) :]))
     meta = dict(_wire(_bytes(unknown.get(1, b""))))
-    api_version, kind = _text(meta.get(1, b"")), _text(meta.get(2, b""))
+    api_version = _text(meta.get(1, b""))
+    kind = _text(meta.get(2, b""))
     message = f"meta.{kind}" if kind == "DeleteOptions" else f"{_PACKAGES.get(api_version, '')}.{kind}"
     if message not in _tables():
         raise StatusError(

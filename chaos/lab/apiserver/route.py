@@ -82,7 +82,8 @@ def resolve(kinds: KindTable, method: str, path: str, query: Mapping[str, str]) 
         raise no_such_path()
     namespace: str | None = None
     if rest[0] == "namespaces" and len(rest) > 2 and rest[2] not in ("status", "finalize"):
-        namespace, rest = rest[1], rest[2:]
+        namespace = rest[1]
+        rest = rest[2:]
     kind = kinds.find(group, version, rest[0])
     if kind is None or (namespace is not None and not kind.namespaced):
         raise no_such_path()

@@ -32,7 +32,7 @@ class ServiceAllocator:
 
     # -- allocation ---------------------------------------------------------------------------------------
 
-    def _free_address(self, family: str) -> IPv4Address | IPv6Address:
+    def _take_address(self, family: str) -> IPv4Address | IPv6Address:
         network = self._networks[family]
         usable = network.num_addresses - 2
         for step in range(usable):
@@ -45,7 +45,7 @@ class ServiceAllocator:
             500, "InternalError", f"failed to allocate a serviceIP: {network} is full: range is full"
         )
 
-    def _free_port(self) -> int:
+    def _take_port(self) -> int:
         for step in range(len(_NODE_PORTS)):
             port = _NODE_PORTS[(self._next_port - _NODE_PORTS.start + step) % len(_NODE_PORTS)]
             if port not in self._ports:
@@ -101,7 +101,9 @@ class ServiceAllocator:
                 if why:
                     cause = bad("spec.clusterIPs", given, f"failed to allocate IP {text}: {why}")
                     raise invalid(kind, key[1], [cause])
-            given += [str(self._free_address(family)) for family in spec["ipFamilies"][len(given) :]]
+            for family in spec["ipFamilies"][len(given) :]:
+                address = self._take_address(family)
+                given.append(str(address))
         spec["clusterIP"] = given[0]
         spec["clusterIPs"] = given
 
@@ -128,13 +130,15 @@ class ServiceAllocator:
             elif wanted:
                 # One number serves TCP and UDP of the same port, as in the API server.
                 other = next((n for (proto, p), n in taken.items() if p == port["port"]), None)
-                number = other or self._free_port()
+                number = other or 0
+                if not number:
+                    number = self._take_port()
                 port["nodePort"] = number
             if number:
                 taken[port["protocol"], port["port"]] = number
         local = spec["type"] == "LoadBalancer" and spec.get("externalTrafficPolicy") == "Local"
         if local and not spec.get("healthCheckNodePort"):
-            spec["healthCheckNodePort"] = self._free_port()
+            spec["healthCheckNodePort"] = self._take_port()
         elif not local:
             spec.pop("healthCheckNodePort", None)
 

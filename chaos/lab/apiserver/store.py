@@ -86,7 +86,8 @@ class Store:
         new = self._typed(kind, obj)
         meta = new["metadata"]
         if kind.namespaced:
-            if meta.setdefault("namespace", namespace) != namespace:
+            meta.setdefault("namespace", namespace)
+            if meta["namespace"] != namespace:
                 raise bad_request(
                     f"the namespace of the provided object does not match the namespace sent on the request: "
                     f"{meta['namespace']!r} != {namespace!r}"
@@ -192,7 +193,8 @@ class Store:
                 kind, name, f"Precondition failed: UID in precondition: {uid}, UID in object meta: "
             )
         new["metadata"].pop("resourceVersion", None)
-        if new["metadata"].setdefault("name", name) != name:
+        new["metadata"].setdefault("name", name)
+        if new["metadata"]["name"] != name:
             raise bad_request(f"the name of the object does not match the name on the URL ({name})")
         return self.create(kind, namespace, new, dry_run=dry_run)
 

@@ -67,7 +67,8 @@ def _key_usage(*, authority: bool) -> x509.KeyUsage:
 
 def make_certificate(names: Iterable[str], now: datetime) -> ServerCertificate:
     """An authority of its own and a certificate for DNS names and addresses, both valid for 30 days from `now`."""
-    ca_key, key = ec.generate_private_key(ec.SECP256R1()), ec.generate_private_key(ec.SECP256R1())
+    ca_key = ec.generate_private_key(ec.SECP256R1())
+    key = ec.generate_private_key(ec.SECP256R1())
     ca_name = _name("vipring lab")
 
     def builder(subject: x509.Name, public: ec.EllipticCurvePublicKey) -> x509.CertificateBuilder:

@@ -79,7 +79,8 @@ class Applier:
             try:
                 began = anyio.current_time()
                 await nft(text)
-                self._written, took_s = text, anyio.current_time() - began
+                self._written = text
+                took_s = anyio.current_time() - began
                 targets = udp_targets(
                     self._services.values(), self._slices.values(), self._node, ipv6=self._ipv6
                 )

@@ -88,7 +88,8 @@ def flows(data: bytes) -> tuple[list[Flow], bool]:
 def _ends(data: bytes, family: int) -> tuple[tuple[str, int], tuple[str, int]] | None:
     """Source and destination of a tuple; None unless it is UDP over IP."""
     parts = dict(attributes(data))
-    addresses, protocol = dict(attributes(parts.get(1, b""))), dict(attributes(parts.get(2, b"")))
+    addresses = dict(attributes(parts.get(1, b"")))
+    protocol = dict(attributes(parts.get(2, b"")))
     if family not in _ADDRESSES or protocol.get(1, b"")[:1] != bytes([socket.IPPROTO_UDP]):
         return None
     *kinds, length = _ADDRESSES[socket.AddressFamily(family)]

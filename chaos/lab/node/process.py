@@ -55,8 +55,9 @@ class NodeProcess:
         # In a file, since arguments are for all eyes.
         self._file.touch(mode=0o600)
         self._file.write_bytes(msgspec.json.encode(self._settings))
-        commands_out, commands_in = os.pipe()[::-1], os.pipe()[::-1]
         # commands_out: (write, read) towards the agent; commands_in: the same towards us.
+        commands_out = os.pipe()[::-1]
+        commands_in = os.pipe()[::-1]
         to_agent, agent_stdin = commands_out
         agent_stdout, from_agent = commands_in
         log = os.open(

@@ -248,7 +248,8 @@ def expand(text: str, known: Mapping[str, str]) -> str:
 
 def user(pod: Pod, container: Container) -> User:
     """The user a container runs as. Raises NotYet where runAsNonRoot forbids root."""
-    own, common = container.security_context, pod.spec.security_context
+    own = container.security_context
+    common = pod.spec.security_context
     uid = own.run_as_user if own.run_as_user is not None else common.run_as_user
     gid = own.run_as_group if own.run_as_group is not None else common.run_as_group
     non_root = own.run_as_non_root if own.run_as_non_root is not None else common.run_as_non_root

@@ -28,7 +28,8 @@ def configure(on, peers, **advertised):
 
 def cable(on, router, here, there):
     """A link `p2p` between the node and a router, with these addresses alone."""
-    node, other = on.network.hosts[NODE], on.network.hosts[router]
+    node = on.network.hosts[NODE]
+    other = on.network.hosts[router]
     node.run(
         "ip", "link", "add", "p2p", "type", "veth", "peer", "name", "p2p", "netns", str(other.holder.pid)
     )

@@ -31,7 +31,8 @@ async def used(router):
 )
 async def test_routers_turn_to_the_other_node_while_they_still_have_the_route(asn, preference, tmp_path):
     async with stage(["other", *KINDS], tmp_path) as on:
-        leaves, stays = on.address(NODE), on.address("other")
+        leaves = on.address(NODE)
+        stays = on.address("other")
         neighbours = tuple(
             BgpNeighbour(address=address, asn=MY_AS, passive=True, shutdown_filter=False)
             for address in (leaves, stays)

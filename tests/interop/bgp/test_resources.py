@@ -48,7 +48,8 @@ async def test_as_numbers_families_communities_and_restart(kind, tmp_path):
 @both
 async def test_an_unnumbered_router_is_found_and_forwards_both_families(kind, tmp_path):
     async with stage([kind], tmp_path) as on:
-        node, far = on.network.hosts[NODE], on.network.hosts[kind]
+        node = on.network.hosts[NODE]
+        far = on.network.hosts[kind]
         start(
             on, tor={"interface": "p2p", "dynamicASN": "external", "bfdProfile": "usual", "password": "both"}
         )

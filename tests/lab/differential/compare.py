@@ -59,8 +59,8 @@ def _play_all(kind: str, seeds, play) -> bool:
 def _situation(site: Site, seed: int, counts: Counter, *, trace: bool) -> bool:
     situation = situation_of(seed)
     worse = Counter()
-    baseline = Play(site, situation, relay=False).fates()
-    for port, fate in Play(site, situation, relay=True, trace=trace).fates().items():
+    baseline = Play(site, situation, relay=False).run_for_fates()
+    for port, fate in Play(site, situation, relay=True, trace=trace).run_for_fates().items():
         without = baseline[port].outcome
         if fate.outcome >= without:
             counts["better" if fate.outcome > without else f"the same ({without.name})"] += 1
@@ -75,13 +75,13 @@ def _situation(site: Site, seed: int, counts: Counter, *, trace: bool) -> bool:
 
 def _schedule(site: Site, seed: int, counts: Counter, *, shrink: bool, trace: bool) -> bool:
     schedule = schedule_of(seed)
-    results = FaultPlay(site, schedule, trace=trace and not shrink).results()
+    results = FaultPlay(site, schedule, trace=trace and not shrink).run_for_results()
     counts.update({what: len(connections) for what, connections in results.items()})
     if not (failures := [what for what in FAILURES if what in results]):
         return True
     if shrink:
         schedule = _shrunk(site, schedule, failures[0])
-        results = FaultPlay(site, schedule, trace=trace).results()
+        results = FaultPlay(site, schedule, trace=trace).run_for_results()
     print(f"FAILED: {schedule}")
     for what in filter(results.get, FAILURES):
         print(f"  {len(results[what])} {what}, such as:", *results[what][:3], sep="\n    ", flush=True)
@@ -92,6 +92,6 @@ def _shrunk(site: Site, schedule: Schedule, failure: str) -> Schedule:
     """Leave out each fault without which this failure still occurs."""
     for fault in reversed(schedule.faults):
         shorter = schedule._replace(faults=tuple(each for each in schedule.faults if each != fault))
-        if shorter.faults and failure in FaultPlay(site, shorter).results():
+        if shorter.faults and failure in FaultPlay(site, shorter).run_for_results():
             schedule = shorter
     return schedule

@@ -90,8 +90,8 @@ class FaultPlay(Speakers):
         has_setting = "grace_s" in inspect.signature(RelayCore).parameters
         return RelayCore(decider, **{"grace_s": self.schedule.grace_s} if has_setting else {})
 
-    def results(self) -> dict[str, list[Connection]]:
-        """The connections, by what became of them."""
+    def run_for_results(self) -> dict[str, list[Connection]]:
+        """Play the schedule, and return the connections by what became of them."""
         with self:
             self.set_up()
             groups = (set(each.core.groups(self.address)[0].members) for each in self.running())

@@ -22,7 +22,9 @@ CONTROLS = 0x8000
 _PROBE_GAP_S = 0.5
 """Linux acknowledges at most one segment outside its window in this time."""
 _SO_RCVBUFFORCE = 33
-_SYN, _RST, _ACK = 0x02, 0x04, 0x10
+_SYN = 0x02
+_RST = 0x04
+_ACK = 0x10
 _SEGMENT = struct.Struct("!HHIIBBHHH")
 
 

@@ -35,8 +35,8 @@ class Play(Speakers):
         self.flushed = set()
         """The ports of the flows that began in a cut, and whose own node later lost its conntrack entries."""
 
-    def fates(self) -> dict[int, Fate]:
-        """That of each flow, by its port."""
+    def run_for_fates(self) -> dict[int, Fate]:
+        """Play the situation, and return the fate of each flow by its port."""
         with self:
             self.set_up(self.situation.firewall)
             self.first_ingress = self.ingress

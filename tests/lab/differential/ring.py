@@ -9,7 +9,9 @@ from itertools import permutations
 
 from tests.lab.differential.situations import Setting
 
-DOUBTED, LOST, BACK = "doubts", "loses", "finds"
+DOUBTED = "doubts"
+LOST = "loses"
+BACK = "finds"
 _DOUBT_S = 0.1
 _VERDICT_S = {True: (0.3, 0.6), False: (0.3, 3.0)}
 """A speaker that reaches no other member waits longer for some verdicts."""

@@ -78,7 +78,8 @@ class Site(Network):
 
     def prepare(self, setting: Setting, firewall: str) -> None:
         """Remove what the last play left, and set up the nodes of this one. One of them gets the firewall."""
-        self._setting, names = setting, list(self.named)[: len(setting.pods)]
+        self._setting = setting
+        names = list(self.named)[: len(setting.pods)]
         self.firewalled = setting.choose("firewall", names) if firewall else ""
         self._forward_chain = self.named[self.firewalled] if firewall == "forward" else None
         self.forget_connections()

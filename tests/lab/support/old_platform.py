@@ -23,7 +23,8 @@ from announcer.layer2.process.handle import describe_exit
 from chaos.lab.lab import Lab
 from tests.lab.support.services import SETTINGS, log, shell_pod, until
 
-_PIDFD_OPEN, _MOUNT_SETATTR = 434, 442
+_PIDFD_OPEN = 434
+_MOUNT_SETATTR = 442
 _MEMFD_CREATE = {"x86_64": 319, "aarch64": 279}
 _FORGET = "import os\nfor name in ('pidfd_open', 'memfd_create', 'O_PATH'):\n    vars(os).pop(name, None)\n"
 

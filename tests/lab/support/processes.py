@@ -207,7 +207,8 @@ class Stage:
         before: Sequence[str] = (),
     ) -> Process:
         base = self.directory / f"{name}-{len(self.processes)}"
-        out, err = base.with_suffix(".out"), base.with_suffix(".err")
+        out = base.with_suffix(".out")
+        err = base.with_suffix(".err")
         flags = [f"--kubeconfig={self.kubeconfig}", f"--namespace={NAMESPACE}"]
         with out.open("wb") as stdout, err.open("wb") as stderr:
             popen = subprocess.Popen(

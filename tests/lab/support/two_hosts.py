@@ -122,7 +122,8 @@ def main(out: Path, version: int, stack: contextlib.ExitStack) -> None:
     run("ip", "link", "add", "br0", "type", "bridge")
     run("ip", "address", "add", *address_of(CLIENTS, version), "dev", "br0")
     run("ip", "link", "set", "br0", "up")
-    a, b = Host("a", version, stack), Host("b", version, stack)
+    a = Host("a", version, stack)
+    b = Host("b", version, stack)
     a.take()
     script = [sys.executable, "-I", "-S"]
     measured_by = {

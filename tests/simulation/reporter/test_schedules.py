@@ -84,7 +84,7 @@ def _without_lock(*arguments, two_nodes, original=planner.for_dead):
         (ClusterView, "holders", lambda *_: (1, set()), "a marked Pod's own address"),
         (publisher.Publisher, "pod_changed", _only_new_marks, "left published"),
         (publisher, "APART_S", 0.0, "versions are paced"),
-        (ReporterCore, "retry_decision", lambda *_: RetryDecision.WANTED, "a majority of the speakers"),
+        (ReporterCore, "decide_retry", lambda *_: RetryDecision.WANTED, "a majority of the speakers"),
     ],
     ids=[
         "firewall",

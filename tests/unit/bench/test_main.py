@@ -26,7 +26,12 @@ def test_only_a_result_replaces_a_result(tmp_path, monkeypatch, writes, code, st
 
 def test_by_default_only_the_published_parts_run(monkeypatch, capsys):
     names = []
-    monkeypatch.setattr(bench, "measure", lambda name, *_: names.append(name) or 0)
+
+    def measure(name, *_):
+        names.append(name)
+        return 0
+
+    monkeypatch.setattr(bench, "measure", measure)
     monkeypatch.setattr(bench, "run", lambda _: (0, 0.0))
     assert bench.main([]) == 0
     assert names == list(bench.PUBLISHED)

@@ -203,7 +203,10 @@ def test_the_published_table_counts_a_bad_run_and_names_missing_ones(recorded, t
     times = [0.4, 9.0, 0.5]
 
     def play(_name, variant, _cases):
-        return [result(variant, "owner-dies", last_s=times.pop(), hung=0)] if variant == MAIN else []
+        if variant != MAIN:
+            return []
+        last_s = times.pop()
+        return [result(variant, "owner-dies", last_s=last_s, hung=0)]
 
     monkeypatch.setattr(services, "play", play)
     file = tmp_path / "connections.json"

@@ -96,7 +96,12 @@ def test_a_failure_is_the_result_of_its_case_and_the_later_cases_get_a_new_lab(m
         raise ExceptionGroup("", [ExceptionGroup("", [ChaosError("no speaker")])])
 
     labs = []
-    monkeypatch.setattr(website, "running_site", lambda *_: labs.append(1) or contextlib.nullcontext())
+
+    def running_site(*_):
+        labs.append(1)
+        return contextlib.nullcontext()
+
+    monkeypatch.setattr(website, "running_site", running_site)
     cases = tuple(replace(OWNER_DIES, act=act) for act in (well, failing, well))
     results = []
     anyio.run(website.play, (Layout(), cases), None, None, lambda _, result: results.append(result))

@@ -34,7 +34,8 @@ from tests.unit.chaos.records import FAULT, MAC, MACS, VIP, observer, probe, tap
 
 pytestmark = pytest.mark.slow(seconds=1)
 
-OTHER, THIRD = "198.18.1.1", "198.18.1.2"
+OTHER = "198.18.1.1"
+THIRD = "198.18.1.2"
 
 
 class _Lab:

@@ -10,10 +10,17 @@ from chaos.wires import ARP, NDP, Said, Wire
 
 pytestmark = pytest.mark.slow(seconds=1)
 
-A, B = bytes.fromhex("020000000011"), bytes.fromhex("020000000012")
-EVERYBODY, ALL_NODES = bytes.fromhex("ffffffffffff"), bytes.fromhex("333300000001")
-VIP4, HOST4, NOBODY4 = "198.18.1.7", "198.18.0.2", "0.0.0.0"
-VIP6, HOST6, NOBODY6, LINK_LOCAL = "2001:2:0:1::1:7", "2001:2:0:1::2", "::", "fe80::ff:fe00:11"
+A = bytes.fromhex("020000000011")
+B = bytes.fromhex("020000000012")
+EVERYBODY = bytes.fromhex("ffffffffffff")
+ALL_NODES = bytes.fromhex("333300000001")
+VIP4 = "198.18.1.7"
+HOST4 = "198.18.0.2"
+NOBODY4 = "0.0.0.0"
+VIP6 = "2001:2:0:1::1:7"
+HOST6 = "2001:2:0:1::2"
+NOBODY6 = "::"
+LINK_LOCAL = "fe80::ff:fe00:11"
 NETWORKS = [ipaddress.ip_network("198.18.1.0/24"), ipaddress.ip_network("2001:2:0:1::1:0/120")]
 ASKS, ANSWERS, HELLO, ANNOUNCES, OFFERS = range(1, 6)
 

@@ -18,8 +18,8 @@ def test_the_api_servers_class_goes_with_the_services_without_a_class(lb_class, 
     service = Service(spec=ServiceSpec(type="LoadBalancer", load_balancer_class=name))
     announced = read_announceable(lb_class, msgspec.Raw(msgspec.json.encode(service))) is not None
     unserved = Unserved(lb_class)
-    unserved.due([service], None, 0.0)
-    events = [event.reason for _, event in unserved.due([service], None, LASTING_S)]
+    unserved.take_events([service], None, 0.0)
+    events = [event.reason for _, event in unserved.take_events([service], None, LASTING_S)]
 
     assert is_ours(service, lb_class) == announced == (name in served)
     assert events == ([] if name in served else ["classNotServed"])

@@ -15,7 +15,9 @@ from chaos.lab.apiserver.server import ApiServer, listening_socket
 from cluster.api.client import ApiClient
 from tests.unit.controller.api_bench import SYSTEM, Bench, apply
 
-FIRST, SECOND, RED = "198.18.1.0", "198.18.1.1", "198.18.2.0"
+FIRST = "198.18.1.0"
+SECOND = "198.18.1.1"
+RED = "198.18.2.0"
 
 
 @pytest.fixture

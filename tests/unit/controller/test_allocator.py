@@ -277,7 +277,8 @@ def test_the_address_of_all_routers_is_skipped_in_every_64() -> None:
 
 
 def test_only_an_address_that_a_space_has_given_out_returns_to_it() -> None:
-    space = Space([network := ip_network("198.18.1.0/29")], avoid_buggy=True)
+    network = ip_network("198.18.1.0/29")
+    space = Space([network], avoid_buggy=True)
     assert space.first_free({network[1]}) == network[2]
     for address in (network[0], network[5], ip_address("203.0.113.1")):
         space.give_back(address)

@@ -14,7 +14,8 @@ from chaos.lab.apiserver.store import SERVICE_NETWORK, SERVICE_NETWORK6
 from cluster.api.client import ApiClient
 from tests.unit.controller.api_bench import SERVICES, SYSTEM, Bench, controller, status, until
 
-FOUR, BOTH = "198.18.1.0/30", "198.18.1.0/30', '2001:2::100/126"
+FOUR = "198.18.1.0/30"
+BOTH = "198.18.1.0/30', '2001:2::100/126"
 
 
 @pytest.fixture

@@ -193,7 +193,9 @@ async def test_a_write_that_fails_is_tried_again(bench: Bench, monkeypatch: pyte
     real = StatusWriter.write
 
     async def unreliable(*args: Any, **named: Any) -> Service | None:
-        refusal = refusals.pop(0) if refusals else None
+        refusal = None
+        if refusals:
+            refusal = refusals.pop(0)
         if refusal is not None:
             raise refusal
         return await real(*args, **named)

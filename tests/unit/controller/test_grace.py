@@ -16,9 +16,16 @@ from controller.grace import AllocationGrace
 from tests.unit.controller.builders import dual, kept, patched, pool, resources, service
 from tests.unit.controller.simulated import Cluster
 
-A0, A1, B0, SIX, FOREIGN = "198.18.1.0", "198.18.1.1", "198.18.2.0", "2001:2::100", "198.18.0.11"
-A, B = pool("a", f"{A0}/31"), pool("b", f"{B0}/31")
-POOL, FROM, KEY = "metallb.io/address-pool", "metallb.io/ip-allocated-from-pool", "metallb.io/allow-shared-ip"
+A0 = "198.18.1.0"
+A1 = "198.18.1.1"
+B0 = "198.18.2.0"
+SIX = "2001:2::100"
+FOREIGN = "198.18.0.11"
+A = pool("a", f"{A0}/31")
+B = pool("b", f"{B0}/31")
+POOL = "metallb.io/address-pool"
+FROM = "metallb.io/ip-allocated-from-pool"
+KEY = "metallb.io/allow-shared-ip"
 
 
 @pytest.mark.parametrize("restart", [False, True])
@@ -235,13 +242,13 @@ def test_the_deletion_of_another_pool_does_not_prolong_the_period():
 
 
 def waits(grace, *current):
-    return grace.outcome(service(), [*map(ip_address, current)], "in no pool")
+    return grace.apply(service(), [*map(ip_address, current)], "in no pool")
 
 
 def expired():
     grace = AllocationGrace(GRACE_S)
     assert [fact.name for _ in range(3) for fact in waits(grace, A0).facts] == ["waitingForPool"]
-    assert [grace.due(now, paused=False) for now in (0, GRACE_S)] == [[], ["default/web"]]
+    assert [grace.expire(now, paused=False) for now in (0, GRACE_S)] == [[], ["default/web"]]
     return grace
 
 
@@ -260,8 +267,8 @@ def test_a_second_period_is_whole_and_begins_when_the_pools_are_no_longer_refuse
         grace = expired()
         assert not waits(grace, A0)
         assert waits(grace, B0)
-        assert not grace.due(5 * GRACE_S, paused=paused)
-        assert bool(grace.due(6 * GRACE_S, paused=False)) != paused
+        assert not grace.expire(5 * GRACE_S, paused=paused)
+        assert bool(grace.expire(6 * GRACE_S, paused=False)) != paused
 
 
 def test_a_service_that_is_no_load_balancer_any_more_forgets_its_former_address():

@@ -28,7 +28,8 @@ from tests.seed import chosen_seed, given_seed
 TICK_S = 0.125
 AWAY = UnreachableError("away")
 FORBIDDEN = ApiError(403, "Forbidden", "no")
-IDLE_RENEWAL_S, TAKEOVER_S = 9, 17
+IDLE_RENEWAL_S = 9
+TAKEOVER_S = 17
 SLOW = [(4, 0), (2, 2), (0, 4), (0, 0)]
 
 
@@ -271,12 +272,14 @@ def test_never_two_write_whatever_is_late_lost_or_restarted(releases):
     first = chosen_seed()
     for seed in range(first, first + (50 if given_seed() is None else 1)):
         print(f"VIPRING_SEED={seed}")
-        race = Race(rng := random.Random(seed))
+        rng = random.Random(seed)
+        race = Race(rng)
         for name in "abc":
             race.start(name, release=rng.choice(releases))
         for _ in range(20):
             # Only a standby whose requests are quick takes over as early as it may.
-            race.rng, race.busy = rng.choice([rng, None]), rng.sample("abc", rng.randint(0, 3))
+            race.rng = rng.choice([rng, None])
+            race.busy = rng.sample("abc", rng.randint(0, 3))
             race.slow = {rng.choice("abc"): rng.choice(SLOW)}
             race.run(rng.uniform(1, 20))
             race.errors = dict.fromkeys(rng.sample("abc", rng.randint(0, 2)), rng.choice([AWAY, FORBIDDEN]))

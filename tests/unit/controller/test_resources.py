@@ -11,10 +11,20 @@ from controller.metrics import Counts, LeaderState, registry
 from controller.reconcile import Reconciler
 from tests.unit.controller.builders import dual, kept, patched, pool, resources, service, team
 
-A0, A1, B0, C0, SIX = "198.18.1.0", "198.18.1.1", "198.18.2.0", "198.18.3.0", "2001:2::100"
-A, B, C = pool("a", f"{A0}/31"), pool("b", f"{B0}/31"), pool("c", f"{C0}/31")
-MANUAL, V6, BOTH = pool("b", B0, auto=False), pool("six", SIX), pool("both", C0, SIX)
-POOL, IPS, FROM = "metallb.io/address-pool", "metallb.io/loadBalancerIPs", "metallb.io/ip-allocated-from-pool"
+A0 = "198.18.1.0"
+A1 = "198.18.1.1"
+B0 = "198.18.2.0"
+C0 = "198.18.3.0"
+SIX = "2001:2::100"
+A = pool("a", f"{A0}/31")
+B = pool("b", f"{B0}/31")
+C = pool("c", f"{C0}/31")
+MANUAL = pool("b", B0, auto=False)
+V6 = pool("six", SIX)
+BOTH = pool("both", C0, SIX)
+POOL = "metallb.io/address-pool"
+IPS = "metallb.io/loadBalancerIPs"
+FROM = "metallb.io/ip-allocated-from-pool"
 OLD_POOL = "metallb.universe.tf/address-pool"
 WEB = service()
 IN_B = service(annotations={POOL: "b"})
@@ -262,7 +272,8 @@ def test_only_the_own_class_is_served(flag, field, served):
 
 def test_refused_resources_move_no_address_since_speakers_would_not_follow():
     refusal = Refusal("faulty", resources(B), "resources")
-    started, running = Cluster(refusal, WEB), Cluster(resources(A), WEB, service("x", loadBalancerIP=C0))
+    started = Cluster(refusal, WEB)
+    running = Cluster(resources(A), WEB, service("x", loadBalancerIP=C0))
     running.core.take_config(refusal)
     assert (started.ips, running.settle()) == ([], [A0])
     for core in (started.core, running.core):

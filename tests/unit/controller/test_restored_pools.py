@@ -68,7 +68,7 @@ async def test_the_restored_pools_do_not_judge_the_services_from_before_the_rest
 
         async def pools_are_in():
             found = await status(made)
-            return found.pools[0].capacity > 1 and made._lease.may_write() and not found.waiting_writes
+            return found.pools[0].capacity > 1 and made._lease.request_write() and not found.waiting_writes
 
         async def services_come_last(client, path, *args, **named):
             if client is not bench.admin:

@@ -49,12 +49,12 @@ def test_each_round_serves_every_service_once_and_the_kind_of_request_outranks_a
     rounds = rounds_of(allocator, pool=([], []), rival=([], [A]), new=([], [B]), former=([A], []))
     requests = ["former", "new", "rival", "pool"]
     for order in ([*requests, "x", "y"], requests):
-        assert [rounds.next(sorted(order)) for _ in order] == order
+        assert [rounds.take_next(sorted(order)) for _ in order] == order
 
 
 def test_a_requested_address_is_spared_until_the_requests_have_had_their_turn(allocator):
     rounds = rounds_of(allocator, web=([], [A]))
-    assert [allocator.allocate(rounds.next(["any", "web"]), 4, Terms()) for _ in range(2)] == [B, A]
+    assert [allocator.allocate(rounds.take_next(["any", "web"]), 4, Terms()) for _ in range(2)] == [B, A]
 
 
 def test_a_blocked_request_is_repeated_once_when_all_its_addresses_are_free(allocator):
@@ -62,8 +62,8 @@ def test_a_blocked_request_is_repeated_once_when_all_its_addresses_are_free(allo
     queue = ["blocked", "free", "x", "y", "z"]
     for name, address in (("a", A), ("b", B), ("d", D)):
         allocator.assign(name, address, Terms())
-    assert rounds.next(["blocked"]) == "blocked", "an earlier round leaves nothing behind"
-    assert [rounds.next(queue) for _ in range(2)] == ["blocked", "free"]
+    assert rounds.take_next(["blocked"]) == "blocked", "an earlier round leaves nothing behind"
+    assert [rounds.take_next(queue) for _ in range(2)] == ["blocked", "free"]
     for released, then in (("a", "x"), ("b", "blocked"), ("d", "y")):
         allocator.release(released)
-        assert rounds.next(queue) == then
+        assert rounds.take_next(queue) == then

@@ -50,7 +50,8 @@ def parsed(*texts):
 
 
 def started(web, allocator):
-    reassert(web, current := current_addresses(web), allocator)
+    current = current_addresses(web)
+    reassert(web, current, allocator)
     return current
 
 

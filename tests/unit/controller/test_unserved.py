@@ -138,7 +138,7 @@ def posted(unserved, services, fault, *times):
     return [
         (now, each.metadata.name, one.reason)
         for now in times
-        for each, one in unserved.due(services, fault, now)
+        for each, one in unserved.take_events(services, fault, now)
     ]
 
 
@@ -160,7 +160,7 @@ async def test_a_fault_that_passes_gets_no_event():
     services = [service(ingress=["198.18.1.1"])]
     unserved = Unserved("")
     for now, present in ((0, fault), (LASTING_S - 1, None), (LASTING_S, fault)):
-        assert unserved.due(services, present, now) == []
+        assert unserved.take_events(services, present, now) == []
 
 
 def test_another_class_is_mentioned_without_a_warning_and_only_while_nobody_serves_it():
@@ -169,8 +169,8 @@ def test_another_class_is_mentioned_without_a_warning_and_only_while_nobody_serv
         service("served", ingress=["192.0.2.1"], loadBalancerClass="other"),
     ]
     unserved = Unserved("")
-    unserved.due(services, None, 0)
-    ((about, note),) = unserved.due(services, None, LASTING_S)
+    unserved.take_events(services, None, 0)
+    ((about, note),) = unserved.take_events(services, None, LASTING_S)
     assert (about.metadata.name, note.type, note.reason) == ("web", "Normal", "classNotServed")
     assert 'its loadBalancerClass is "typo", and vipring serves only Services without a class' in note.message
 

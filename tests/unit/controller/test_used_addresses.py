@@ -241,7 +241,8 @@ def test_many_users_of_an_address_cost_a_bounded_number_of_looks():
 
 def test_an_address_that_many_list_is_parsed_once_for_a_configuration(monkeypatch):
     server = Server(LAN, *map(listing_a, range(20)))
-    monkeypatch.setattr("cluster.services.uses.lenient_address", parse := Mock(wraps=lenient_address))
+    parse = Mock(wraps=lenient_address)
+    monkeypatch.setattr("cluster.services.uses.lenient_address", parse)
     server.core.take_config(LAN)
     assert parse.call_count == 1
 

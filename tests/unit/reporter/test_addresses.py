@@ -14,7 +14,8 @@ from reporter.objects import ANY_PORT, Meta, Node, Slice
 from reporter.view import ClusterView
 from tests.unit.reporter.builders import piece, pod
 
-OWN, NEIGHBOUR = "198.19.0.1", "198.19.0.2"
+OWN = "198.19.0.1"
+NEIGHBOUR = "198.19.0.2"
 
 
 def running(name, *found, namespace="d", node="n1", **fields):
@@ -59,7 +60,8 @@ def test_both_addresses_of_a_marked_pod_get_a_tcp_port_and_the_nodes_boot():
 
 
 def test_a_pod_without_a_tcp_port_gets_any_unless_it_has_host_network():
-    one, host = marked("a", "198.18.0.1"), marked("h", OWN, hostNetwork=True)
+    one = marked("a", "198.18.0.1")
+    host = marked("h", OWN, hostNetwork=True)
     slices = [serving(each, 53, protocol="UDP") for each in (one, host)]
     assert published(one, host, *slices) == (MarkedAddress("198.18.0.1", (ANY_PORT,)),)
 

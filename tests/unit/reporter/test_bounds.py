@@ -136,9 +136,13 @@ async def test_a_flood_of_probes_displaces_only_those_of_its_own_namespace(monke
     monkeypatch.setattr(network, "FAST_S", 600.0)
     answered = []
     done = anyio.Event()
-    prober = network.Prober(
-        lambda probe, _: (answered.append(probe.group), probe.group == "other" and done.set())
-    )
+
+    def note_answer(probe, _):
+        answered.append(probe.group)
+        if probe.group == "other":
+            done.set()
+
+    prober = network.Prober(note_answer)
     with socket.create_server(("127.0.0.1", 0)) as server:
         for group in ["other", *["flood"] * 20]:
             prober.send(Probe("n1", *server.getsockname(), "uid", group))
@@ -166,7 +170,13 @@ async def test_which_probes_are_kept_when_there_are_too_many(monkeypatch, fresh_
     monkeypatch.setattr(network, "FAST_S", fresh_s)
     answered = []
     done = anyio.Event()
-    prober = network.Prober(lambda probe, _: (answered.append(probe.node), len(answered) == 6 and done.set()))
+
+    def note_answer(probe, _):
+        answered.append(probe.node)
+        if len(answered) == 6:
+            done.set()
+
+    prober = network.Prober(note_answer)
     with socket.create_server(("127.0.0.1", 0)) as server:
         for name in sent:
             prober.send(Probe(name, *server.getsockname(), *(() if name == "N" else ("uid", name))))

@@ -109,7 +109,8 @@ def test_most_inputs_wake_the_core_only_during_a_failure(bench, give, always):
 def test_writes_wait_until_each_watch_has_caught_up(bench, kind):
     bench.core.set_watching(kind, False, bench.now)
     assert not bench.write()
-    bench.core.set_watching(kind, True, began := bench.now)
+    began = bench.now
+    bench.core.set_watching(kind, True, began)
     assert (bench.write().pods, bench.now) == ({"p3"}, began + CATCH_UP_S)
 
 
@@ -136,7 +137,7 @@ def test_a_write_is_repeated_only_if_it_would_be_sent_now(bench, fields, change,
     write = bench.write()
     for each in bench, unsent:
         change(each)
-    assert bench.core.retry_decision(write, bench.now).name == decision
+    assert bench.core.decide_retry(write, bench.now).name == decision
     assert (unsent.core.take_write(unsent.now) == write) == (decision == "WANTED")
 
 
@@ -144,9 +145,9 @@ def test_each_death_and_return_withdraws_the_last_write_and_ends_all_backoff(ben
     bench.change("p3", **MARKED)
     for nodes in [(), ("n3",)] * 2:
         write = bench.write(0)
-        assert bench.core.retry_decision(write, bench.now) is RetryDecision.WANTED
+        assert bench.core.decide_retry(write, bench.now) is RetryDecision.WANTED
         bench.cut(*nodes).run(3)
-        assert bench.core.retry_decision(write, bench.now) is RetryDecision.WITHDRAWN
+        assert bench.core.decide_retry(write, bench.now) is RetryDecision.WITHDRAWN
         for _ in range(10):
             end(bench, write, throttle.NO_ANSWER)
 
@@ -197,9 +198,10 @@ def test_the_configmaps_limits_delay_no_mark_but_a_429_of_a_mark_pauses_everythi
     for _ in range(2 * throttle.BURST):
         core.write_repeated(publication, bench.now)
     assert core.repeat_count == 2 * throttle.BURST
-    core.write_throttled(write := bench.write(0), 2.0, bench.now)
+    write = bench.write(0)
+    core.write_throttled(write, 2.0, bench.now)
     bench.run(1)
-    assert {core.retry_decision(each, bench.now) for each in (write, publication)} == {RetryDecision.HELD}
+    assert {core.decide_retry(each, bench.now) for each in (write, publication)} == {RetryDecision.HELD}
 
 
 @pytest.mark.parametrize("cost", ["pods", "endpoints"])
@@ -209,15 +211,15 @@ def test_a_namespace_is_charged_for_its_own_planning(bench, monkeypatch, cost):
     bench.add_slice("t", "p3", service="d/s")
     bench.change("p3", **MARKED)
     write = bench.write(0)
-    assert {bench.core.retry_decision(write, bench.now) for _ in range(2)} == {RetryDecision.WANTED}
+    assert {bench.core.decide_retry(write, bench.now) for _ in range(2)} == {RetryDecision.WANTED}
     if cost == "pods":
         for number in range(100):
             bench.add_pod(f"job{number}", "n3")
-        assert bench.core.retry_decision(write, bench.now) is RetryDecision.WANTED
+        assert bench.core.decide_retry(write, bench.now) is RetryDecision.WANTED
     else:
         bench.change("t", states=bytes([1] * 1000))
         assert bench.write(0)
-    assert bench.core.retry_decision(write, bench.now) is RetryDecision.HELD
+    assert bench.core.decide_retry(write, bench.now) is RetryDecision.HELD
 
 
 @pytest.mark.parametrize(
@@ -325,7 +327,8 @@ def test_a_report_counts_the_serving_pods_and_its_marks():
     pods = [bench.add_pod(name, "n3", **fields) for name, fields in kinds.items()]
     bench.add_slice("t", "p1", *pods, states=bytes([1, 0, 0, 1, 1]))
     bench.run(1, lambda: bench.seen(Reported))
-    (news,), began = bench.seen(Reported), bench.now
+    (news,) = bench.seen(Reported)
+    began = bench.now
     assert (news.pods, news.endpoints, drain(bench)) == (3, 4, [("pod", "p3")])
     bench.run(QUIET_S / 2)
     bench.change("p3", **MARKED)
@@ -374,7 +377,8 @@ def test_each_undone_mark_doubles_the_pause_of_its_pod():
     report = NodeReport("n1", 0.0, "", {})
     (first_s, longest_s) = PAUSE_S
     for times in range(10):
-        report.mark_removed("a", now := 1000.0 * times, by_reporter=False)
+        now = 1000.0 * times
+        report.mark_removed("a", now, by_reporter=False)
         pause_s = min(longest_s, first_s * 2**times)
         assert [report.may_mark("a", now + share * pause_s) for share in (0.99, 1)] == [False, True]
         assert report.may_mark("b", now)

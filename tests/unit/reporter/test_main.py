@@ -66,7 +66,9 @@ class Bench:
         for name, added in self.writes.items():
             setattr(core, name, lambda _now, added=added: added.pop() if added else None)
         core.next_deadline = lambda: time.monotonic() + 0.01
-        core.receive_answer, core.receive_member_list, core.ask_failed = Mock(), Mock(), Mock()
+        core.receive_answer = Mock()
+        core.receive_member_list = Mock()
+        core.ask_failed = Mock()
 
     def _added_outputs(self):
         taken = self.outputs
@@ -106,7 +108,8 @@ async def test_a_probe_is_sent_and_its_answer_reaches_the_core(bench):
 
 
 async def test_a_speaker_is_asked_and_its_answer_or_its_error_reaches_the_core(bench):
-    answered, failing = Ask("n1", "127.0.0.1", 0.0), Ask("n1", "127.0.0.1", 0.0, "r")
+    answered = Ask("n1", "127.0.0.1", 0.0)
+    failing = Ask("n1", "127.0.0.1", 0.0, "r")
     bench.outputs += [answered, failing]
     await until(lambda: bench.core.receive_member_list.called and bench.core.ask_failed.called)
     bench.core.receive_member_list.assert_called_once_with(answered, MEMBERS, ANY)

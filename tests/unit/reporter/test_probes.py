@@ -253,10 +253,10 @@ def test_the_test_for_a_proxy_needs_an_own_address_and_its_result_lasts_until_th
     probes = node.probes
     node.add_node("n1")
     node.change("n1", address="")
-    assert probes.control("n1", 100.0) == probes.control("n9", 100.0) == []
+    assert probes.take_control_probe("n1", 100.0) == probes.take_control_probe("n9", 100.0) == []
     node.add_node("n1")
-    (probe,) = probes.control("n1", 100.0)
+    (probe,) = probes.take_control_probe("n1", 100.0)
     probes.receive_answer(probe, 100.0)
     assert probes.count_heard(0.0) == 0
-    assert [probes.control("n1", 100.0 + each * ROUTINE_S) for each in (0.9, 1)] == [[], [probe]]
+    assert [probes.take_control_probe("n1", 100.0 + each * ROUTINE_S) for each in (0.9, 1)] == [[], [probe]]
     assert [probes.intercepted(100.0 + each * ROUTINE_S) for each in (1.1, 2)] == [True, False]

@@ -81,7 +81,7 @@ def test_changes_are_gathered_and_writes_keep_apart(bench):
     assert write.body["data"].keys() == {"n1", "n2"}
     bench.add_pod("c", "n2", **MARKED)
     assert not take(bench, 1), "one write at a time"
-    assert bench.core.retry_decision(write, bench.now) is RetryDecision.WANTED
+    assert bench.core.decide_retry(write, bench.now) is RetryDecision.WANTED
     store(bench, write)
     take_after(bench, APART_S)
 
@@ -110,7 +110,7 @@ def test_errors_double_the_pause_until_the_version_is_replaced(bench, status):
 def test_a_429_holds_the_next_attempt_back(bench, asked_s):
     write = take(bench)
     bench.core.write_throttled(write, asked_s, bench.now)
-    assert bench.core.retry_decision(write, bench.now) is RetryDecision.HELD
+    assert bench.core.decide_retry(write, bench.now) is RetryDecision.HELD
     bench.core.write_ended(write, HTTPStatus.TOO_MANY_REQUESTS, bench.now)
     if asked_s:
         take_after(bench, min(asked_s, MAX_RETRY_AFTER_S))
@@ -185,7 +185,7 @@ def test_what_a_change_does_to_an_unanswered_write_and_to_the_next(bench, change
     bench.add_slice("s", bench.add_pod("h", "n2", addresses=("n2",), host_network=True, **MARKED))
     write = take(bench)
     change(bench)
-    assert bench.core.retry_decision(write, bench.now).name == decision
+    assert bench.core.decide_retry(write, bench.now).name == decision
     bench.core.write_ended(write, 0, bench.now)
     assert bool(take(bench, 1)) == goes_on
 
@@ -194,7 +194,7 @@ def test_no_two_writes_in_a_row_are_withdrawn(bench):
     for address, decision in zip("xyz", ["WITHDRAWN", "HELD", "WITHDRAWN"], strict=True):
         write = take(bench)
         bench.change("a", addresses=(address,))
-        assert bench.core.retry_decision(write, bench.now).name == decision
+        assert bench.core.decide_retry(write, bench.now).name == decision
         bench.core.write_ended(write, 0, bench.now)
 
 

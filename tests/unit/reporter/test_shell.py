@@ -38,7 +38,8 @@ async def test_a_probe_is_answered_by_an_open_and_by_a_closed_port_but_not_by_a_
         socket.create_connection(full.getsockname()),
     ):
         closed.bind(("127.0.0.1", 0))
-        _, *probes = sent = [Probe("n1", *each.getsockname()) for each in (full, listening, closed)]
+        sent = [Probe("n1", *sock.getsockname()) for sock in (full, listening, closed)]
+        probes = sent[1:]
         for probe in [Probe("n1", "no address", 80), *sent]:
             prober.send(probe)
         await until(lambda: not prober._open)
@@ -144,7 +145,7 @@ class Owner:
         self.ended = []
         self.response_time = ResponseTime()
 
-    def retry_decision(self, _write, _now):
+    def decide_retry(self, _write, _now):
         return RetryDecision.WANTED
 
     def write_repeated(self, _write, _now):

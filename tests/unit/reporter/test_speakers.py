@@ -94,7 +94,8 @@ def test_new_nodes_and_addresses_apply_to_the_answers_so_far():
 @pytest.mark.parametrize("fault", ["accused", "failed", "cut off"])
 def test_a_faulty_speaker_is_replaced_by_one_whose_old_answer_does_not_count(fault):
     speakers, names = ring(FOLLOWED + 1)
-    (spare,), (faulty, witness, *_) = {*names} - {*speakers.followed}, speakers.followed
+    (spare,) = {*names} - {*speakers.followed}
+    (faulty, witness, *_) = speakers.followed
     tell(speakers, spare, names)
     tell(speakers, witness, names)
     assert speakers.follow(1.1) == []
@@ -110,12 +111,14 @@ def test_polls_and_other_requests_are_paced_separately(speakers):
     (ask,) = speakers.ask(["n1"], 1.0)
     speakers.failed(ask, "refused", 1.0)
     assert (speakers.ask(["n1"], 1.0 + OVERDUE_S / 2), speakers.next_poll()) == ([], math.inf)
-    (ask,) = speakers.ask(["n1"], now := 1.0 + OVERDUE_S)
+    now = 1.0 + OVERDUE_S
+    (ask,) = speakers.ask(["n1"], now)
     speakers.receive_member_list(ask, member_list("n1"), now)
     assert (speakers.ask(["n1"], now), speakers.next_poll()) == ([ask], math.inf)
     speakers.failed(Ask("n1", "a1", 0.0, ""), "late", now)
     assert ("n1" in speakers.silent(), speakers.next_poll()) == (False, now + RETRY_S)
-    (poll,) = speakers.follow(now := now + RETRY_S)
+    now += RETRY_S
+    (poll,) = speakers.follow(now)
     speakers.receive_member_list(poll, member_list("n1"), now)
     assert speakers.next_poll() == now + GAP_S
     speakers.failed(poll, "refused", now)

@@ -163,7 +163,8 @@ def after_a_rollback_connections_wait_for_a_map_that_was_not_unpacked():
     net = Spreading(3)
     a, _, c = net.nodes
     net.spread(local({c: 1}))
-    before, after = net.connect(4), net.connect(4)
+    before = net.connect(4)
+    after = net.connect(4)
     os.kill(a.child.pid, signal.SIGKILL)
     a.child.stop()
     released_rules(a)

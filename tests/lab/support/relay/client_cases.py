@@ -51,7 +51,9 @@ from tests.lab.support.relay.reset_cases import DEAF, at_rest, is_reset
 
 CASES = Cases()
 case = CASES.add
-LIST, FULL, SYN_ACK = 7, 65_535, 0x12
+LIST = 7
+FULL = 65_535
+SYN_ACK = 0x12
 LISTS = [ClientList(packed(vip), LIST) for vip in VIP.values()]
 
 

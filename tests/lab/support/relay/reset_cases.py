@@ -294,7 +294,8 @@ def the_reset_reaches_a_client_whose_address_has_moved():
 @case
 def later_connections_other_ports_and_excepted_clients_stay():
     net, a, b = two_nodes()
-    doomed, excepted = connections(net), connections(net)
+    doomed = connections(net)
+    excepted = connections(net)
     a.child.send(ListConnections(1), *orders(b, port=8081))
     # Its reset shows that the list is complete.
     ports = tuple(each.client.getsockname()[1] for each in (*excepted, doomed[1]))

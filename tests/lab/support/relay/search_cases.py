@@ -203,7 +203,10 @@ def a_spread_search_ends_where_a_new_connection_would_go():
     assert all_work(opened)
 
 
-SYN, ACK, FIN, RST = 0x02, 0x10, 0x11, 0x04
+SYN = 0x02
+ACK = 0x10
+FIN = 0x11
+RST = 0x04
 _stray_ports = itertools.count(1000)
 
 

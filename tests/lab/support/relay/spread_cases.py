@@ -270,7 +270,8 @@ def connections_wait_for_a_starting_speakers_map():
     net = Spreading(3)
     a, _, c = net.nodes
     net.spread(local({c: 1}))
-    (each,) = opened = [net.connect(4)]
+    each = net.connect(4)
+    opened = [each]
     planner = SpreadPlanner(name(a))
     net.planners[a] = planner
     planner.set_address(ip_address(VIP[4]), [Link(a.eth0, 4)], local({c: 1}))
@@ -357,7 +358,8 @@ def icmp_errors_reach_the_node_of_the_connection():
     for by_client in (False, True):
         net.spread(local(dict.fromkeys(net.nodes[1:], 1), by_client=by_client))
         for version, level, option in 6 * [(4, socket.IPPROTO_IP, 14), (6, socket.IPPROTO_IPV6, 24)]:
-            opened.append(each := net.connect(version))
+            each = net.connect(version)
+            opened.append(each)
             mtu = narrow(version)
             assert each.works(20_000)
             assert each.server.getsockopt(level, option) == mtu  # IP_MTU, IPV6_MTU

@@ -368,7 +368,8 @@ def changed(stack: contextlib.ExitStack) -> dict[str, object]:
     """
     client = Client(stack)
     run("ip", "address", "add", f"{HOST_IP}/16", "dev", "eth0")
-    speaker, member = Speaker(stack), Speaker(stack, *client.enter)
+    speaker = Speaker(stack)
+    member = Speaker(stack, *client.enter)
     for each, name, other in ((speaker, "n1", "n2"), (member, "n2", "n1")):
         each.start()
         each.introduce(name)

@@ -39,7 +39,12 @@ def snooped(stack: contextlib.ExitStack, version: str) -> dict[str, object]:
     wait("the groups", lambda: groups() == len(ADDRESSES))
     counts = set()
     end = time.monotonic() + 2 * KEPT_S
-    wait("the end", lambda: counts.add(groups()) or time.monotonic() > end)
+
+    def count_until_the_end() -> bool:
+        counts.add(groups())
+        return time.monotonic() > end
+
+    wait("the end", count_until_the_end)
     speaker.announce()
     wait("the bridge to forget", lambda: groups() == 0)
     return {"counts": sorted(counts)}

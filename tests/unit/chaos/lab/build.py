@@ -21,13 +21,14 @@ def pod(name: str = "p", **fields: object) -> Pod:
 
     Any other argument is a field of its spec.
     """
+    deleted = fields.pop("deleted", False)
     meta: dict[str, object] = {
         "name": name,
         "namespace": "default",
         "uid": f"uid-{name}",
         "labels": fields.pop("labels", {}),
         "creationTimestamp": fields.pop("created", "2026-01-01T00:00:00Z"),
-        "deletionTimestamp": "2026-01-01T00:00:09Z" if fields.pop("deleted", False) else None,
+        "deletionTimestamp": "2026-01-01T00:00:09Z" if deleted else None,
     }
     owner = fields.pop("owner", "")
     if owner:
@@ -35,7 +36,9 @@ def pod(name: str = "p", **fields: object) -> Pod:
     ips = fields.pop("ips", [fields.pop("ip", "")])
     status: dict[str, object] = {"podIP": ips[0], "phase": fields.pop("phase", "Running")}
     status["podIPs"] = [{"ip": ip} for ip in ips if ip]
-    status |= READY if fields.pop("ready", False) else {}
+    ready = fields.pop("ready", False)
+    if ready:
+        status |= READY
     spec = {"nodeName": fields.pop("node", ""), "containers": [{"name": "c"}], **fields}
     return msgspec.convert({"metadata": meta, "spec": spec, "status": status}, Pod)
 

@@ -21,7 +21,8 @@ def layer(files: dict[str, str], mode: str = "w") -> bytes:
         for name, text in files.items():
             member = tarfile.TarInfo(name)
             if text.startswith("-> "):
-                member.type, member.linkname = tarfile.SYMTYPE, text.removeprefix("-> ")
+                member.type = tarfile.SYMTYPE
+                member.linkname = text.removeprefix("-> ")
                 archive.addfile(member)
             else:
                 member.size = len(text)

@@ -12,7 +12,8 @@ from chaos.wires import Said, read
 pytestmark = pytest.mark.slow(seconds=1)
 
 ASKER, OWNER, SWITCH = (bytes([2, 0, 0, 0, 0, i]) for i in (1, 2, 9))
-ASKER_IP, VIP = bytes([198, 18, 0, 2]), bytes([198, 18, 1, 0])
+ASKER_IP = bytes([198, 18, 0, 2])
+VIP = bytes([198, 18, 1, 0])
 EVERYBODY = b"\xff" * 6
 
 
