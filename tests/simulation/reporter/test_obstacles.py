@@ -146,7 +146,7 @@ def test_a_death_is_reported_unless_an_obstacle_has_named_its_node(clusters):
     ("owner", "name", "broken"),
     [
         (rules, "_of_votes", lambda *_: ()),
-        (WriteFaults, "find", lambda *_: []),
+        (WriteFaults, "expire_and_list", lambda *_: []),
         (Probes, "intercepted", lambda *_: False),
         (World, "rejection", property(lambda _: Answer.ACCEPTED, lambda *_: None)),
     ],
