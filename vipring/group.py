@@ -45,7 +45,7 @@ def _choose_format(context: typer.Context, value: str | None) -> None:
     if value is None or context.resilient_parsing:
         return
     if value not in FORMATS:
-        fail(f"--output: {quoted(value)} is no format; allowed: {', '.join(FORMATS)}", 2)
+        fail(f"--output: {quoted(value)} is not a format; allowed: {', '.join(FORMATS)}", 2)
     context.default_map = {"as_json": True}
     context.call_on_close(partial(output_format.reset, output_format.set(value)))
 

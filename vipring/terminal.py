@@ -113,7 +113,9 @@ def duration_option(flag: str, text: str, *, least: float = 0) -> Any:
         except ValueError:
             seconds = duration(str(value))
         if seconds is None or math.isnan(seconds):
-            fail(f"{flag}: {quoted(str(value))} is no duration; allowed: seconds, or {DURATIONS_ALLOWED}", 2)
+            fail(
+                f"{flag}: {quoted(str(value))} is not a duration; allowed: seconds, or {DURATIONS_ALLOWED}", 2
+            )
         if seconds < least:
             fail(f"{flag}: {quoted(str(value))} is too short; allowed: at least {least:g}s", 2)
         return seconds

@@ -76,7 +76,7 @@ def test_there_and_back_with_the_values_of_the_release(release, version, jobs):
     assert "ServiceLB" not in old.upgrade()
     assert jobs.logs[-1].splitlines() == [
         "note: the chart ignores these values: webhooks",
-        "vipring: done: the chart can be written",
+        "vipring: done: Helm can apply the chart",
     ]
     old.rolls_back(before)
     lease = (

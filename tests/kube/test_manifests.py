@@ -112,7 +112,7 @@ def test_a_user_with_rights_in_one_namespace_is_told_what_to_add(plane, kubectl,
     found = f"vipring: no running speaker in namespace {HOME}: see `kubectl get pods -n {HOME}`\n"
     assert vipring("members").stderr == found
     limited = plane.kubeconfig_of(HOME, "speaker")
-    said = "vipring: you may not list Pods in all namespaces: name that of the speakers with -n\n"
+    said = "vipring: you may not list Pods in all namespaces: give the speakers' namespace with -n\n"
     assert vipring("members", kubeconfig=limited).stderr == said
     Kubectl(limited, plane.directory, HOME)("config", "set-context", "--current", f"--namespace={HOME}")
     assert vipring("members", kubeconfig=limited).stderr == found

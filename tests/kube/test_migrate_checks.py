@@ -87,4 +87,4 @@ def test_no_at_the_terminal(refused):
     with answering("n") as terminal:
         told = refused(stdin=terminal)
     assert told["found"].startswith("MetalLB 0.13 (frr) from manifests")
-    assert (told["refusals"], told["problem"]) == ([], "you said no")
+    assert (told["refusals"], told["problem"]) == ([], "you did not confirm")

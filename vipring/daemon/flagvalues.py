@@ -59,7 +59,9 @@ class Source:
         seconds = go_duration(value)
         if seconds is None or not low <= seconds <= high:
             examples = "90s, 10m, 1h30m" if high >= _HOUR_S else f"it with a unit, such as {default:g}s"
-            raise FlagError(f"{name}: {value!r} is no duration from {low:g}s to {high:g}s (write {examples})")
+            raise FlagError(
+                f"{name}: {value!r} is not a duration from {low:g}s to {high:g}s (write {examples})"
+            )
         return seconds
 
     def number(self, flag: str, default: int, allowed: tuple[int, int]) -> int:
@@ -67,7 +69,7 @@ class Source:
         value, name = self.text(flag, default=str(default))
         low, high = allowed
         if not value.isascii() or not value.isdigit() or not low <= int(value) <= high:
-            raise FlagError(f"{name}: {value!r} is no number from {low} to {high}")
+            raise FlagError(f"{name}: {value!r} is not a number from {low} to {high}")
         return int(value)
 
     def one_of(self, flag: str, variable: str, allowed: Sequence[str], default: str) -> str:
@@ -86,7 +88,7 @@ class Source:
             return tuple(ipaddress.ip_network(part.strip(), strict=False) for part in value.split(","))
         except ValueError:
             raise FlagError(
-                f"{name}: {value!r} is no list of addresses or networks (write 10.0.0.11,10.1.0.0/16)"
+                f"{name}: {value!r} is not a list of addresses or networks (write 10.0.0.11,10.1.0.0/16)"
             ) from None
 
     def switch(self, flag: str, variable: str = "", *, default: bool = False) -> bool:

@@ -154,7 +154,7 @@ def drill(
     if refusal := lab.refusal(where):
         fail(refusal)
     if not yes and not sys.stdin.isatty():
-        fail("there is no terminal to ask at: add --yes to begin without a question", 2)
+        fail("there is no terminal to ask for confirmation: add --yes to begin without it", 2)
     end_as_interrupted()
     try:
         where, key = locate_service(where, namespace, service)

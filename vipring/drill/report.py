@@ -161,7 +161,7 @@ def _problem(aim: Target, played: Played, outage_ms: float, max_outage_s: float 
 def before(aim: Target, *, by_hand: bool) -> list[str]:
     """Return the lines that describe the planned drill to the user before it starts."""
     lines = [
-        f"{aim.owner} announces {aim.address} ({aim.service}); {aim.successors[0]} is to take it over",
+        f"{aim.owner} announces {aim.address} ({aim.service}); {aim.successors[0]} will take it over",
         f"{len(aim.moving)} other addresses move with it:"
         if aim.moving
         else "no other address moves with it",
@@ -174,7 +174,7 @@ def before(aim: Target, *, by_hand: bool) -> list[str]:
             f"requests for {aim.drill_port.website.url} go to {aim.address} port {aim.drill_port.port}"
         )
     what = (
-        f"you break {aim.owner}, and mend it afterwards"
+        f"you power off {aim.owner}, and start it again afterwards"
         if by_hand
         else f"the speaker on {aim.owner} exits abruptly, as in a crash, and starts again; "
         "nothing else there is touched"
@@ -200,7 +200,7 @@ def after(found: DrillDocument, *, near: bool, noise_ms: float) -> list[str]:
         lines.append(
             f"open TCP connections: {found.connections_survived} survived, {found.connections_broken} broke"
         )
-    lines.append(f"took over: {found.heir or 'nobody that is known'}")
+    lines.append(f"took over: {found.heir or 'no known node'}")
     phases = [
         (found.noticed_ms, f"{found.heir} knew that the speaker on {found.owner} is dead"),
         (found.announced_ms, f"{found.heir} announced {found.address}"),
@@ -253,11 +253,11 @@ def _unnoticed(found: DrillDocument, *, near: bool) -> list[str]:
         # For IPv6, name both machines that may have cached the MAC address, even if this one is on the segment.
         who = "this machine, or the router on the way,"
     lines = [
-        f"{who} still knew the MAC address of {found.owner}, and that node forwards without its speaker too: no gap"
+        f"{who} still knew the MAC address of {found.owner}, and that node also forwards without its speaker, so there was no gap"
     ]
     if found.announced_ms is not None:
         lines.append(
-            f"a client that has to ask for it, or any if the whole node dies, waits about {_ms(found.announced_ms)}"
+            f"a client that has to ask for the MAC address, or any client if the whole node dies, waits about {_ms(found.announced_ms)}"
         )
     return lines
 

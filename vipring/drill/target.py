@@ -75,7 +75,7 @@ def drill_port(service: Service, question: bytes | None, website: Website | None
     raise DrillError(
         f"{service.metadata.key} has no UDP port"
         if question
-        else f"{service.metadata.key} has no TCP port: say with --udp-question what makes its UDP port answer"
+        else f"{service.metadata.key} has no TCP port: give --udp-question a payload that its UDP port answers"
     )
 
 
@@ -88,7 +88,7 @@ def owned(key: str, seen: SpeakerStatus, preferred: str | None = None) -> VipSta
     if not found:
         if any(key in route.services for route in seen.routes):
             raise DrillError(
-                f"{key} is announced by BGP, by every node that can: a drill practises how one owner follows another"
+                f"{key} is announced by BGP, by every node that can: a drill only tests a layer 2 address, which moves from one owner to the next"
             )
         raise DrillError(f"nobody announces {key}: `vipring explain {key}` says why")
     return next((vip for vip in found if vip.address == preferred), found[0])

@@ -74,7 +74,7 @@ def website(url: str, *, cacert: Path | None = None, insecure: bool = False) -> 
         port = default if parts.port is None else parts.port
         path = quote((parts.path or "/") + (f"?{parts.query}" if parts.query else ""), safe=_UNESCAPED)
     except (ValueError, KeyError):
-        raise DrillError(f"--url: {quoted(url)} is no URL of a website; {_ALLOWED}") from None
+        raise DrillError(f"--url: {quoted(url)} is not the URL of a website; {_ALLOWED}") from None
     if parts.scheme == "https":
         return Website(host, port, path, _context(cacert, insecure=insecure))
     if cacert or insecure:

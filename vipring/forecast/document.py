@@ -86,12 +86,14 @@ def forecast(snapshot: Snapshot, node: str | None = None, flags: Sequence[str] =
         raise ForecastError(failure)
     if not snapshot.speakers:
         raise ForecastError(
-            f"no speaker of vipring or MetalLB runs in namespace {snapshot.namespace}: name theirs with -n"
+            f"no speaker of vipring or MetalLB runs in namespace {snapshot.namespace}: give their namespace with -n"
         )
     topology = _without_dead(snapshot.topology or _of_older_bundle(snapshot), down_nodes(snapshot))
     today = running(snapshot, topology)
     if node is not None and node not in today.nodes:
-        raise ForecastError(f"--node: {quoted(node)} is no living node; allowed: {few(sorted(today.nodes))}")
+        raise ForecastError(
+            f"--node: {quoted(node)} is not a living node; allowed: {few(sorted(today.nodes))}"
+        )
     vipring = planned(today, topology) if today.kind == "metallb" else today
     steps = Steps(snapshot, topology, vipring, flags)
     dying = today.nodes if node is None else {node}
@@ -214,7 +216,7 @@ def _warnings(topology: Topology) -> Iterator[str]:
     if not topology.follows_logins:
         yield "The bundle is older than 0.9.0, so it lacks IngressRoutes and login services."
     if topology.other_routes:
-        yield f"Not followed, and so in no count: {', '.join(topology.other_routes)}."
+        yield f"The counts leave out these routes, which the forecast cannot follow: {', '.join(topology.other_routes)}."
 
 
 def _doubts(today: Paths, vipring: Paths, rows: Sequence[Row], nodes: AbstractSet[str]) -> Iterator[str]:
@@ -246,14 +248,14 @@ def _notes(snapshot: Snapshot, topology: Topology, today: Installation) -> Itera
     if silent := [each for each in snapshot.speakers if each.silence and each.node in today.nodes]:
         yield f"The speakers on {few(each.node for each in silent)} did not answer: {silent[0].silence}"
     if dead := down_nodes(snapshot):
-        yield f"Counted as dead already, with their Pods: {few(sorted(dead))}"
+        yield f"These nodes are dead already, so their Pods do not count: {few(sorted(dead))}"
     if len(today.speakers) == 2:
-        yield "With two nodes, the reporter acts only if their gateway answers ARP or NDP. That is assumed."
+        yield "With two nodes, the reporter acts only if their gateway answers ARP or NDP. The forecast assumes that it does."
     if today.kind == "metallb":
         yield "The counts for vipring assume the reporter, which a migration does not add."
         if topology.netfilter_proxy is False:
-            yield "No kube-proxy in iptables or nftables mode was found, so they assume no relay."
+            yield "No kube-proxy in iptables or nftables mode was found, so the counts for vipring assume no relay."
         if topology.routers:
             yield "MetalLB's BGP and BFD sessions are assumed to be up, with the configured timers."
     if topology.sites:
-        yield "Not seen: what an application calls, such as its database."
+        yield "The forecast does not see what an application calls, such as its database."

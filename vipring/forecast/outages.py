@@ -108,4 +108,4 @@ def unknown(nodes: AbstractSet[str], because: str, at_least: Outage = Outage.NON
 
 def undetected(nodes: AbstractSet[str]) -> Risk:
     """Return the risk for an outage that lasts until the speakers detect the death, if that time is unknown."""
-    return unknown(nodes, "memberlist is off, or has its timers for a WAN")
+    return unknown(nodes, "memberlist is off, or uses its timers for a WAN")

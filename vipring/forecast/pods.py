@@ -29,7 +29,7 @@ _SPARED: Final[dict[str, str]] = {
     Spared.OPTED_OUT: "has opted out",
     Spared.NO_REPLICA_SET: "belongs to no Deployment",
     Spared.VOLUME: "has a volume",
-    Spared.LAST_ENDPOINT: "is another Service's last",
+    Spared.LAST_ENDPOINT: "is another Service's last endpoint",
 }
 
 
@@ -94,7 +94,7 @@ class Pods:
         elif kind not in {"Deployment", "ReplicaSet"}:
             why = "no Deployment replaces it"
         elif pod.pinned:
-            why = "no other node admits it"
+            why = "no other node may run it"
         elif lasting := self._never_removed(backend, pod):
             # Pods on other nodes also help if the control plane needs this one. A quicker replacement does not.
             if lasting.step == API_SERVERS and step and step.nodes:
@@ -159,7 +159,10 @@ class Pods:
         nodes = {pod.node}
         if not have.resets and (inside or pod.node in self._topology.api_servers):
             return Risk(
-                within(_NOTICED_S), nodes, "noResets", "connections to that node hang without the resets"
+                within(_NOTICED_S),
+                nodes,
+                "noResets",
+                "connections to that node hang, because nothing resets them",
             )
         if have.detection is Outage.UNKNOWN:
             return undetected(nodes)

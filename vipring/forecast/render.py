@@ -34,7 +34,7 @@ _HAS: Final = {
     "spared": "Pods that the reporter spares",
     "reporterOff": "Pods that stay in use, as the reporter is off",
     "notReported": "Pods on a node that the reporter cannot report",
-    "noResets": "connections that hang without the resets",
+    "noResets": "connections that hang, because nothing resets them",
     "unknown": "an outage of unknown length",
     NOT_FOLLOWED: "an outage of unknown length",
 }
@@ -154,7 +154,7 @@ def _causes(found: Forecast, most: int | None) -> Iterator[_Line]:
 
 
 def _notes(found: Forecast, most: int | None) -> Iterator[_Line]:
-    left_out = f"Left out, without a ready endpoint or an address of these speakers: {few(found.left_out)}"
+    left_out = f"Left out, because they have no ready endpoint or no address of these speakers: {few(found.left_out)}"
     notes: Sequence[str] = [*found.notes, *[left_out] * bool(found.left_out)]
     if notes:
         yield "", ""

@@ -127,7 +127,7 @@ _SILENCES: Final[dict[str, tuple[str, str]]] = {
     Silence.PAUSED: ("paused", "{its} speaker{s} did not run, and the others got no answer"),
     Silence.NO_CARRIER: ("lost {its} link{s}", "the carrier dropped"),
     Silence.CUT_OFF: ("cut off", "{its} speaker{s} ran, but no other host answered"),
-    Silence.UNREACHABLE: ("unreachable", "the journals cannot tell a pause from a cut"),
+    Silence.UNREACHABLE: ("unreachable", "the journals cannot tell a pause from a network outage"),
 }
 _STYLES: Final = {"outage": "red", "interruption": "bold", "gap": "yellow", "member": "dim"}
 

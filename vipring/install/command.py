@@ -88,11 +88,11 @@ def manifests(
     """
     if namespace is not None and not re.fullmatch("[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?", namespace):
         fail(
-            f"--namespace: {quoted(namespace)} is no name; allowed: up to 63 of a to z, digits and inner dashes",
+            f"--namespace: {quoted(namespace)} is not a valid name; allowed: up to 63 of a to z, digits and inner dashes",
             2,
         )
     if image is not None and not re.fullmatch(r"[A-Za-z0-9\[][-\w.:/@\]]*", image, re.ASCII):
-        fail(f"--image: {quoted(image)} is no image; allowed: [HOST/]NAME[:TAG][@DIGEST]", 2)
+        fail(f"--image: {quoted(image)} is not a valid image name; allowed: [HOST/]NAME[:TAG][@DIGEST]", 2)
     home = namespace or NAMESPACE
     present = _Present()
     if not offline:
@@ -152,7 +152,7 @@ def _find_installed(where: Where, namespace: str | None) -> tuple[str, _Present]
     Exits if the speakers are MetalLB's, or were installed by Helm or `vipring migrate`. Also exits if the cluster
     cannot be read, because kubectl might then apply the manifests over such an installation.
     """
-    blind = "--offline prints without a look at the cluster"
+    blind = "--offline prints the manifests without reading the cluster"
     if not where.flags and not any(file.exists() for file in kubeconfig_paths(None, os.environ)):
         tell(
             "there is no kubeconfig, so no cluster was checked. Do not apply this over MetalLB or a Helm release; "
@@ -165,7 +165,7 @@ def _find_installed(where: Where, namespace: str | None) -> tuple[str, _Present]
     except SourceError as error:
         fail(f"{error}; {blind}")
     if refusal := next(filter(None, map(_installed_otherwise, present.speakers)), None):
-        fail(where.advice(f"{refusal}; --offline prints the manifests all the same"))
+        fail(where.advice(f"{refusal}; --offline prints the manifests anyway"))
     here = [pod for pod in present.speakers if pod.metadata.namespace == where.namespace]
     return where.namespace, present._replace(speakers=here)
 

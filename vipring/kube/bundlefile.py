@@ -75,7 +75,7 @@ def read(path: Path, model: type[T]) -> T:
     except (gzip.BadGzipFile, EOFError, zlib.error) as error:
         raise BundleError(f"{path}: the file is damaged: {error}") from None
     except UnicodeError:
-        raise BundleError(f"{path}: it is no such bundle; {_ALLOWED}") from None
+        raise BundleError(f"{path}: it is not a support bundle; {_ALLOWED}") from None
     except OSError as error:
         raise BundleError(f"{path}: {error.strerror}") from None
     # `Header` and `model` are both Struct classes, but mypy cannot infer that from the tuple.
@@ -84,7 +84,7 @@ def read(path: Path, model: type[T]) -> T:
     try:
         parts = msgspec.structs.asdict(msgspec.json.decode(data, type=undecoded))
     except _UNDECODABLE:
-        raise BundleError(f"{path}: it is no such bundle; {_ALLOWED}") from None
+        raise BundleError(f"{path}: it is not a support bundle; {_ALLOWED}") from None
     left = MOST_MEMORY - len(data)
     for part in (memoryview(each) for each in parts.values() if not os.environ.get(LARGE)):
         for at in range(0, len(part), _CHUNK):
@@ -161,7 +161,7 @@ def _decoded(path: Path, data: bytearray, model: type[T], header: Header) -> T:
         return msgspec.json.decode(data, type=model)
     except _UNDECODABLE as error:
         if header.format != FORMAT:
-            raise BundleError(f"{path}: it is no such bundle; {_ALLOWED}") from None
+            raise BundleError(f"{path}: it is not a support bundle; {_ALLOWED}") from None
         raise BundleError(f"{path}: the file is damaged: {shown(str(error))}") from None
 
 
@@ -192,4 +192,4 @@ def evaluating(path: Path) -> Iterator[None]:
 def require_date(seconds: float) -> None:
     """Raises ValueError unless these seconds since 1970 are a date that can be printed."""
     if not 0 <= seconds < datetime(9999, 1, 1, tzinfo=UTC).timestamp():
-        raise ValueError(f"{seconds:g} is no time")
+        raise ValueError(f"{seconds:g} is not a time")

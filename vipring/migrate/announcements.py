@@ -183,7 +183,7 @@ class Baseline:
         if item.kind == SESSION:
             return f"{item}. {_skip_peer(item.name)}"
         service = self.services.get(item.name.partition("/")[0], "NAMESPACE/SERVICE")
-        return f"{item}: see `vipring explain {service}`. --skip-address {item.name} goes on without it"
+        return f"{item}: see `vipring explain {service}`. To continue without it, pass --skip-address {item.name}"
 
 
 def baseline_of(
@@ -297,10 +297,10 @@ def unplanned(
             and around.isdisjoint(skipped_addresses)
         ):
             how = "by BGP" if each.protocol == BGP else "on layer 2"
-            why = allocation.problem or "no node may"
+            why = allocation.problem or "no node may announce it"
             yield (
                 f"Service {shown(each.service)}: {addresses[0]} is announced {how} today, and vipring would not announce it ({why}): "
-                f"see `vipring plan --live`, or say --skip-address {addresses[0]}"
+                f"see `vipring plan --live`, or pass --skip-address {addresses[0]}"
             )
     # `planned.routes` omits nodes that announce nothing, so skip them: their BGP sessions cannot be compared. If it is
     # empty, as without BGP peers, check every node.
@@ -312,7 +312,7 @@ def unplanned(
             if up and numbered and router not in skipped_peers and Item(SESSION, node, router) not in items:
                 yield (
                     f"{node} has a BGP session with {router} today, and vipring would have none: "
-                    f"write a BGPPeer for it, or say --skip-peer {router}"
+                    f"write a BGPPeer for it, or pass --skip-peer {router}"
                 )
 
 
@@ -349,7 +349,7 @@ def excused_notes(baseline: Baseline) -> Iterator[str]:
     for kind, how in ((LAYER2, "on layer 2"), (BGP, "by BGP")):
         if items := [item for item in baseline.excused if item.kind == kind]:
             names, nodes = sorted({each.name for each in items}), sorted({each.node for each in items})
-            yield f"not announced {how} today, so the move does not wait for it: {few(names)} on {few(nodes)}"
+            yield f"the move does not wait for these addresses, because they are not announced {how} today: {few(names)} on {few(nodes)}"
     for router in sorted({item.name for item in baseline.partial} - baseline.skipped_peers):
         nodes = sorted(item.node for item in baseline.partial if item.name == router)
         yield (
@@ -472,7 +472,7 @@ def _prefix(item: Item) -> str:
 
 
 def _skip_peer(router: str) -> str:
-    return f"If that router is known to be down, say --skip-peer {router}"
+    return f"If that router is known to be down, pass --skip-peer {router}"
 
 
 def _routes(planned: PlanResult) -> Iterator[tuple[Item, str]]:

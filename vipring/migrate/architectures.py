@@ -44,7 +44,7 @@ def refusals(
                 yield (
                     f"vipring has no image for {shown(architecture)}, and the {part} could run on {few(names)}: "
                     f"{setting} for {LABEL} {' or '.join(WITH_IMAGE)}, "
-                    f"or say --skip-architecture {shown(architecture)} if your own image runs there"
+                    f"or pass --skip-architecture {shown(architecture)} if your own image runs there"
                 )
 
 

@@ -77,7 +77,7 @@ def of_controllers(cluster: Store, controller: Workload) -> Iterator[str]:
     for ref, pod in controller.pods(cluster).items():
         node = cluster.get(Ref("Node", "", node_of(pod)))
         if node is not None and not is_ready(node) and pod["spec"].get("terminationGracePeriodSeconds") != 0:
-            yield f"{ref} is on a node that is down: `kubectl delete pod --force -n {ref.namespace} {ref.name}` first"
+            yield f"{ref} is on a node that is down: first run `kubectl delete pod --force -n {ref.namespace} {ref.name}`"
 
 
 def of_taints(node: Tree, speaker: Workload) -> Iterator[str]:
@@ -89,7 +89,7 @@ def of_taints(node: Tree, speaker: Workload) -> Iterator[str]:
     name = node["metadata"]["name"]
     for taint in placement.obstacles(msgspec.convert(node, PlacedNode)):
         if taint.effect == "NoSchedule" and not taint.key.startswith(OF_KUBERNETES):
-            yield f"the taint {taint.key} would leave {name} without a speaker: tolerate it, or say --skip-node {name}"
+            yield f"the taint {taint.key} would leave {name} without a speaker: tolerate it, or pass --skip-node {name}"
 
 
 def of_configuration(planned: PlanResult) -> Iterator[str]:

@@ -167,14 +167,14 @@ def migrate(
     if back and image:
         fail("--back takes MetalLB's images from what was saved: leave out --image", 2)
     if keep_helm and (back or files):
-        fail(f"--keep-helm does not go with {'--back' if back else '--files'}", 2)
+        fail(f"--keep-helm cannot be combined with {'--back' if back else '--files'}", 2)
     if to and (files or not back):
-        fail("--to does not go with --files" if back else "--to needs --back", 2)
+        fail("--to cannot be combined with --files" if back else "--to needs --back", 2)
     if files and not dry_run:
         fail("--files needs --dry-run", 2)
     if not (yes or dry_run or sys.stdin.isatty()):
         fail(
-            "there is no terminal to ask at: add --yes to begin without a question, or --dry-run to only look",
+            "there is no terminal to ask for confirmation: add --yes to begin without it, or --dry-run to see the steps",
             2,
         )
     skips = skips_of(
@@ -233,7 +233,7 @@ def prefix_of(text: str) -> str:
     try:
         return str(ip_network(text))
     except ValueError:
-        fail(f"--skip-address: {text!r} is no address; allowed: an IP address or a prefix", 2)
+        fail(f"--skip-address: {text!r} is not an address; allowed: an IP address or a prefix", 2)
 
 
 def findings(move: Move) -> list[str]:
@@ -338,14 +338,14 @@ class _Run(msgspec.Struct):
     def take(self, move: Move, *, yes: bool) -> None:
         if not yes:
             if not typer.confirm("Begin?", err=True):
-                raise MigrateError("you said no")
+                raise MigrateError("you did not confirm")
             now = self.look()
             if now.refusals or now.steps != move.steps:
                 raise MigrateError("the cluster has changed since you were asked: start again")
             move = now
         words = ["vipring", "migrate", "--back", "-n", self.where.namespace, *self.where.flags]
         way_back = "" if self.back else f" The way back: {shlex.join(words)}"
-        self.way_out = f"stopped. The same command goes on from here.{way_back}"
+        self.way_out = f"stopped. Run the same command again to resume.{way_back}"
         done: list[str] = []
         try:
             self._in_cluster(lambda cluster: cluster.take(move, done))

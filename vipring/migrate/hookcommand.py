@@ -81,4 +81,4 @@ def helm_hook(
     except (MigrateError, ClusterError) as error:
         tell(str(error))
         fail(way_out)
-    tell("done: the chart can be written")
+    tell("done: Helm can apply the chart")

@@ -167,10 +167,12 @@ def back(
     draft.move.refusals += to.refusals(cluster, namespace) if to else checks.of_saved(cluster, metallb)
     if to:
         draft.move.notes.append(
-            "check that MetalLB takes the resources that you have changed since that revision"
+            "check that MetalLB accepts the resources that you have changed since that revision"
         )
     elif changed := sorted(name for name, _ in generations(cluster).items() - metallb.generations.items()):
-        draft.move.notes.append(f"changed since the move, so check that MetalLB takes them: {few(changed)}")
+        draft.move.notes.append(
+            f"check that MetalLB accepts these resources, which have changed since the move: {few(changed)}"
+        )
     if of_kind(cluster, PEER.name) and not (metallb.shows_sessions or draft.has_session_states):
         draft.move.notes.append(
             "this MetalLB does not show its BGP sessions to this command: watch them at the routers"
@@ -272,7 +274,7 @@ def _rbac(shipped: Store, metallb: MetalLB, controller: Workload) -> Store:
 
 def _notes(metallb: MetalLB, speaker: Workload, tools: Collection[str], *, keep_helm: bool) -> list[str]:
     announce = "announce" if speaker.program.ignores_label else "do not announce"
-    notes = [f"as before, nodes labelled exclude-from-external-load-balancers {announce}"]
+    notes = [f"as before, nodes labelled exclude-from-external-load-balancers {announce} addresses"]
     afterwards = (
         "Resume it only when Git names vipring's chart"
         if keep_helm
@@ -283,9 +285,9 @@ def _notes(metallb: MetalLB, speaker: Workload, tools: Collection[str], *, keep_
         for name in tools
     ]
     if speaker.program.version is None:
-        notes.append(f"the image {speaker.program.image} does not tell its version: it counts as 0.16")
+        notes.append(f"the image {speaker.program.image} does not show its version, so 0.16 is assumed")
     if metallb.mode == "frr-k8s" and not metallb.frr_daemons:
         notes.append(
-            "frr-k8s stays, since it is not MetalLB's alone. It keeps the ports of BFD and its own sessions"
+            "frr-k8s stays, because MetalLB is not its only user. It keeps BFD's ports and its own sessions"
         )
     return notes

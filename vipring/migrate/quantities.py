@@ -25,7 +25,7 @@ def parsed(quantity: object) -> Fraction:
     """Return the exact value of a quantity, such as 50m or 1.5Gi. Raises MigrateError."""
     if found := _QUANTITY.fullmatch(str(quantity).strip()):
         return Fraction(found[1]) * _UNITS[found[2]]
-    raise MigrateError(f"{shown(str(quantity))} is no quantity; allowed: a number such as 2, 50m or 256Mi")
+    raise MigrateError(f"{shown(str(quantity))} is not a quantity; allowed: a number such as 2, 50m or 256Mi")
 
 
 def written(key: str, amount: Fraction) -> str:

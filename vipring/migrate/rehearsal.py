@@ -52,7 +52,7 @@ async def of_chart(
 
 def _name_the_flag(move: Move, earlier_refusals: int, how: str) -> None:
     if len(move.refusals) > earlier_refusals:
-        move.notes.append(f"if an exemption or a webhook admits the Pods all the same, {how}")
+        move.notes.append(f"if an exemption or a webhook admits the Pods anyway, {how}")
 
 
 async def _limits(client: ApiClient, namespace: str, move: Move, hint: str) -> Store:

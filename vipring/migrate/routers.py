@@ -55,7 +55,7 @@ def notes(cluster: Store, metallb: MetalLB) -> Iterator[str]:
             "of advertisements without localPref"
         )
     if metallb.frr_daemons:
-        yield "frr-k8s goes, so alerts on `frrk8s_*` metrics go silent: use `metallb_bgp_*` and `metallb_bfd_*`"
+        yield "frr-k8s is removed, so alerts on `frrk8s_*` metrics go silent: use `metallb_bgp_*` and `metallb_bfd_*`"
         yield (
             "nothing updates frr-k8s's BGPSessionState and FRRNodeState objects any more, and they go away: "
             "let scripts read `vipring status --json` or the ServiceBGPStatus objects"

@@ -441,7 +441,7 @@ class Cluster:
             case Patch(ref, body):
                 patched = await self._client.patch(ref.path, body, Tree)
                 # Retry if the patch had no effect: just after a CRD update, the API server still drops new fields.
-                return "" if has_patch(patched, body) else f"{ref} does not take the change"
+                return "" if has_patch(patched, body) else f"{ref} does not accept the change"
             case Delete(ref, orphan, wait):
                 policy = "Orphan" if orphan else "Background"
                 await if_there(self._client.delete(ref.path, propagationPolicy=policy))

@@ -284,7 +284,7 @@ def _flags(old: Workload, shipped: Workload, messages: list[str]) -> dict[str, s
         elif name.replace("-", "_") in vars(parser.parse_args([])):
             flags[name] = value
         else:
-            messages.append(f"the flag --{name} is left out, vipring does not have it")
+            messages.append(f"the flag --{name} is left out, because vipring does not have it")
     if old.setting("port") == METRICS_OFF:
         flags["plain-metrics"] = "false"
         messages.append(f"metrics stay off, but port {flags['port']} serves the probes and the status")

@@ -157,27 +157,27 @@ def refusal_while_in_use(objects: Objects, config: Config, lb_class: str | None 
         return None
     return (
         f"{refusal.error}: the controller that gave this address refuses the configuration while it runs and the address is "
-        "in use; one that starts anew gives the Service another address"
+        "in use; after a restart, it gives the Service another address"
     )
 
 
 def without_config(objects: Objects, source: Source = "configmap", lb_class: str = "") -> Iterator[str]:
     """If Services have addresses, yield a warning on what controller and speakers do without a valid configuration."""
     if _has_addresses(objects, lb_class):
-        anew = "give and announce nothing until there is one"
+        starting = "those that start later allocate and announce nothing until there is a valid one"
         if source == "resources":
-            anew = "give no address and are not ready, and speakers announce only by the valid objects"
-        yield (
-            "controller and speakers that run already go on with the last good configuration, if they had one; those that start "
-            f"anew {anew}"
-        )
+            starting = (
+                "a controller that starts later allocates no address and is not ready, "
+                "and a speaker that starts later uses only the valid objects"
+            )
+        yield f"a running controller and running speakers keep the last good configuration, if they had one; {starting}"
 
 
 def without_invalid_bgp(objects: Objects, lb_class: str = "") -> Iterator[str]:
     """Yield a warning about how speakers treat invalid BGP objects, if Services already have addresses."""
     if _has_addresses(objects, lb_class):
         yield (
-            "this plan leaves the invalid BGP objects out, as a speaker does that starts; speakers that run already keep "
+            "this plan leaves the invalid BGP objects out, as a starting speaker does; running speakers keep "
             "their last good sessions and routes"
         )
 
@@ -203,8 +203,8 @@ def other_controller(objects: Objects, config: Config, lb_class: str = "") -> st
     if not found:
         return None
     return (
-        f"the status of {few(found)} shows addresses of Nodes, as k3s's ServiceLB writes them: turn that off "
-        "(k3s server --disable=servicelb), or both write the status"
+        f"the status of {few(found)} shows addresses of Nodes, as k3s's ServiceLB writes them: turn it off "
+        "(k3s server --disable=servicelb), or it and vipring will both write the status"
     )
 
 

@@ -38,7 +38,7 @@ def converted(config: Config, namespace: str) -> tuple[list[Tree], list[str]]:
     automatic = [_name(pool.name) for pool in config.pools if pool.auto_assign]
     if automatic != sorted(automatic):
         writer.notes.append(
-            "new Services get addresses from the pools in the order of their names: serviceAllocation.priority changes that"
+            "new Services get addresses from the pools in the order of their names: set serviceAllocation.priority for another order"
         )
     if secret := [name for name, tree in writer.made[kinds.PEER].items() if "password" in tree["spec"]]:
         writer.notes.append(
@@ -49,7 +49,7 @@ def converted(config: Config, namespace: str) -> tuple[list[Tree], list[str]]:
         kind: msgspec.convert(trees, dict[str, kinds.Resource]) for kind, trees in writer.made.items()
     }
     if errors := read_resources(resources, {}).errors:
-        raise ConfigError(f"as resources it would be refused: {errors[0].line}")
+        raise ConfigError(f"the converted resources would be refused: {errors[0].line}")
     return [tree for trees in writer.made.values() for tree in trees.values()], writer.notes
 
 
@@ -129,7 +129,7 @@ class _Writer:
             )
         if name != pool.name:
             self.notes.append(
-                f'pool {quoted(pool.name)} becomes "{name}": Services that ask for the old name lose their address until you change that'
+                f'pool {quoted(pool.name)} becomes "{name}": Services that ask for the old name lose their address until they ask for the new one'
             )
         spec = specs.PoolSpec(
             tuple(pool.ranges()),

@@ -194,10 +194,10 @@ class _Twice(NamedTuple):
         """
         if self.key in _HEAD:
             return (
-                f"line {self.line}: {self.key} comes a second time, so that the object before it is lost: "
+                f"line {self.line}: {self.key} appears twice, so the object before it is lost: "
                 "is the --- between two objects missing?"
             )
-        return f"line {self.line}: {quoted(self.key)} comes a second time, so that the first one is lost"
+        return f"line {self.line}: {quoted(self.key)} appears twice, so the first one is lost"
 
 
 _HEAD: Final = frozenset({"apiVersion", "kind"})

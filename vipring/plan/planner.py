@@ -365,7 +365,9 @@ def _add_controller_messages(
     one_only: dict[str, list[str]] = {}
     for key, why in sorted(core.lacking.items()):
         one_only.setdefault(why, []).append(key)
-    remarks += [f"{few(keys)}: one address, where two should be: {why}" for why, keys in one_only.items()]
+    remarks += [
+        f"{few(keys)}: only one of two addresses was allocated: {why}" for why, keys in one_only.items()
+    ]
     # Report only Services that are still pending. Others got an address later, after one was released.
     errors += [message for key, message in waiting.items() if key in core.pending]
     headless = dict.fromkeys(
@@ -415,7 +417,9 @@ def _allocation(
     before = [entry.ip for entry in service.status.load_balancer.ingress if entry.ip]
     if not is_ours(service, lb_class):
         return Allocation(
-            before, None, f"loadBalancerClass {shown(service.spec.load_balancer_class or '')} is another's"
+            before,
+            None,
+            f"loadBalancerClass {shown(service.spec.load_balancer_class or '')} belongs to another load balancer",
         )
     if decider.config is None or not steps:
         return Allocation(before, None, "noConfig")
@@ -439,7 +443,7 @@ def _excluded_warnings(objects: Objects) -> list[str]:
     if not labelled:
         return []
     return [
-        f"the speakers run without --ignore-exclude-lb, and the plan goes by that: the label {EXCLUDE_LABEL} keeps "
+        f"the speakers run without --ignore-exclude-lb, so in this plan the label {EXCLUDE_LABEL} keeps "
         f"{few(labelled)} from announcing"
     ]
 
@@ -453,7 +457,7 @@ def _order_warnings(mode: CompatibilityMode) -> list[str]:
     because = [f"the order of election is {mode.order}: {mode.because}"]
     return [
         *(because if mode.order is Order.V09 and not mode.given else ()),
-        *(f"{one}: which order it follows cannot be read from that, give --order" for one in mode.unread),
+        *(f"{one}: that does not show which order of election it follows, so give --order" for one in mode.unread),
         *(f"{one}, but --order={mode.order} was given: some addresses would have no owner or two" for one in mode.against),
     ]  # fmt: skip
 

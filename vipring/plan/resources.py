@@ -60,12 +60,12 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class
         named = f"{shown(file)}: {kind.name} {shown(meta.key)}"
         if meta.namespace not in (home, ""):
             remarks.append(
-                f"{named}: nobody reads it: controller and speakers read namespace {shown(home)} alone"
+                f"{named}: it is ignored, because the controller and the speakers read only namespace {shown(home)}"
             )
             continue
         if not meta.namespace:
             remarks.append(
-                f"{named}: names no namespace: {shown(home)} is assumed, and in any other nobody reads it"
+                f"{named}: names no namespace, so {shown(home)} is assumed; vipring would not read it in any other"
             )
         remarks += (f"{named}: {line}" for line in near_misses(kind.name, meta))
         sources.set_resource(kind, meta.name, resource)

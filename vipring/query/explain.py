@@ -194,7 +194,7 @@ def _without_finding(key: str, snapshot: Snapshot) -> str:
         return f"the controller's reason is unknown: {why}"
     if key in leader.pending:
         return f"the controller cannot give it an address: {leader.pending[key]}"
-    return "the controller knows of no hindrance: the address should be there in a moment"
+    return "the controller reports no problem, so the Service should get its address in a moment"
 
 
 def _service_at(where: Where, snapshot: Snapshot, address: str) -> str:

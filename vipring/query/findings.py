@@ -100,7 +100,7 @@ def _by_bgp(
         # For an address that is also announced on layer 2, a missing route is an error only if a BGP session is down.
         # Otherwise it is a warning, because many clusters have a BGPAdvertisement without any peer.
         down = any(peer.state != ESTABLISHED for node in known.failing for peer in heard[node].peers)
-        unheard = f" from {few(known.failing)}; the other nodes were not heard" if known.unknown else ""
+        unheard = f" from {few(known.failing)}; the other nodes did not answer" if known.unknown else ""
         found.add(f"no router has a route to {address}{unheard}", error=alone or down)
 
 

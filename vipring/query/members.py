@@ -117,7 +117,7 @@ def members(
 
 def _members_from_logs(names: list[str], at: str | None, *, as_json: bool) -> None:
     if at is not None and ringhistory.moment(at) is None:
-        fail(f"--at: {at!r} is no moment; allowed: {ringhistory.MOMENTS_ALLOWED}", 2)
+        fail(f"--at: {at!r} is not a time; allowed: {ringhistory.MOMENTS_ALLOWED}", 2)
     with ExitStack() as stack:
         sources: list[tuple[str, TextIO]] = []
         for name in names:
@@ -129,7 +129,7 @@ def _members_from_logs(names: list[str], at: str | None, *, as_json: bool) -> No
         history = ringhistory.rebuild(sources)
     if not history.observers:
         where = sources[0][0] if len(sources) == 1 else f"{len(sources)} files"
-        fail(f"{where}: no line of a speaker's log in it: they are JSON, with `ts` and `event`")
+        fail(f"{where}: it has no line of a speaker's log: those lines are JSON, with `ts` and `event`")
     if at is not None:
         views = ringhistory.at(history, at)
         if as_json:

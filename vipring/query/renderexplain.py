@@ -41,7 +41,7 @@ def show_route(
     """
     count = f"{len(route.nodes)} nodes" if len(route.nodes) != 1 else "1 node"
     unknown = known.unknown if known is not None else ()
-    nobody = "no node that was heard" if unknown else "no node"
+    nobody = "none of the nodes that answered" if unknown else "no node"
     names = f"{count}: {', '.join(route.nodes)}" if route.nodes else nobody
     say(console, f"{route.address}  by BGP from {names}", "bold")
     if backups := [name for name in route.backups if name in route.nodes]:

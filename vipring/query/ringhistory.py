@@ -233,5 +233,5 @@ def _moment(ts: str) -> int:
     """Convert an RFC 3339 timestamp to nanoseconds since the epoch. Raises ValueError if it is invalid."""
     found = moment(ts)
     if found is None:
-        raise ValueError(f"{ts!r} is no moment; allowed: {MOMENTS_ALLOWED}")
+        raise ValueError(f"{ts!r} is not a time; allowed: {MOMENTS_ALLOWED}")
     return found

@@ -24,7 +24,7 @@ def plot(campaign: Campaign) -> str:
             Panel("Share of crashes known within", "seconds from the crash", detection),
             Panel(
                 f"Views in the run of seed {outcomes[0].seed}" if outcomes else "Views",
-                "seconds since the ring stood",
+                "seconds since the ring was formed",
                 views,
                 top=max((value for line in views.values() for _, value in line), default=1.0),
             ),

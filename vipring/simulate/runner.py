@@ -81,7 +81,7 @@ def find_plan(name: str, members: int) -> Plan:
     unknown = unknown_names(plan, setting.names)
     if unknown:
         raise SimulateError(
-            f"{name}: faults.members: {unknown[0]!r} is no member; n1 to n{members} are allowed"
+            f"{name}: faults.members: {unknown[0]!r} is not a member; n1 to n{members} are allowed"
         )
     if (most := most_members(plan)) > members:
         raise SimulateError(

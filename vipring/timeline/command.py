@@ -79,20 +79,20 @@ def timeline(
     if since is not None:
         if not (seconds := duration(since)) or seconds > MAX_SINCE_S:
             fail(
-                f"--since: {quoted(since)} is no duration; allowed: {DURATIONS_ALLOWED}, up to 8760h; --since-time takes a time",
+                f"--since: {quoted(since)} is not a duration; allowed: {DURATIONS_ALLOWED}, up to 8760h; --since-time takes a time",
                 2,
             )
         window = window._replace(start_ago_s=seconds)
     if since_time is not None:
         if (start := local_moment(since_time)) is None:
-            fail(f"--since-time: {quoted(since_time)} is no time; allowed: {LOCAL_MOMENTS_ALLOWED}", 2)
+            fail(f"--since-time: {quoted(since_time)} is not a time; allowed: {LOCAL_MOMENTS_ALLOWED}", 2)
         window = window._replace(start=start)
     if until is not None:
         end = local_moment(until)
         ago_s = duration(until)
         if end is None and (ago_s is None or ago_s > MAX_SINCE_S):
             fail(
-                f"--until: {quoted(until)} is no time; allowed: {LOCAL_MOMENTS_ALLOWED}, or a duration up to 365d",
+                f"--until: {quoted(until)} is not a time; allowed: {LOCAL_MOMENTS_ALLOWED}, or a duration up to 365d",
                 2,
             )
         window = window._replace(end=end, end_ago_s=ago_s or 0.0)

@@ -96,7 +96,9 @@ def _collect(where: Where) -> Journals:
     async def poll(client: ApiClient) -> None:
         progress("listing the Pods")
         if not (pods := await speakers(client, where.namespace)):
-            raise SourceError(f"no speaker in namespace {where.namespace}: without -n, all are searched")
+            raise SourceError(
+                f"no speaker in namespace {where.namespace}: without -n, all namespaces are searched"
+            )
         await collector.poll(client, pods, await reporters(client, where.namespace), progress)
 
     with progress_line() as progress:

@@ -73,7 +73,7 @@ def application(board: Board) -> ASGIApp:
             return PlainTextResponse("no such page\n", 404)
         # Reject cross-site requests. They cannot read the response, but would keep the cluster being polled.
         if request.headers.get("sec-fetch-site", "none") not in {"same-origin", "none"}:
-            return PlainTextResponse("other sites may not ask\n", 403)
+            return PlainTextResponse("requests from other sites are not allowed\n", 403)
         asked = request.query_params
         if path == NEWS:
             return _json(await board.news(asked))

@@ -253,7 +253,7 @@ def test_logs_however_they_were_saved(tmp_path: Path, saved: bytes, name: str) -
 def test_files_that_are_no_logs_of_speakers(text: str, form: list[str]) -> None:
     result = runner.invoke(app, ["members", "--from-logs", "-", *form], input=text)
     assert (result.exit_code, result.stdout) == (1, "")
-    assert result.stderr.startswith("vipring: stdin: no line of a speaker's log in it")
+    assert result.stderr.startswith("vipring: stdin: it has no line of a speaker's log")
 
 
 def test_mistakes_on_the_command_line() -> None:
@@ -273,7 +273,7 @@ def test_mistakes_on_the_command_line() -> None:
 def test_at_a_moment_that_is_none(moment: str, form: list[str]) -> None:
     result = runner.invoke(app, ["members", "--from-logs", "-", "--at", moment, *form], input="")
     assert result.exit_code == 2
-    assert result.stderr.startswith(f"vipring: --at: {moment!r} is no moment; allowed: 2026-11-22T10:00:00Z")
+    assert result.stderr.startswith(f"vipring: --at: {moment!r} is not a time; allowed: 2026-11-22T10:00:00Z")
     assert result.stdout == ""
 
 

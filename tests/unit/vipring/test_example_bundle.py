@@ -99,7 +99,10 @@ def test_it_holds_nothing_of_the_machine_that_recorded_it():
 
 def test_a_file_of_that_name_takes_precedence(tmp_path):
     (tmp_path / "example").write_text("mine")
-    assert "example: it is no such bundle" in CliRunner().invoke(app, ["doctor", "--from", "example"]).output
+    assert (
+        "example: it is not a support bundle"
+        in CliRunner().invoke(app, ["doctor", "--from", "example"]).output
+    )
 
 
 @pytest.mark.system

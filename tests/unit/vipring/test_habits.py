@@ -57,13 +57,13 @@ def test_each_format_has_the_same_document(command):
 @pytest.mark.parametrize(
     ("typed", "line"),
     [
-        ("status -o wide", "is no format; allowed: json, yaml"),
-        ("status --timeout soon", "is no duration; allowed: seconds, or a number with s, m, h or d"),
+        ("status -o wide", "is not a format; allowed: json, yaml"),
+        ("status --timeout soon", "is not a duration; allowed: seconds, or a number with s, m, h or d"),
         ("status --timeout -1", "allowed: at least 0s"),
         ("migrate --timeout 500ms", "allowed: at least 1s"),
         ("timeline --since 1h --since-time 2026-11-22", "exclude each other"),
-        ("timeline --since-time yesterday", "is no time; allowed: 2026-11-22"),
-        ("timeline --until yesterday", "is no time; allowed: 2026-11-22"),
+        ("timeline --since-time yesterday", "is not a time; allowed: 2026-11-22"),
+        ("timeline --until yesterday", "is not a time; allowed: 2026-11-22"),
         (f"timeline --since 1h --until 2h --from {BUNDLE}", "the period starts after its end"),
         ("doctor --api-address api.example.test", "takes one IPv4 or IPv6 address"),
         (f"doctor --api-address 198.18.1.1 --from {BUNDLE}", "excludes --api-address"),

@@ -10,7 +10,7 @@ const SEVERITIES = { error: "bad", warning: "warning", note: "info" };
 export function verdict(overview, outdated, step) {
   if (!overview)
     return [
-      h("h1", icon("unknown"), outdated ? "Nothing is known of the cluster" : "Asking the cluster …"),
+      h("h1", icon("unknown"), outdated ? "The cluster's state is unknown" : "Asking the cluster …"),
       !outdated && step && h("p.quiet", step),
     ];
   const tone = (!outdated && VERDICTS[overview.verdict]) || "unknown";

@@ -205,10 +205,10 @@ def test_an_insecure_ring_must_be_asked_for() -> None:
         (["--reset-idle-clients=no"], {}, ["--reset-idle-clients", "'no'", "true, false"]),
         (["--gratuitous-arp-interval=-1"], {}, ["--gratuitous-arp-interval", "from 0 to 2147483647"]),
         (["--gratuitous-arp-interval=30s"], {}, ["--gratuitous-arp-interval", "from 0 to 2147483647"]),
-        (["--arp-limit=9"], {}, ["--arp-limit", "'9'", "no number from 10 to 1000"]),
-        (["--gratuitous-rate=0"], {}, ["--gratuitous-rate", "'0'", "no number from 1 to 50000"]),
-        (["--gratuitous-rate=50001"], {}, ["--gratuitous-rate", "'50001'", "no number from 1 to 50000"]),
-        (["--gratuitous-rate=1e3"], {}, ["--gratuitous-rate", "'1e3'", "no number from 1 to 50000"]),
+        (["--arp-limit=9"], {}, ["--arp-limit", "'9'", "not a number from 10 to 1000"]),
+        (["--gratuitous-rate=0"], {}, ["--gratuitous-rate", "'0'", "not a number from 1 to 50000"]),
+        (["--gratuitous-rate=50001"], {}, ["--gratuitous-rate", "'50001'", "not a number from 1 to 50000"]),
+        (["--gratuitous-rate=1e3"], {}, ["--gratuitous-rate", "'1e3'", "not a number from 1 to 50000"]),
         (["--order=new"], {}, ["--order", "'new'", "current, v0.9"]),
         (["--nod-name=x"], {}, ["--nod-name: unknown flag", "--help"]),
         (["--port"], {}, ["--port", "expected one argument"]),
@@ -278,11 +278,11 @@ def test_the_fast_lane_takes_misses_pace_and_agreement(argv: list[str], lane: Fa
 @pytest.mark.parametrize(
     ("flag", "complaint"),
     [
-        ("--fast-lane-misses=1", "--fast-lane-misses: '1' is no number from 2 to 20"),
-        ("--fast-lane-misses=x", "--fast-lane-misses: 'x' is no number from 2 to 20"),
-        ("--fast-lane-agreement=0", "--fast-lane-agreement: '0' is no number from 1 to 3"),
-        ("--fast-lane-agreement=4", "--fast-lane-agreement: '4' is no number from 1 to 3"),
-        ("--fast-lane-pace=2s", "--fast-lane-pace: '2s' is no duration from 0.02s to 1s"),
+        ("--fast-lane-misses=1", "--fast-lane-misses: '1' is not a number from 2 to 20"),
+        ("--fast-lane-misses=x", "--fast-lane-misses: 'x' is not a number from 2 to 20"),
+        ("--fast-lane-agreement=0", "--fast-lane-agreement: '0' is not a number from 1 to 3"),
+        ("--fast-lane-agreement=4", "--fast-lane-agreement: '4' is not a number from 1 to 3"),
+        ("--fast-lane-pace=2s", "--fast-lane-pace: '2s' is not a duration from 0.02s to 1s"),
     ],
 )
 def test_a_fast_lane_out_of_bounds_is_refused(flag: str, complaint: str) -> None:
@@ -299,7 +299,7 @@ def test_who_may_read_the_status():
     )
     assert parse_controller([], {"VIPRING_STATUS_FROM": "198.18.0.11,2001:2::/64"}).status_from == every
     assert str(refused(["--insecure-ring", "--status-from=master1"], RING)) == (
-        "--status-from: 'master1' is no list of addresses or networks (write 10.0.0.11,10.1.0.0/16)"
+        "--status-from: 'master1' is not a list of addresses or networks (write 10.0.0.11,10.1.0.0/16)"
     )
 
 

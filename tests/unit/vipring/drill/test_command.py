@@ -34,7 +34,7 @@ def test_without_a_terminal_it_wants_to_be_told_yes(tmp_path):
     assert drill(tmp_path) == (
         2,
         "",
-        "vipring: there is no terminal to ask at: add --yes to begin without a question\n",
+        "vipring: there is no terminal to ask for confirmation: add --yes to begin without it\n",
     )
 
 
@@ -119,7 +119,7 @@ def test_it_cleans_up_however_often_it_is_told_to_end(number):
         ("--url http://shop.test --udp-question a", "exclude each other"),
         ("--insecure", "need --url"),
         ("--rate 500 --request-timeout 2s", "allowed: at most 1s"),
-        ("--max-outage soon", "is no duration"),
+        ("--max-outage soon", "is not a duration"),
         ("--max-wait 90s", "add --hang-timeout 90s"),
         ("--max-wait 10s --hang-timeout 0", "add --hang-timeout 10s"),
     ],

@@ -41,7 +41,7 @@ def test_what_is_going_to_happen():
     )
     aim = Target("default/nginx", "198.18.1.0", DrillPort(80, "TCP"), "n1", ("n2",), moving)
     assert before(aim, by_hand=False) == [
-        "n1 announces 198.18.1.0 (default/nginx); n2 is to take it over",
+        "n1 announces 198.18.1.0 (default/nginx); n2 will take it over",
         "2 other addresses move with it:",
         "  198.18.1.1  to n3  (default/a, default/b)",
         "  198.18.1.2  NOWHERE: silent until n1 is back  (default/c)",
@@ -49,7 +49,7 @@ def test_what_is_going_to_happen():
     ]
     assert before(AIM, by_hand=True)[1:] == [
         "no other address moves with it",
-        "you break n1, and mend it afterwards",
+        "you power off n1, and start it again afterwards",
     ]
 
 
@@ -70,8 +70,8 @@ def test_a_gap_and_its_phases():
 def test_a_client_that_notices_nothing_is_told_why_and_what_others_notice(near, who):
     found = document(AIM, played([0.9, 1.0, 1.01, 1.02]))
     assert after(found, near=near, noise_ms=50.0)[-2:] == [
-        f"{who} still knew the MAC address of n1, and that node forwards without its speaker too: no gap",
-        "a client that has to ask for it, or any if the whole node dies, waits about 490 ms",
+        f"{who} still knew the MAC address of n1, and that node also forwards without its speaker, so there was no gap",
+        "a client that has to ask for the MAC address, or any client if the whole node dies, waits about 490 ms",
     ]
 
 
@@ -107,7 +107,7 @@ def test_an_address_that_never_came_back():
     assert after(found, near=True, noise_ms=50.0) == [
         "no request failed",
         "198.18.1.0 has not answered since",
-        "took over: nobody that is known",
+        "took over: no known node",
     ]
 
 

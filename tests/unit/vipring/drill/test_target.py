@@ -92,7 +92,7 @@ def test_the_port_to_ask():
     assert drill_port(service(udp, tcp), None) == DrillPort(80, "TCP")
     assert drill_port(service(udp, dns), None) == DrillPort(53, "UDP", DNS_QUERY)
     assert drill_port(service(tcp, udp), b"hello") == DrillPort(7, "UDP", b"hello")
-    with pytest.raises(DrillError, match="say with --udp-question"):
+    with pytest.raises(DrillError, match="give --udp-question"):
         drill_port(service(udp), None)
     with pytest.raises(DrillError, match="has no UDP port"):
         drill_port(service(tcp), b"hello")

@@ -215,5 +215,5 @@ def test_routes_that_are_forbidden_or_foreign_get_a_warning(api):
     assert told() == (
         0,
         "Sites may be missing, because these could not be read: IngressRoutes (docs/forecast.md#rights). "
-        "Not followed, and so in no count: IngressRouteTCPs.",
+        "The counts leave out these routes, which the forecast cannot follow: IngressRouteTCPs.",
     )

@@ -354,4 +354,7 @@ def test_the_relay_does_not_save_a_mostly_dead_service():
 
 def test_a_node_that_counts_as_dead_is_named():
     found = forecast(World(4, dead=("n4",)).run(SHOP, "n4").snapshot())
-    assert (found.left_out, found.notes[0]) == ([SITE], "Counted as dead already, with their Pods: n4")
+    assert (found.left_out, found.notes[0]) == (
+        [SITE],
+        "These nodes are dead already, so their Pods do not count: n4",
+    )

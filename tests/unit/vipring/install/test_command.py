@@ -59,10 +59,10 @@ def test_without_a_kubeconfig_it_prints_and_says_what_was_not_checked():
 @pytest.mark.parametrize(
     ("words", "status", "said"),
     [
-        (["-n", "Edge"], 2, '--namespace: "Edge" is no name; allowed: '),
-        (["-n", ""], 2, '--namespace: "" is no name; allowed: '),
-        (["--image", ""], 2, '--image: "" is no image; allowed: '),
-        (["--image", "/vipring:v1"], 2, '--image: "/vipring:v1" is no image; allowed: '),
+        (["-n", "Edge"], 2, '--namespace: "Edge" is not a valid name; allowed: '),
+        (["-n", ""], 2, '--namespace: "" is not a valid name; allowed: '),
+        (["--image", ""], 2, '--image: "" is not a valid image name; allowed: '),
+        (["--image", "/vipring:v1"], 2, '--image: "/vipring:v1" is not a valid image name; allowed: '),
         (["--context", "edge"], 1, "missing: cannot be read"),
     ],
 )
@@ -76,7 +76,7 @@ def test_a_kubeconfig_that_only_kubectl_may_be_able_to_use_stops_it(tmp_path):
     (tmp_path / "config").write_text("current-context: edge")
     done = CliRunner().invoke(app, ["manifests"], env={"KUBECONFIG": str(tmp_path / "config")})
     assert (done.exit_code, done.stdout) == (1, "")
-    assert done.stderr.endswith("; --offline prints without a look at the cluster\n")
+    assert done.stderr.endswith("; --offline prints the manifests without reading the cluster\n")
 
 
 def test_the_reporter_comes_last_with_the_image_and_the_namespace():

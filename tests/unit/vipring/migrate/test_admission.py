@@ -25,7 +25,7 @@ def refusals(paper, kind, **spec):
 
 def test_quantities_are_exact():
     assert [*map(parsed, ("100m", 0.1, "1e3", "1.5Ki", "1E"))] == [Fraction(1, 10)] * 2 + [1000, 1536, 10**18]
-    with pytest.raises(MigrateError, match="no quantity"):
+    with pytest.raises(MigrateError, match="not a quantity"):
         parsed("1GB")
 
 

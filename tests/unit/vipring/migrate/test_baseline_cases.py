@@ -156,7 +156,7 @@ def test_sessions_that_are_down_are_named_with_their_errors():
         {"peers": tuple(PeerStatus(peer, 1, 2, state, "", error) for peer, state, error in peers)},
     )
     assert announcements.sessions_down(status, "n1", Baseline()) == (
-        f"n1 has no BGP session with eth1 (idle); [{C}]:179 (refused). If that router is known to be down, say --skip-peer eth1"
+        f"n1 has no BGP session with eth1 (idle); [{C}]:179 (refused). If that router is known to be down, pass --skip-peer eth1"
     )
 
 

@@ -50,7 +50,7 @@ def test_an_ipv6_address_that_would_be_lost_can_be_skipped():
     result.allocations["default/web"] = replace(result.allocations["default/web"], ips=[SIX])
     reports = {"n1": SpeakerReport(frozenset({Announcement("layer2", "default/web", (SIX,))}))}
     (refusal,) = unplanned(result, reports)
-    assert refusal.endswith(f"or say --skip-address {SIX}")
+    assert refusal.endswith(f"or pass --skip-address {SIX}")
     assert list(unplanned(result, reports, skipped_addresses=[f"{SIX}/128"])) == []
 
 

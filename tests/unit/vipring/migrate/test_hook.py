@@ -247,7 +247,10 @@ def test_fields_are_handed_to_the_applier_or_dropped():
 
 @pytest.mark.parametrize(
     ("words", "said"),
-    [("helm-hook", "VIPRING_CHART"), ("migrate --keep-helm --back", "--keep-helm does not go with --back")],
+    [
+        ("helm-hook", "VIPRING_CHART"),
+        ("migrate --keep-helm --back", "--keep-helm cannot be combined with --back"),
+    ],
 )
 def test_wrong_calls_get_one_line(words, said):
     done = CliRunner().invoke(app, words.split())

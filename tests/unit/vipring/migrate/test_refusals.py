@@ -110,7 +110,7 @@ def test_each_taint_that_would_keep_the_new_speaker_away_is_refused(toleration, 
     ]
     paper.objects[Ref("Node", "", "n2")]["spec"] = {"taints": taints}
     assert paper.forward().refusals == [
-        f"the taint {key} would leave n2 without a speaker: tolerate it, or say --skip-node n2"
+        f"the taint {key} would leave n2 without a speaker: tolerate it, or pass --skip-node n2"
         for key in keys
     ]
 

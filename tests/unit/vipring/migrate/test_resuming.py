@@ -130,7 +130,7 @@ def test_a_controller_on_a_dead_node_blocks_only_its_own_replacement():
     del pod_on(paper, paper.controller, "n1")["spec"]["terminationGracePeriodSeconds"]
     (name,) = (ref.name for ref in paper.controller.pods(paper.objects))
     assert paper.forward().refusals == [
-        f"Pod {name} is on a node that is down: `kubectl delete pod --force -n {SPACE} {name}` first"
+        f"Pod {name} is on a node that is down: first run `kubectl delete pod --force -n {SPACE} {name}`"
     ]
     assert until(paper, "Save").back().refusals == []
 

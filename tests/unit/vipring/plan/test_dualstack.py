@@ -47,8 +47,8 @@ def test_a_manifest_gets_what_the_controller_gives(policy, first, name, ips, why
     assert [*map(cause_of, result.errors)] == (
         [f'Failed to allocate IP for "default/web": {why}'] if why and not ips else []
     )
-    said = [remark for remark in result.remarks if "where two should be" in remark]
-    assert said == ([f"default/web: one address, where two should be: {why}"] if why and ips else [])
+    said = [remark for remark in result.remarks if "only one of two addresses" in remark]
+    assert said == ([f"default/web: only one of two addresses was allocated: {why}"] if why and ips else [])
 
 
 @pytest.mark.parametrize("policy", ["PreferDualStack", "RequireDualStack"])
@@ -83,7 +83,7 @@ def test_a_cluster_of_one_family_keeps_its_one_cluster_address():
     for objects in ([before], [before, manifest("PreferDualStack", "IPv4")]):
         result = read(config("both"), *objects)
         assert result.allocations["default/web"].ips == [FOUR]
-        assert not any("where two should be" in remark for remark in result.remarks)
+        assert not any("only one of two addresses" in remark for remark in result.remarks)
 
 
 def test_a_running_controller_refuses_a_pool_without_the_second_family():

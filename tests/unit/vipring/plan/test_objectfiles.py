@@ -223,14 +223,14 @@ LIST = "apiVersion: v1\nitems:\n- {kind: Node, metadata: {name: %s}}\nkind: List
 def test_two_outputs_of_kubectl_without_a_line_between_them():
     assert read(LIST % "n1" + "---\n" + LIST % "n2").errors == []
     (error,) = read(LIST % "n1" + LIST % "n2").errors
-    assert error.startswith("x.yaml: line 5: apiVersion comes a second time")
+    assert error.startswith("x.yaml: line 5: apiVersion appears twice")
     assert "is the --- between two objects missing?" in error
 
 
 def test_a_key_given_twice_is_named_where_it_matters():
     twice = "kind: %s\nmetadata: {name: a}\ndata:\n  config: a\n  config: b\n"
     assert read(twice % "ConfigMap").errors == [
-        'x.yaml: line 5: "config" comes a second time, so that the first one is lost'
+        'x.yaml: line 5: "config" appears twice, so the first one is lost'
     ]
     assert read(twice % "Secret").errors == []
 

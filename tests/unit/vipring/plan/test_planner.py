@@ -107,7 +107,10 @@ def test_bgp_pools_have_addresses_and_no_layer2_owner() -> None:
 def test_another_load_balancer_class_is_left_alone() -> None:
     result = run(service("a", ", loadBalancerClass: example.org/x"))
     assert result.allocations["default/a"].ips == []
-    assert result.allocations["default/a"].reason == "loadBalancerClass example.org/x is another's"
+    assert (
+        result.allocations["default/a"].reason
+        == "loadBalancerClass example.org/x belongs to another load balancer"
+    )
     assert result.errors == []
 
 
@@ -369,7 +372,7 @@ def test_every_line_about_a_service_names_it():
         'default/bad: invalid requested loadbalancer IPs: invalid spec.loadBalancerIP "198.18.1.999"'
     ]
     assert result.remarks == [
-        'default/both: one address, where two should be: no available IPs in pool "lan": '
+        'default/both: only one of two addresses was allocated: no available IPs in pool "lan": '
         "it has no IPv6 addresses"
     ]
     assert result.allocations["default/bad"] == Allocation(["198.18.1.12"], "lan", "invalidRequest")
@@ -379,9 +382,7 @@ def test_a_running_cluster_goes_on_without_its_configuration():
     held = service("web").replace("spec:", "status: {loadBalancer: {ingress: [{ip: 198.18.1.12}]}}\nspec:")
     for broken in (config("address-pools: 7"), config(LAN, name="other")):
         (remark,) = read(broken + held).remarks
-        assert remark.startswith(
-            "controller and speakers that run already go on with the last good configuration"
-        )
+        assert remark.startswith("a running controller and running speakers keep the last good configuration")
         assert read(broken + service("web")).remarks == []
 
 

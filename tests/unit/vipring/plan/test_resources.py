@@ -24,8 +24,8 @@ CLUSTER = [
 @pytest.mark.parametrize(
     ("broken", "words"),
     [
-        (bgp("communities: [later]"), "speakers that run already keep their last good sessions and routes"),
-        (pool(name="overlapping"), "speakers announce only by the valid objects"),
+        (bgp("communities: [later]"), "running speakers keep their last good sessions and routes"),
+        (pool(name="overlapping"), "uses only the valid objects"),
     ],
 )
 @pytest.mark.parametrize("lb_class", ["", "ours"])
@@ -55,7 +55,7 @@ def test_resources_alone(run):
 @pytest.mark.parametrize(
     ("more", "words"),
     [
-        (pool(name="b", namespace="default"), "a.yaml: IPAddressPool default/b: nobody reads it"),
+        (pool(name="b", namespace="default"), "a.yaml: IPAddressPool default/b: it is ignored"),
         (pool(namespace=None), "names no namespace: metallb-system is assumed"),
         (
             l2("nodeSelectors: [{}, {matchLabels: {rack: z}}]"),

@@ -67,7 +67,7 @@ def explained(tmp_path, service, *pods):
             "services: 403 Forbidden",
         ),
         ([controller(ready=False)], "ControllerNotReady", "it has not read everything yet"),
-        ([controller()], None, "knows of no hindrance"),
+        ([controller()], None, "reports no problem"),
         ([FakePod("n2", 503, component="controller")], None, "reason is unknown: 503"),
         (
             [controller(pools=[], pending={"default/new": "no pools"})],

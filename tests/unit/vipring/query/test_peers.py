@@ -92,7 +92,7 @@ def diagnosis(**more):
         ([speaker("n1"), speaker("n2", up=False)], ["n1"], 0, "n2    10.0.0.1:179: no session: connection"),
         ([speaker("n1", up=False), speaker("n2", up=False)], [], 1, "by BGP from no node\n"),
         ([speaker("n1"), FakePod("n2", 503)], ["n1"], 0, "n2    unknown"),
-        ([speaker("n1", up=False), FakePod("n2", 503)], [], 1, "the other nodes were not heard"),
+        ([speaker("n1", up=False), FakePod("n2", 503)], [], 1, "the other nodes did not answer"),
         ([without_peers("n1"), speaker("n2")], ["n2"], 0, "n1    no BGP peer selects this node"),
         ([without_peers("n1"), FakePod("n2", 503)], [], 0, "whether a router has its route is unknown"),
         ([without_peers("n1"), without_peers("n2")], [], 1, f"error: no router has a route to {VIP}"),

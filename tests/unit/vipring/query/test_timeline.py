@@ -83,7 +83,7 @@ def test_who_held_what_at_a_moment() -> None:
     assert states(told, "2026-11-22T12:00:14.55+02:00")["n2"] == {"n1": "dead", "n3": "suspect"}
     assert states(told, "2026-11-22T10:00:29Z")["n2"] == {"n1": "dead", "n3": "dead"}
     assert at(told, "2026-11-22T09:00:00Z") == {}
-    with pytest.raises(ValueError, match="'noon' is no moment; allowed: 2026"):
+    with pytest.raises(ValueError, match="'noon' is not a time; allowed: 2026"):
         at(told, "noon")
 
 

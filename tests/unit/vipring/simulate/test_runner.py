@@ -140,7 +140,10 @@ def test_a_counterexample_is_a_plan_that_repeats_it(tmp_path: Path, monkeypatch:
             "faults: [{kind: crash, membrs: 2}]",
             "plan.yaml: faults[0]: Object contains unknown field `membrs`",
         ),
-        ("faults: [{kind: crash, members: [n9]}]", "faults.members: 'n9' is no member; n1 to n4 are allowed"),
+        (
+            "faults: [{kind: crash, members: [n9]}]",
+            "faults.members: 'n9' is not a member; n1 to n4 are allowed",
+        ),
         ("network: {loss: 1.5}", "network.loss: Expected `float` <= 1.0"),
         ("faults: [", "plan.yaml: line 2: is not YAML"),
         ("faults: []\nfaults: []", "plan.yaml: "),

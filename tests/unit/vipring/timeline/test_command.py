@@ -62,9 +62,9 @@ def test_a_node_narrows_the_timeline(bundle):
     ("arguments", "status", "line"),
     [
         (["nginx"], 1, "no Service, address or node 'nginx' is known; allowed: NAME or NAMESPACE/NAME"),
-        (["--since", "10"], 2, '--since: "10" is no duration; allowed: a number with s, m, h or d'),
+        (["--since", "10"], 2, '--since: "10" is not a duration; allowed: a number with s, m, h or d'),
         (["--since", "999999999h"], 2, "up to 8760h"),
-        (["--from", __file__], 2, "it is no such bundle; allowed: a file of `vipring doctor --bundle`"),
+        (["--from", __file__], 2, "it is not a support bundle; allowed: a file of `vipring doctor --bundle`"),
         (["--from", __file__ + ".gz"], 2, "No such file or directory"),
     ],
 )

@@ -130,7 +130,7 @@ def test_without_the_nodes_own_entries_a_pause_and_a_cut_look_alike(number, leng
     assert [each.nodes for each in found.interruptions] == [("n1",)]
     assert (
         texts(found)[0]
-        == f"n1: unreachable for at least {length}: the journals cannot tell a pause from a cut"
+        == f"n1: unreachable for at least {length}: the journals cannot tell a pause from a network outage"
     )
 
 

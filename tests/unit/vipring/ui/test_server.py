@@ -142,4 +142,4 @@ def test_a_file_that_is_no_bundle_is_one_line():
     done = CliRunner().invoke(app, ["ui", "--port", "0", "--from", __file__])
     assert done.exit_code == 2
     (line,) = done.output.splitlines()
-    assert "no such bundle" in line
+    assert "not a support bundle" in line
