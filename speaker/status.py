@@ -470,6 +470,8 @@ class RelayStatus(msgspec.Struct, frozen=True):
     """Why the nftables sets that record other nodes' clients are kept small (a `BudgetReason`), or empty."""
     kube_proxy_version: str = ""
     """The version of this node's kube-proxy, or empty if unknown. It is read only in nftables mode."""
+    working_versions: tuple[int, ...] | None = None
+    """The IP versions for which the relay works, even if it is unavailable for another. Null before 0.10.0."""
 
 
 class Gap(StrEnum):

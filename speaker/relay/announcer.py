@@ -292,6 +292,7 @@ class Relay(Announcer, ReadinessCheck, Listener):
         return RelayStatus(
             mode=self._availability.mode,
             tee_versions=self._availability.tee_versions,
+            working_versions=tuple(sorted(self._availability.working)),
             state=self._availability.state,
             reason=self._availability.reason,
             pid=self._child.pid if self._child is not None and not self._child.ended else 0,

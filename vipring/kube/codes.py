@@ -1,4 +1,4 @@
-"""Reads the reason codes of /status, deriving them from message texts for releases before 0.3.0. Pure.
+"""Reads the reason codes of /status, deriving them from message texts for releases that lack them. Pure.
 
 No other module parses those messages. The texts here match published releases, so they must not change.
 """
@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Final
 
-from speaker.status import BfdFault, PeerStatus, SpeakerStatus, Unready
+from speaker.status import BfdFault, PeerStatus, RelayStatus, SpeakerStatus, Unready
 
 if TYPE_CHECKING:
     from controller import status as controller
@@ -60,6 +60,14 @@ def bfd_fault(session: PeerStatus) -> str:
     if session.error.startswith("BFD:"):
         return BfdFault.NOT_UP
     return BfdFault.ENDED_SESSION if "BFD session down" in session.error else ""
+
+
+def works_partly(relay: RelayStatus) -> bool:
+    """Return whether a relay whose state is `unavailable` works for one IP version nevertheless."""
+    if relay.working_versions is None:
+        # Speakers before 0.10.0 name an IP version in the reason only if the other one works.
+        return " for IPv" in relay.reason
+    return bool(relay.working_versions)
 
 
 def is_refused(config: speaker.ConfigStatus | controller.ConfigStatus) -> bool:

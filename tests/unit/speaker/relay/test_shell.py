@@ -171,6 +171,12 @@ async def test_in_ipvs_mode_the_speaker_is_ready_but_tells_the_ring_of_no_neighb
         assert told() == [NeighboursProven(frozenset({neighbour})), NeighboursProven(frozenset())]
 
 
+async def test_the_status_names_the_ip_versions_that_work(monkeypatch):
+    async with started(monkeypatch) as bench:
+        await bench.send(Available(4, "nftables"), Unavailable(6, Reason.NO_KUBE_PROXY))
+        assert bench.relay._status().working_versions == (4,)
+
+
 async def test_behind_another_proxy_no_event_says_that_connections_have_ended(monkeypatch):
     async with started(monkeypatch) as bench:
         events = []

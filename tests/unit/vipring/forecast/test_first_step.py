@@ -192,11 +192,20 @@ def test_no_first_step_raises_the_total_or_announces_another_count_than_it_gives
     "relay",
     [
         {"reason_code": "NodeShortage"},
+        {"reason_code": "KernelRefused", "working_versions": (4,)},
         {"reason_code": "KernelRefused", "reason": "the kernel refused the nftables rules for IPv6"},
     ],
+    ids=["shortage", "IPv4 works", "IPv4 works on a speaker before 0.10.0"],
 )
 def test_policy_local_is_not_offered_for_a_shortage_or_if_one_ip_version_is_relayed(relay):
     known = replace(NO_RELAY, metallb="").world().snapshot()
     assert any(each.service for each in forecast(known).steps)
     partly = edited(known, {f"speakers * status relay {field}": value for field, value in relay.items()})
     assert not any(each.service for each in forecast(partly).steps)
+
+
+def test_the_wording_of_a_relays_reason_does_not_count_if_it_names_its_working_versions():
+    known = replace(NO_RELAY, metallb="").world().snapshot()
+    relay = "speakers * status relay"
+    broken = edited(known, {f"{relay} reason": "no rules for IPv4 or IPv6", f"{relay} working_versions": ()})
+    assert any(each.service for each in forecast(broken).steps)
