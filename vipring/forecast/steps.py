@@ -263,19 +263,15 @@ class Steps:
             return Step("reporter", f"{TURN_ON.capitalize()}. {prefix} {price}")
         release, version = self._topology.release
         flags = ["--kube-context" if each == "--context" else each for each in self._flags]
-        words = [
-            "-n",
-            self._snapshot.namespace,
-            f"--version={version}",
-            "--reuse-values",
-            "--set=reporter.enabled=true",
-        ]
-        command = (
-            f'helm upgrade {shlex.quote(release)} "${{CHART:?}}" {shlex.join([*words, "--wait", *flags])}'
-        )
+        # With an empty version, Helm would also upgrade vipring to the newest chart.
+        pinned = shlex.quote(f"--version={version}") if version else '--version "${VERSION:?}"'
+        upgrade = f'helm upgrade {shlex.quote(release)} "${{CHART:?}}" -n {shlex.quote(self._snapshot.namespace)}'
+        options = shlex.join(["--reuse-values", "--set=reporter.enabled=true", "--wait", *flags])
+        command = f"{upgrade} {pinned} {options}"
+        and_version = "" if version else ", and VERSION to its version"
         return Step(
             "reporter",
-            "Turn the reporter on, with CHART set to the chart that you installed. "
+            f"Turn the reporter on, with CHART set to the chart that you installed{and_version}. "
             "If vipring is a subchart, set the value in its parent instead, with the subchart's name as its prefix. "
             f"{price}",
             command,

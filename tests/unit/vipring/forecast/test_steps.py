@@ -153,6 +153,23 @@ def test_helms_command_keeps_the_release_its_version_and_the_context():
     assert not world.step(SITE).command
 
 
+def test_helms_command_stops_without_a_version_if_the_charts_label_has_none():
+    world = World(reporters=())
+    made = world.put("deployments", f"{HOME}/controller", {"helm.sh/chart": "vipring"})
+    made["metadata"]["annotations"] = HELM
+    step = world.step(SITE)
+    assert ' --version "${VERSION:?}" ' in step.command
+    assert "VERSION to its version" in step.text
+
+
+def test_a_daemon_set_with_a_single_pod_is_not_told_to_scale():
+    world = World().run(FRONT, "n1", kind="DaemonSet", labels=TRAEFIK)
+    del world.lists["deployments"][FRONT]
+    template = {"metadata": {"labels": TRAEFIK}, "spec": {"containers": [{"name": "main"}]}}
+    world.put("daemonsets", FRONT, spec={"selector": {"matchLabels": TRAEFIK}, "template": template})
+    assert (world.told(FRONT), world.step(FRONT)) == ("untilRepair notReplaced", None)
+
+
 def test_the_timers_are_the_manuals_but_metallb_gets_no_keepalive_time():
     assert json.dumps(patch(World().step(ROUTED))) in (ROOT / "docs/bgp.md").read_text()
     assert patch(World(metallb=True).step(ROUTED))["spec"] == {"holdTime": "9s", "keepaliveTime": None}
